@@ -38,9 +38,9 @@ tallymesh_target(tallymesh_ledger_tables)
 target_link_libraries(tallymesh_ledger_tables PUBLIC tallymesh_machines tallymesh_storage)
 # What a node finds in a proposed contract, without CAF.
 add_library(tallymesh_verification STATIC
-  maintenance/begun_verifications.cpp
-  maintenance/candidates.cpp
-  maintenance/verification.cpp
+  maintenance/proposals/begun_verifications.cpp
+  maintenance/proposals/candidates.cpp
+  maintenance/proposals/verification.cpp
 )
 tallymesh_target(tallymesh_verification)
 target_link_libraries(tallymesh_verification PUBLIC tallymesh_ledger_tables)

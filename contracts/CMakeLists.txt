@@ -1,7 +1,8 @@
 # The built-in contracts are compiled in byte for byte.
-foreach(name settlement distribution lifecycle erasure reconciliation encryption audit)
-  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS builtin/${name}.lua)
-  file(READ builtin/${name}.lua ${name}_lua)
+foreach(path mesh/lifecycle settlement/settlement distribution erasure reconciliation encryption audit)
+  cmake_path(GET path FILENAME name)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS builtin/${path}.lua)
+  file(READ builtin/${path}.lua ${name}_lua)
 endforeach()
 configure_file(builtin/sources.cpp.in builtin/sources.cpp @ONLY)
 
@@ -55,23 +56,23 @@ add_library(tallymesh_contracts STATIC
   execution/transaction.cpp
   execution/transaction_changes.cpp
   execution/transaction_host.cpp
-  builtin/accounts.cpp
   builtin/audit.cpp
   builtin/builtins.cpp
-  builtin/checkpoints.cpp
   builtin/distribution.cpp
   builtin/encryption.cpp
   builtin/erasure.cpp
-  builtin/lifecycle.cpp
-  builtin/membership.cpp
-  builtin/misfits.cpp
-  builtin/netting.cpp
+  builtin/mesh/accounts.cpp
+  builtin/mesh/checkpoints.cpp
+  builtin/mesh/lifecycle.cpp
+  builtin/mesh/membership.cpp
+  builtin/mesh/misfits.cpp
+  builtin/mesh/retention.cpp
   builtin/reconciliation.cpp
-  builtin/retention.cpp
-  builtin/settlement.cpp
-  builtin/settlement_book.cpp
-  builtin/settlement_periods.cpp
-  builtin/zero_sum.cpp
+  builtin/settlement/netting.cpp
+  builtin/settlement/settlement.cpp
+  builtin/settlement/settlement_book.cpp
+  builtin/settlement/settlement_periods.cpp
+  builtin/settlement/zero_sum.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/builtin/sources.cpp
 )
 tallymesh_target(tallymesh_contracts)

@@ -10,7 +10,7 @@ set(layers
   actors/machines actors/audit
   actors/runtime
   actors/peer_link
-  actors/gateway/scheduling actors/gateway/queries actors/gateway/encryption actors/gateway/events
+  actors/gateway/scheduling actors/gateway/backend actors/gateway/queries actors/gateway/encryption actors/gateway/events
   actors/gateway/api actors/gateway/webhooks actors/gateway/jobs actors/gateway/http actors/gateway/routing
   actors/gateway/rest actors/gateway/soap actors/gateway/xml actors/gateway/login actors/gateway/console
   actors/gateway actors/gateway/actors

@@ -5,8 +5,8 @@
 #include "actors/contract_executor/execution_reader.hpp"
 #include "actors/runtime/messaging/peer_handles.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
-#include "contracts/builtin/checkpoints.hpp"
-#include "contracts/builtin/zero_sum.hpp"
+#include "contracts/builtin/mesh/checkpoints.hpp"
+#include "contracts/builtin/settlement/zero_sum.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 

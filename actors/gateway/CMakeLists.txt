@@ -10,24 +10,24 @@ add_subdirectory(console)
 add_library(tallymesh_api STATIC
   scheduling/callback.cpp
   scheduling/work_queue.cpp
-  queries/audit_trail.cpp
+  backend/audit_trail.cpp
+  backend/comparison_registry.cpp
+  backend/cursor.cpp
+  backend/display_names.cpp
+  backend/executed_operations.cpp
+  backend/unwrapped_keys.cpp
   queries/changes.cpp
-  queries/comparison_registry.cpp
   queries/context.cpp
-  queries/cursor.cpp
   queries/deliveries.cpp
   queries/discrepancies.cpp
-  queries/display_names.cpp
-  queries/executed_operations.cpp
-  queries/proofs.cpp
-  queries/row_scan.cpp
-  queries/rows.cpp
-  queries/search.cpp
-  queries/selection.cpp
-  queries/table_versions.cpp
   queries/dry_run.cpp
-  queries/unwrapped_keys.cpp
-  queries/whole_tables.cpp
+  queries/proofs.cpp
+  queries/table_versions.cpp
+  queries/tables/row_scan.cpp
+  queries/tables/rows.cpp
+  queries/tables/search.cpp
+  queries/tables/selection.cpp
+  queries/tables/whole_tables.cpp
   encryption/author_keys.cpp
   encryption/key_management.cpp
   encryption/encryptor.cpp

@@ -3,7 +3,7 @@
 #include "actors/history/joiner.hpp"
 #include "actors/history/restorer.hpp"
 #include "actors/history/server.hpp"
-#include "actors/maintenance/checkpointing.hpp"
+#include "actors/maintenance/stores/checkpointing.hpp"
 #include "actors/runtime/messaging/peer_handles.hpp"
 #include "messages/introspection/fields.hpp"
 

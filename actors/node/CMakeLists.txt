@@ -24,19 +24,19 @@ add_library(tallymesh_node STATIC
   ../ledger_writer/block_feed.cpp
   ../mempool/actor.cpp
   ../maintenance/actor.cpp
-  ../maintenance/anchoring.cpp
-  ../maintenance/certifying.cpp
-  ../maintenance/checkpointing.cpp
-  ../maintenance/advance_changes.cpp
-  ../maintenance/voiding_tokens.cpp
-  ../maintenance/confirm_deliveries.cpp
-  ../maintenance/converting.cpp
+  ../maintenance/attestations/anchoring.cpp
+  ../maintenance/attestations/certifying.cpp
+  ../maintenance/attestations/confirm_deliveries.cpp
   ../maintenance/duties.cpp
-  ../maintenance/erasing.cpp
-  ../maintenance/keeping_keys.cpp
-  ../maintenance/retiring.cpp
-  ../maintenance/taking_part.cpp
-  ../maintenance/verify_proposals.cpp
+  ../maintenance/keys/keeping_keys.cpp
+  ../maintenance/keys/taking_part.cpp
+  ../maintenance/keys/voiding_tokens.cpp
+  ../maintenance/proposals/advance_changes.cpp
+  ../maintenance/proposals/verify_proposals.cpp
+  ../maintenance/stores/checkpointing.cpp
+  ../maintenance/stores/converting.cpp
+  ../maintenance/stores/erasing.cpp
+  ../maintenance/stores/retiring.cpp
 )
 tallymesh_target(tallymesh_node)
 tallymesh_split_unity(tallymesh_node "introspector|maintenance")

@@ -2,7 +2,7 @@
 
 #include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
-#include "contracts/builtin/accounts.hpp"
+#include "contracts/builtin/mesh/accounts.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
 #include "actors/audit/log.hpp"

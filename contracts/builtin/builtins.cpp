@@ -4,9 +4,9 @@
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/encryption.hpp"
 #include "contracts/builtin/erasure.hpp"
-#include "contracts/builtin/lifecycle.hpp"
+#include "contracts/builtin/mesh/lifecycle.hpp"
 #include "contracts/builtin/reconciliation.hpp"
-#include "contracts/builtin/settlement.hpp"
+#include "contracts/builtin/settlement/settlement.hpp"
 
 #include <cstdio>
 #include <cstdlib>

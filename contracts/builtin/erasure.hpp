@@ -1,7 +1,7 @@
 // The built-in contract `erasure`: orders every node to erase a row's content from rows,
-// history, batches and indexes. Digests remain. Nodes erase (actors/maintenance/erasing.cpp)
-// and then confirm by the action `attest`. erasure.lua declares the tables, OPERATIONS.md
-// explains them. Pure; one thread.
+// history, batches and indexes. Digests remain. Nodes erase
+// (actors/maintenance/stores/erasing.cpp) and then confirm by the action `attest`. erasure.lua
+// declares the tables, OPERATIONS.md explains them. Pure; one thread.
 #pragma once
 
 #include "contracts/execution/builtins.hpp"

@@ -1,6 +1,7 @@
 // The built-in contract `reconciliation`: discrepancies between a node's own data and the
 // chain, and certificates of consistency, which the nodes sign
-// (actors/maintenance/certifying.cpp). reconciliation.lua declares it. Pure; one thread.
+// (actors/maintenance/attestations/certifying.cpp). reconciliation.lua declares it. Pure; one
+// thread.
 #pragma once
 
 #include "contracts/execution/builtins.hpp"

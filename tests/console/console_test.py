@@ -262,13 +262,13 @@ class Screens(unittest.TestCase):
             "comparison": schemas["comparison"]["properties"]["result"]["enum"],
             "audit.kind": listed("messages/api/audit.hpp", "audit_kind =(.*?);", r'"(\w+)"'),
             "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
-            "answer": choices("reconciliation", "answer"), "entry": choices("settlement", "state"), "says": choices("settlement", "says"),
+            "answer": choices("reconciliation", "answer"), "entry": choices("settlement/settlement", "state"), "says": choices("settlement/settlement", "says"),
             "sync.state": schemas["sync_status"]["properties"]["state"]["enum"],
             "sync.decision": schemas["sync_report"]["properties"]["decisions"]["items"]["properties"]["state"]["enum"],
-            "effect": choices("lifecycle", "kind"),
-            "membership": listed("contracts/builtin/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
-            "proposal.kind": choices("lifecycle", "kind"), "phase": choices("lifecycle", "phase"),
-            "proposal.state": listed("contracts/builtin/lifecycle.lua", r'one_of\{("verifying".*?)\}', r'"(\w+)"'),
+            "effect": choices("mesh/lifecycle", "kind"),
+            "membership": listed("contracts/builtin/mesh/membership.cpp", r"decisions\[\](.*?);", '"(.+?)"'),
+            "proposal.kind": choices("mesh/lifecycle", "kind"), "phase": choices("mesh/lifecycle", "phase"),
+            "proposal.state": listed("contracts/builtin/mesh/lifecycle.lua", r'one_of\{("verifying".*?)\}', r'"(\w+)"'),
         }
         wanted = {f"{kind}.{code}" for kind, each in codes.items() for code in each}
         wanted |= {key for file in WEB.rglob("*.js") for key in re.findall(r"\bt\('([\w.]+)'", file.read_text())}

@@ -1,6 +1,6 @@
 // Input of the gateway: operations as JSON, URLs and cursors. Everything that is accepted must
 // have a canonical encoding.
-#include "actors/gateway/queries/cursor.hpp"
+#include "actors/gateway/backend/cursor.hpp"
 #include "actors/gateway/routes.hpp"
 #include "actors/gateway/routing/router.hpp"
 #include "messages/encoding/encoding.hpp"

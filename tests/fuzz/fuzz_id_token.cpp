@@ -1,7 +1,7 @@
 // ID tokens and keys of an OpenID provider. The input has four lines: key set, header, claims
 // and signature. The last three are encoded here, so that the fuzzer gets past base64.
+#include "actors/gateway/backend/cursor.hpp"
 #include "actors/gateway/login/id_token.hpp"
-#include "actors/gateway/queries/cursor.hpp"
 #include "messages/text/json_fields.hpp"
 
 using namespace tallymesh;

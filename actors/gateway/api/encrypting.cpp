@@ -1,6 +1,6 @@
 // The parts of node_api that encrypt operations, and that recognise repeated ones.
 #include "actors/gateway/api/node_api.hpp"
-#include "actors/gateway/queries/executed_operations.hpp"
+#include "actors/gateway/backend/executed_operations.hpp"
 
 #include <algorithm>
 

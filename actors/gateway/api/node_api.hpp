@@ -10,7 +10,7 @@
 #include "actors/gateway/api/webhook_requests.hpp"
 #include "actors/gateway/encryption/encryptor.hpp"
 #include "actors/gateway/events/event_source.hpp"
-#include "actors/gateway/queries/hashed_tables.hpp"
+#include "actors/gateway/queries/tables/hashed_tables.hpp"
 #include "actors/gateway/scheduling/workload.hpp"
 
 namespace tallymesh::gateway {

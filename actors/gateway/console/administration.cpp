@@ -1,6 +1,6 @@
 #include "actors/gateway/console/administration.hpp"
 
-#include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "messages/base/clock.hpp"
 

@@ -1,9 +1,9 @@
 #include "actors/gateway/console/health.hpp"
 
 #include "actors/gateway/api/json_forms.hpp"
-#include "actors/gateway/queries/display_names.hpp"
+#include "actors/gateway/backend/display_names.hpp"
 #include "actors/machines/health/diagnosis.hpp"
-#include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
 #include "messages/api/node.hpp"
 #include "storage/ledger/ledger.hpp"
 

@@ -1,6 +1,6 @@
 #include "actors/gateway/console/sessions.hpp"
 
-#include "actors/gateway/queries/cursor.hpp"
+#include "actors/gateway/backend/cursor.hpp"
 #include "messages/base/keys.hpp"
 
 namespace tallymesh::gateway::console {

@@ -1,6 +1,6 @@
 #include "actors/gateway/login/id_token.hpp"
 
-#include "actors/gateway/queries/cursor.hpp"
+#include "actors/gateway/backend/cursor.hpp"
 #include "messages/base/ascii.hpp"
 #include "messages/text/json_fields.hpp"
 

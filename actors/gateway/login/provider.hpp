@@ -3,7 +3,7 @@
 // workload `login` make them.
 #pragma once
 
-#include "actors/gateway/queries/cursor.hpp"
+#include "actors/gateway/backend/cursor.hpp"
 #include "configs/login_config.hpp"
 #include "messages/api/logins.hpp"
 

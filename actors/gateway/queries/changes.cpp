@@ -1,5 +1,5 @@
 // The changes of a row, of a table and of an operation.
-#include "actors/gateway/queries/executed_operations.hpp"
+#include "actors/gateway/backend/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
 #include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"

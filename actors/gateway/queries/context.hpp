@@ -2,7 +2,7 @@
 // began. Belongs to one query and one thread.
 #pragma once
 
-#include "actors/gateway/queries/backend.hpp"
+#include "actors/gateway/backend/backend.hpp"
 #include "contracts/access/read_rights.hpp"
 #include "contracts/execution/engine.hpp"
 

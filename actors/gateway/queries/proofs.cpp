@@ -1,5 +1,5 @@
 // Proofs of operations and of changes (S38).
-#include "actors/gateway/queries/executed_operations.hpp"
+#include "actors/gateway/backend/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
 #include "messages/proofs/proof_file.hpp"
 #include "messages/results/action_result.hpp"

@@ -1,6 +1,6 @@
 // The accounts of a node, and new tokens for this gateway. Accounts are changed by operations
 // of the contract `mesh`.
-#include "actors/gateway/queries/display_names.hpp"
+#include "actors/gateway/backend/display_names.hpp"
 #include "actors/gateway/rest/forms.hpp"
 
 namespace tallymesh::gateway::rest {

@@ -1,7 +1,7 @@
 // Blocks, epochs, and the traces of operations.
-#include "actors/gateway/queries/executed_operations.hpp"
+#include "actors/gateway/backend/executed_operations.hpp"
 #include "actors/gateway/rest/forms.hpp"
-#include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
 #include "storage/ledger/ledger.hpp"
 
 #include <charconv>

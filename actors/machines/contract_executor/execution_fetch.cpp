@@ -1,6 +1,6 @@
 #include "actors/machines/contract_executor/execution_fetch.hpp"
 
-#include "contracts/builtin/zero_sum.hpp"
+#include "contracts/builtin/settlement/zero_sum.hpp"
 #include "messages/results/action_result.hpp"
 
 #include <algorithm>

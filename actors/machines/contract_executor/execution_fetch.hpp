@@ -76,7 +76,8 @@ private:
 };
 
 /// Checks a fetched result: it must belong to `block` and follow the previous digest, and the
-/// sum of all accounts must not change (contracts/builtin/zero_sum.hpp). Errors: conflict.
+/// sum of all accounts must not change (contracts/builtin/settlement/zero_sum.hpp). Errors:
+/// conflict.
 result<void> may_follow(const execution& fetched, const digest& block, const digest& previous);
 
 /// The answer to a request. `encoded` is the whole result, or empty if this node does not have

@@ -1,8 +1,8 @@
 #include "actors/machines/contract_executor/machine.hpp"
 
 #include "actors/machines/contract_executor/named_row.hpp"
-#include "contracts/builtin/membership.hpp"
-#include "contracts/builtin/zero_sum.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
+#include "contracts/builtin/settlement/zero_sum.hpp"
 #include "contracts/execution/erased_rows.hpp"
 #include "messages/protocol/row_set.hpp"
 #include "messages/results/action_result.hpp"

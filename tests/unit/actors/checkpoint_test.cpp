@@ -2,7 +2,7 @@
 // random operations.
 #include "actors/machines/contract_executor/machine.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
-#include "contracts/builtin/checkpoints.hpp"
+#include "contracts/builtin/mesh/checkpoints.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/execution/rules_in_force.hpp"

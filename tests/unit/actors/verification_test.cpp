@@ -1,5 +1,5 @@
 // How a node verifies a proposed contract, and that even a hostile one gets a verdict.
-#include "actors/maintenance/candidates.hpp"
+#include "actors/maintenance/proposals/candidates.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/execution/test_runner.hpp"
 #include "tests/unit/contracts/print_outcome.hpp"

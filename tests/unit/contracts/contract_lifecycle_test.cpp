@@ -1,5 +1,5 @@
 // The life of a contract on the chain: proposed, verified, voted on, in force or refused.
-#include "contracts/builtin/lifecycle.hpp"
+#include "contracts/builtin/mesh/lifecycle.hpp"
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/engine.hpp"

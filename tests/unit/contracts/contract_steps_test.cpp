@@ -1,6 +1,6 @@
 // Large tables change in steps, while they are read and written. Three nodes must agree: one
 // that stores its blocks late, one that restarts after each block, and one that never executes.
-#include "contracts/builtin/misfits.hpp"
+#include "contracts/builtin/mesh/misfits.hpp"
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/change_steps.hpp"

@@ -1,6 +1,6 @@
 // The membership actions of the contract `mesh` (S19 to S21, S30.2, S31.3), through the
 // executor.
-#include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
 
 #include "actors/machines/contract_executor/machine.hpp"
 #include "contracts/execution/rules_in_force.hpp"

@@ -1,5 +1,5 @@
 // Netting: the payments clear every position, and their number is minimal.
-#include "contracts/builtin/netting.hpp"
+#include "contracts/builtin/settlement/netting.hpp"
 
 #include <algorithm>
 #include <boost/test/unit_test.hpp>

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "actors/machines/contract_executor/machine.hpp"
-#include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
 #include "contracts/rows/memory_source.hpp"
 
 #include <boost/test/unit_test.hpp>

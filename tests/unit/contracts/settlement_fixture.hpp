@@ -4,7 +4,7 @@
 
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/erasure.hpp"
-#include "contracts/builtin/settlement.hpp"
+#include "contracts/builtin/settlement/settlement.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/memory_source.hpp"
 #include "tests/unit/actors/five_nodes.hpp"

@@ -1,5 +1,5 @@
 // The sum of all balances stays zero, whatever writes the accounts.
-#include "contracts/builtin/zero_sum.hpp"
+#include "contracts/builtin/settlement/zero_sum.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "tests/unit/contracts/settlement_fixture.hpp"
 

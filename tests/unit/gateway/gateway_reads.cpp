@@ -1,5 +1,5 @@
 // Reading through the gateway: access rights, content, and pages without gaps or duplicates.
-#include "actors/gateway/queries/cursor.hpp"
+#include "actors/gateway/backend/cursor.hpp"
 #include "actors/gateway/rest/openapi.hpp"
 #include "contracts/comparison/comparison.hpp"
 #include "contracts/execution/builtin_rows.hpp"

@@ -1,5 +1,5 @@
 // Rights by row: no route shows rows of others, and scans find exactly the reader's rows.
-#include "actors/gateway/queries/row_scan.hpp"
+#include "actors/gateway/queries/tables/row_scan.hpp"
 #include "actors/gateway/routes.hpp"
 #include "tests/unit/gateway/gateway_fixture.hpp"
 

@@ -1,5 +1,5 @@
 // tally node recover prepare, tally node recover accept.
-#include "contracts/builtin/membership.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/admin/backup/backup.hpp"
 #include "tools/admin/groups.hpp"

@@ -1,6 +1,6 @@
 #include "tools/sync/outbox/sender_driver.hpp"
 
-#include "contracts/builtin/checkpoints.hpp"
+#include "contracts/builtin/mesh/checkpoints.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/sync/outbox/entries.hpp"

@@ -23,7 +23,7 @@ struct account_options {
 };
 using options_ptr = std::shared_ptr<account_options>;
 
-/// Explains the codes of the contract `mesh` (contracts/builtin/accounts.hpp).
+/// Explains the codes of the contract `mesh` (contracts/builtin/mesh/accounts.hpp).
 std::string_view advice_on(std::string_view code) {
   static constexpr std::pair<std::string_view, std::string_view> known[] = {
       {"accounts", "only an administrator of the node can change its accounts"},

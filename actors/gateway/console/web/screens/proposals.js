@@ -128,7 +128,7 @@ function Progress({ id, progress, verdicts }) {
     <//>`;
 }
 
-/** As `threshold` in contracts/builtin/lifecycle.cpp. */
+/** As `threshold` in contracts/builtin/mesh/lifecycle.cpp. */
 function approvalsNeeded({ rule, mesh }) {
   const faulty = mesh.nodes.filter((each) => isVoter(mesh, each.node)).length - mesh.quorum;
   return rule.approvals === '0' ? mesh.quorum : Math.max(Number(rule.approvals), faulty + 1);

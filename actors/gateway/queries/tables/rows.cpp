@@ -1,0 +1,213 @@
+// Tables, rows, and the rights on them.
+#include "actors/gateway/queries/tables/row_scan.hpp"
+#include "actors/gateway/queries/tables/selection.hpp"
+#include "contracts/builtin/audit.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/floors.hpp"
+#include "contracts/rows/row.hpp"
+#include "messages/text/json_out.hpp"
+#include "storage/ledger/ledger.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::gateway {
+
+namespace {
+
+/// Rows as they are stored, whether the reader may see them or not.
+result<storage::index_page> read_selected(const query_context& context,
+                                          const contracts::table& table,
+                                          const selection& selected, const row_scan& scan,
+                                          bytes_view after, std::size_t limit) {
+  const auto& ledger = context.node.ledger;
+  if (!selected.index) {
+    TALLYMESH_TRY(auto found,
+                  scan.read(after, context.page_bytes,
+                            {selected.from, selected.to, selected.is_descending}, limit));
+    storage::index_page page{{}, std::move(found.next)};
+    for (auto& each : found.rows)
+      page.entries.push_back(
+          {{}, each.key, std::move(each.row), each.last, each.created, each.key});
+    return page;
+  }
+  // Only the end of a prefix can be longer, and the scan of a prefix begins there anyway.
+  const bool has_end = selected.to.size() <= limits::max_ordered_index_key_bytes;
+  if (after.empty() && (selected.is_descending ? has_end : selected.from != selected.prefix))
+    after = selected.is_descending ? selected.to : selected.from;
+  TALLYMESH_TRY(auto page,
+                ledger.index_scan(table.full_name, table.slot(*selected.index), selected.prefix,
+                                  after, limit, context.page_bytes, selected.is_descending));
+  const auto beyond = [&](const auto& each) {
+    return each.index_key >= selected.to || each.index_key < selected.from;
+  };
+  if (std::erase_if(page.entries, beyond) > 0) page.next.clear();
+  TALLYMESH_TRY(const auto count,
+                context.convert_some(table, page.entries, &storage::index_entry::row_key));
+  if (count < page.entries.size()) {
+    page.entries.resize(count);
+    page.next = page.entries.back().place;
+  }
+  return page;
+}
+
+result<block_height> checked_height(const query_context& context,
+                                    std::optional<block_height> wanted) {
+  TALLYMESH_TRY(const auto head, context.node.ledger.head());
+  if (wanted.value_or(0) <= head.height) return wanted.value_or(head.height);
+  return make_error(errc::malformed,
+                    "at must be a number from 0 to " + std::to_string(head.height));
+}
+
+void note_conditions(const query_context& context, const contracts::table& table,
+                     const row_query& query) {
+  constexpr const char* relations[] = {" = ?", " > ?", " >= ?", " < ?", " <= ?"};
+  for (const auto& condition : query.conditions)
+    if (table.find_field(condition.field) != nullptr)
+      context.reader.trail->select(condition.field + relations[static_cast<int>(condition.is)]);
+}
+
+/// Depends only on the key, so it does not reveal whether there was a row.
+error missing_row(const query_context& context, const contracts::table& table, bytes_view key,
+                  block_height height) {
+  auto missing = no_such_row(table);
+  if (const auto floor = context.floor_of(table, height);
+      floor && contracts::is_below_floor(table, key, *floor))
+    missing.context += "; rows before " + *floor + " retire, and their history keeps them";
+  return missing;
+}
+
+} // namespace
+
+result<std::vector<table_summary>> list_tables(const query_context& context) {
+  TALLYMESH_TRY(const auto counts, context.node.ledger.tables());
+  std::vector<table_summary> summaries;
+  for (const auto& [name, contract] : context.rules->contracts())
+    for (const auto& table : contract.declared.tables) {
+      if (!context.rights.may_see_declaration(table)) continue;
+      const auto count =
+          std::ranges::find(counts, table.full_name, &storage::table_count::table);
+      TALLYMESH_TRY(auto floor, context.floor_of(table));
+      summaries.push_back({&table, context.rights.may_read_some(table),
+                           context.rights.may_read_all(table),
+                           count == counts.end() ? 0 : count->records, std::move(floor)});
+    }
+  return summaries;
+}
+
+result<row_change> attribute(const query_context& context, change_place place) {
+  TALLYMESH_TRY(const auto values, context.node.ledger.authorship_of(place));
+  TALLYMESH_TRY(const auto time_ms, context.node.ledger.time_of(values.place.height));
+  return row_change{place, time_ms, account_name(context.mesh(), values.author)};
+}
+
+result<visible_row> get_row(const query_context& context, const row_name& name,
+                            std::optional<block_height> height) {
+  TALLYMESH_TRY(const auto* table, context.readable_table(name.table));
+  context.reader.trail->select("key = ?");
+  TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
+  if (height) {
+    TALLYMESH_CHECK(checked_height(context, height));
+  }
+  contracts::visible_rows visible(context.rights, *table);
+  if (!visible.may_have(key)) return no_such_row(*table);
+  const auto stored = context.row_at(*table, key, height.value_or(UINT64_MAX));
+  if (!stored && stored.error().code != errc::not_found) return stored.error();
+  auto fields =
+      stored ? visible.fields_if_any({key, stored->created}, stored->row) : std::nullopt;
+  if (!fields) return missing_row(context, *table, key, height.value_or(UINT64_MAX));
+  TALLYMESH_TRY(auto values, decoded_key(*table, key));
+  return visible_row{std::move(values), std::move(*fields), {stored->last}};
+}
+
+/// Pages do not end at other authors' rows, because that would reveal how many there are and
+/// how their values are ordered.
+result<row_page> list_rows(const query_context& context, const row_query& query) {
+  TALLYMESH_TRY(const auto* table, context.readable_table(query.table));
+  note_conditions(context, *table, query);
+  TALLYMESH_TRY(const auto height, checked_height(context, query.height));
+  TALLYMESH_TRY(auto selected, select_rows(context.rights, *table, query));
+  selected.is_descending = query.is_descending;
+  const auto list =
+      selected.index ? "index " + std::to_string(table->slot(*selected.index)) : "rows";
+  // With another range, a cursor could be compared with guesses of the key in it.
+  const auto binding =
+      context.cursor_binding(*table, query.is_descending ? list + " descending" : list,
+                             hash(digest_kind::request, {selected.from, selected.to}).raw);
+  TALLYMESH_TRY(auto after, context.position_of(query.page.cursor, binding));
+  row_page page;
+  if (!selected.index) page.height = height;
+  const auto finish = [&] {
+    page.next = context.cursor_at(after, binding);
+    return std::move(page);
+  };
+  contracts::visible_rows visible(context.rights, *table);
+  const row_scan scan(context, *table, height);
+  std::size_t page_bytes = 0;
+  for (std::size_t reads = 0; reads < max_page_reads; ++reads) {
+    TALLYMESH_TRY(auto stored,
+                  read_selected(context, *table, selected, scan, after,
+                                scan.is_exact() ? query.page.limit : max_page_rows));
+    for (auto& entry : stored.entries) {
+      const contracts::row_identity row{entry.row_key, entry.created};
+      if ((page.rows.size() == query.page.limit || page_bytes > context.page_bytes)
+          && visible.peek(row, entry.row))
+        return finish();
+      auto fields = visible.fields(row, entry.row);
+      if (!fields) continue;
+      TALLYMESH_TRY(auto key, decoded_key(*table, entry.row_key));
+      page_bytes += text::json_size(*fields) + entry.row_key.size();
+      page.rows.push_back({std::move(key), std::move(*fields)});
+      if (query.with_last_change) {
+        TALLYMESH_TRY(page.rows.back().last_change, attribute(context, entry.last));
+      }
+      after = std::move(entry.place);
+    }
+    after = std::move(stored.next);
+    if (after.empty() || scan.is_exact()) break;
+  }
+  return finish();
+}
+
+result<access_report> explain_access(const query_context& context, const row_name& name,
+                                     const std::optional<std::string>& account) {
+  TALLYMESH_TRY(const auto* table, context.table(name.table));
+  const auto* known = account ? context.mesh().find_account(*account) : nullptr;
+  if (account && known == nullptr)
+    return contracts::make_refusal(outcome::unknown_account, "the mesh has no account '"
+                                                                 + account->substr(0, 130)
+                                                                 + "'; write it account@node");
+  const auto subject =
+      account ? *contracts::party_named(context.mesh(), *account) : context.reader.actor();
+  bool is_author = false;
+  value_map owners;
+  if (!name.key.empty()) {
+    TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
+    owners = contracts::owners_in(*table, key);
+    // Only accounts that see the row may learn who its author is.
+    if (const auto row = get_row(context.for_checks(), name); row) {
+      const auto created = context.node.ledger.row(name.table, key);
+      is_author = created && context.rights.is_author(created->created, subject);
+    } else if (row.error().code != errc::not_found && row.error().code != errc::forbidden) {
+      return row.error();
+    } else if (owners.empty()) { // otherwise the key decides, whether the row exists or not
+      return no_such_row(*table);
+    }
+  }
+  const auto& entry = *context.rules->find_entry(name.table.substr(0, name.table.find('.')));
+  access_report report{std::string(subject.account) + "@" + std::string(subject.node),
+                       known == nullptr || known->is_active,
+                       is_author,
+                       subject.at,
+                       subject.roles ? *subject.roles : contracts::role_set(),
+                       &entry.declared,
+                       contracts::explain_access(entry, *table, subject, is_author, owners)};
+  if (subject.is_admin) report.roles.emplace(contracts::admin_role);
+  const bool is_read_only =
+      !subject.is_admin && subject.has_role(contracts::audit::auditor_role);
+  for (auto& each : report.rights)
+    each.given = each.given && report.is_active
+                 && (!is_read_only || each.right == "read" || each.right.starts_with("see "));
+  return report;
+}
+
+} // namespace tallymesh::gateway

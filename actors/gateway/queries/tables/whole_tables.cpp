@@ -1,0 +1,285 @@
+// Reads whole tables, as they were after one block, for clients that compare them with their
+// own data.
+#include "actors/gateway/queries/queries.hpp"
+#include "actors/gateway/queries/tables/hashed_tables.hpp"
+#include "actors/gateway/queries/tables/row_scan.hpp"
+#include "contracts/builtin/encryption.hpp"
+#include "contracts/comparison/comparison.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/rows/dates.hpp"
+#include "messages/encoding/encoding.hpp"
+#include "storage/ledger/ledger.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::gateway {
+
+namespace {
+
+/// Rows that a query may compare. Reading them takes about two seconds.
+constexpr std::size_t max_compared_rows = 2'000'000;
+/// Rows that are read at once. A long read would block all others while the ledger grows.
+constexpr std::size_t part_bytes = 128 * 1024;
+constexpr std::size_t min_part_rows = 100; ///< what a part counts at least
+constexpr std::size_t max_question_bytes = 1024 * 1024;
+/// A page of digests reads as much as so many pages of rows, which takes up to a second.
+constexpr std::size_t digested_pages = 16;
+
+/// The content of a cursor of digests, so that the node keeps nothing between pages.
+struct digest_position {
+  std::string table;
+  storage::table_sum_at sum;
+  std::uint64_t earlier_rows = 0; ///< of the tables before it
+};
+
+bytes encode_digest_position(const digest_position& at) {
+  return encode(contracts::make_row({{"table", at.table},
+                                     {"last", at.sum.last},
+                                     {"content", to_bytes(at.sum.content.raw)},
+                                     {"rows", static_cast<std::int64_t>(at.sum.records)},
+                                     {"earlier", static_cast<std::int64_t>(at.earlier_rows)}}));
+}
+
+/// Cursors are authenticated, so this node has encoded it.
+digest_position decode_digest_position(bytes_view encoded) {
+  const auto fields = contracts::stored_row(encoded);
+  digest_position at{contracts::text_in(fields, "table"), {}};
+  at.sum.last = *find(fields, "last")->as<bytes>();
+  std::ranges::copy(*find(fields, "content")->as<bytes>(), at.sum.content.raw.begin());
+  at.sum.records = static_cast<std::uint64_t>(contracts::number_in(fields, "rows"));
+  at.earlier_rows = static_cast<std::uint64_t>(contracts::number_in(fields, "earlier"));
+  return at;
+}
+
+std::vector<std::string> fields_in(const comparison::question& question) {
+  auto names = question.subject.fields;
+  for (const auto& [name, wanted] : question.subject.where)
+    names.push_back(name);
+  return names;
+}
+
+result<void> check_question(const comparison::question& question,
+                            const contracts::table& table) {
+  if (question.count > comparison::max_symbols || question.first > comparison::max_symbols
+      || question.wanted.size() > comparison::max_wanted)
+    return make_error(errc::too_large, "a comparison has at most 50,000 symbols and rows");
+  const auto& fields = question.subject.fields;
+  if (std::ranges::adjacent_find(fields, std::ranges::greater_equal()) != fields.end()
+      || !std::ranges::is_sorted(question.wanted))
+    return make_error(errc::malformed,
+                      "fields and fingerprints must be sorted, fields once each");
+  // Each row is compared with all of them, so there may not be more than the table has.
+  for (const auto& name : fields_in(question))
+    if (table.find_field(name) == nullptr)
+      return contracts::make_refusal(outcome::unknown_field, table.full_name + " has no field '"
+                                                                 + name.substr(0, 64) + "'");
+  for (const auto number : table.key)
+    if (!std::ranges::binary_search(fields, table.fields[number].name))
+      return make_error(errc::malformed, "the compared fields must include the key");
+  return {};
+}
+
+/// Rows are hashed with only the compared fields decrypted. Those of the answer need all.
+result<bytes> with_whole_rows(const query_context& context, const contracts::table& table,
+                              comparison::answer answer) {
+  if (table.encrypted.empty()) return encode(answer);
+  contracts::visible_rows visible(context.rights, table, answer.height);
+  for (auto& wanted : answer.rows) {
+    TALLYMESH_TRY(const auto stored, context.row_at(table, wanted.key, answer.height));
+    const auto row =
+        stored.row ? visible.encoded({wanted.key, stored.created}, *stored.row) : std::nullopt;
+    if (!row) return make_error(errc::unavailable, "a row has just been erased; compare again");
+    wanted.row = {row->begin(), row->end()};
+  }
+  return encode(answer);
+}
+
+/// Reads only the parts of the table with wanted rows.
+result<bytes> answer_from_hashes(const query_context& context, const contracts::table& table,
+                                 const comparison::question& question, block_height height,
+                                 const hashed_table& known, bytes_view binding) {
+  comparison::answer answer{height, known.all, {}, {}, {}};
+  comparison::set_sketch sketch(question.first, question.count);
+  std::vector<std::size_t> parts;
+  std::size_t part = 0;
+  for (std::size_t i = 0; i < known.rows.size(); ++i) {
+    while (part + 1 < known.parts.size() && known.parts[part + 1].first <= i)
+      ++part;
+    sketch.add(known.rows[i]);
+    if (std::ranges::binary_search(question.wanted, known.rows[i].high)
+        && (parts.empty() || parts.back() != part))
+      parts.push_back(part);
+  }
+  answer.symbols = sketch.symbols();
+  const auto hashing = context.for_fields(fields_in(question));
+  contracts::visible_rows visible(hashing.rights, table, height);
+  const row_scan scan(context, table, height);
+  comparison::responder responder(question);
+  for (const auto i : parts) {
+    if (responder.held() > context.page_bytes || !context.may_convert_more()) {
+      answer.next = context.cursor_at(known.parts[i].after, binding);
+      break;
+    }
+    TALLYMESH_TRY(const auto read, scan.read(known.parts[i].after, part_bytes));
+    for (const auto& each : read.rows)
+      if (const auto row = visible.encoded({each.key, each.created}, each.row))
+        responder.add(each.key, *row);
+  }
+  answer.rows = responder.finish(height, {}).rows;
+  return with_whole_rows(context, table, std::move(answer));
+}
+
+result<shared_bytes> add_last_change(const query_context& context, bytes_view row,
+                                     change_place place) {
+  TALLYMESH_TRY(auto last, attribute(context, place));
+  TALLYMESH_TRY(auto fields, decode<value_map>(row));
+  put(fields, changed_at_field, contracts::datetime_text(last.time_ms));
+  put(fields, changed_by_field, std::move(last.author));
+  return shared_bytes(encode(fields));
+}
+
+/// Changes with the rights of the reader, and with the keys that its node has got.
+result<digest> rights_digest(const query_context& context, const std::string& table) {
+  std::string roles(context.reader.is_admin ? contracts::admin_role : "");
+  for (const auto& each : context.reader.roles)
+    roles += "," + each;
+  if (context.reader.gets_masked_values) roles += " masked";
+  const auto* contract = context.rules->find_contract(table.substr(0, table.find('.')));
+  TALLYMESH_TRY(const auto counts, context.node.ledger.tables());
+  const auto keys = std::ranges::find(counts, contracts::encryption::keys_table,
+                                      &storage::table_count::table);
+  if (keys != counts.end()) roles += " " + std::to_string(keys->records);
+  return hash(digest_kind::request, {contract->source.raw, as_bytes(roles)});
+}
+
+/// A signature that only nodes know. Without it, someone who sees most of a table could guess
+/// the rest and check it against the digest.
+result<bytes> digest_salt(const storage::ledger& ledger, block_height height) {
+  for (; height > 0; --height) {
+    TALLYMESH_TRY(const auto stored, ledger.block(height));
+    if (stored.block->content.closes) continue; // /v1/epochs publishes its signature
+    const auto& raw = stored.block->signed_by.raw;
+    return bytes(raw.begin(), raw.end());
+  }
+  return bytes();
+}
+
+} // namespace
+
+result<table_page> read_snapshot(const query_context& context, const std::string& table,
+                                 block_height height, const std::optional<std::string>& cursor,
+                                 bool with_last_change) {
+  TALLYMESH_TRY(const auto* declared, context.readable_table(table));
+  const auto binding =
+      context.cursor_binding(*declared, "snapshot", as_bytes(std::to_string(height)));
+  TALLYMESH_TRY(auto after, context.position_of(cursor, binding));
+  table_page page{height, {}, {}};
+  contracts::visible_rows visible(context.rights, *declared, height);
+  const row_scan scan(context, *declared, height);
+  std::size_t page_bytes = 0;
+  // Pages do not end at other authors' rows: see list_rows.
+  const auto read_bytes = std::min(part_bytes, context.page_bytes);
+  for (auto reads = max_page_reads * (context.page_bytes / read_bytes);
+       reads > 0 && page_bytes < context.page_bytes && context.may_convert_more(); --reads) {
+    TALLYMESH_TRY(auto read, scan.read(after, read_bytes));
+    for (auto& each : read.rows) {
+      auto row = visible.encoded({each.key, each.created}, each.row);
+      if (!row) continue;
+      if (with_last_change) {
+        TALLYMESH_TRY(row, add_last_change(context, *row, each.last));
+      }
+      page.rows.push_back({std::move(each.key), {row->begin(), row->end()}});
+      page_bytes += row->size();
+    }
+    after = std::move(read.next);
+    if (after.empty()) break;
+  }
+  page.next = context.cursor_at(after, binding);
+  return page;
+}
+
+result<table_digests> digest_tables(const query_context& context, block_height height,
+                                    const std::optional<std::string>& cursor) {
+  const auto& ledger = context.node.ledger;
+  const auto binding = context.reader.full_name() + '\0' + "digests " + std::to_string(height);
+  digest_position at;
+  if (cursor) {
+    TALLYMESH_TRY(const auto position, context.position_of(cursor, as_bytes(binding)));
+    at = decode_digest_position(position);
+  }
+  TALLYMESH_TRY(const auto tables, ledger.tables());
+  TALLYMESH_TRY(const auto salt, digest_salt(ledger, height));
+  table_digests page{height, genesis_execution(context.node.chain),
+                     hash(digest_kind::record, salt)};
+  if (height > 0) {
+    TALLYMESH_TRY(const auto block, ledger.block(height));
+    page.execution = block.execution;
+  }
+  const auto read_bytes = std::min(part_bytes, context.page_bytes);
+  auto reads = digested_pages * (context.page_bytes / read_bytes);
+  for (const auto& table : tables) {
+    page.rows_stored += table.records;
+    if (table.table < at.table || !page.next.empty()) continue;
+    if (table.table != at.table) at = {table.table, {}, at.earlier_rows + at.sum.records};
+    for (; !at.sum.done && reads > 0; --reads)
+      TALLYMESH_CHECK(ledger.add_rows_at(table.table, height, at.sum, read_bytes));
+    if (!at.sum.done)
+      page.next = context.cursor_at(encode_digest_position(at), as_bytes(binding));
+    else if (at.sum.records > 0) // otherwise it may be newer than the block
+      page.tables.push_back(
+          {table.table, at.sum.records, hash(digest_kind::table, {salt, at.sum.content.raw})});
+  }
+  page.rows_read = at.earlier_rows + at.sum.records;
+  return page;
+}
+
+result<bytes> compare_rows(const query_context& context, const std::string& table,
+                           bytes_view encoded, hashed_tables& hashed) {
+  const auto& ledger = context.node.ledger;
+  TALLYMESH_TRY(const auto* declared, context.readable_table(table));
+  if (encoded.size() > max_question_bytes)
+    return make_error(errc::too_large, "a question has at most 1 MiB");
+  TALLYMESH_TRY(const auto question, decode<comparison::question>(encoded));
+  TALLYMESH_CHECK(check_question(question, *declared));
+  for (const auto& [field, wanted] : question.subject.where)
+    context.reader.trail->select(field + " = ?");
+  TALLYMESH_TRY(const auto head, ledger.head());
+  if (question.height > head.height)
+    return make_error(errc::malformed,
+                      "this node has no block " + std::to_string(question.height) + " yet");
+  const auto height = question.height == 0 ? head.height : question.height;
+  const auto binding =
+      context.cursor_binding(*declared, "comparison", as_bytes(std::to_string(height)));
+  const bool is_first = question.after.empty();
+  TALLYMESH_TRY(auto after, is_first ? bytes() : context.position_of(question.after, binding));
+  TALLYMESH_TRY(const auto erased_through,
+                ledger.unreadable_through()); // erasing changes the past
+  TALLYMESH_TRY(const auto rights, rights_digest(context, table));
+  const auto name = hash(digest_kind::request, {encode(question.subject), binding,
+                                                encode(erased_through), rights.raw});
+  if (const auto known = is_first && !question.wants_fingerprints ? hashed.find(name) : nullptr)
+    return answer_from_hashes(context, *declared, question, height, *known, binding);
+  const auto hashing = context.for_fields(fields_in(question));
+  contracts::visible_rows visible(hashing.rights, *declared, height);
+  const row_scan scan(context, *declared, height);
+  comparison::responder responder(question);
+  const auto seen = std::make_shared<hashed_table>();
+  std::size_t compared = 0;
+  do {
+    seen->parts.push_back({after, seen->rows.size()});
+    TALLYMESH_TRY(auto read, scan.read(after, part_bytes));
+    compared += std::max(read.rows.size(), min_part_rows);
+    for (const auto& each : read.rows)
+      if (const auto row = visible.encoded({each.key, each.created}, each.row))
+        if (const auto print = responder.add(each.key, *row)) seen->rows.push_back(*print);
+    after = std::move(read.next);
+  } while (!after.empty() && compared < max_compared_rows
+           && responder.held() < context.page_bytes && context.may_convert_more());
+  seen->all = responder.all();
+  TALLYMESH_CHECK(context.reader.trail->commit()); // later answers do not read these rows again
+  if (is_first && after.empty()) hashed.keep(name, seen);
+  return with_whole_rows(context, *declared,
+                         responder.finish(height, context.cursor_at(after, binding)));
+}
+
+} // namespace tallymesh::gateway

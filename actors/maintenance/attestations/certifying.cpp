@@ -1,0 +1,309 @@
+#include "actors/maintenance/attestations/certifying.hpp"
+
+#include "actors/maintenance/turns.hpp"
+#include "actors/runtime/log.hpp"
+#include "contracts/builtin/reconciliation.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "messages/results/consistency.hpp"
+
+#include <algorithm>
+#include <set>
+
+namespace tallymesh::maintenance {
+
+namespace {
+
+namespace reconciliation = contracts::reconciliation;
+
+/// Of one read transaction, and their number between two rests.
+constexpr std::size_t part_bytes = 128 * 1024, parts_per_turn = 32;
+constexpr std::size_t max_unsigned_orders = 4; ///< of one node, in one search
+
+constexpr std::int64_t max_hashing_ms = 250; ///< of a turn, which can wait for the archive
+constexpr std::int64_t postponed_order_ms = 10'000;
+
+bytes raw(bytes_view x) { return {x.begin(), x.end()}; }
+
+/// Computes the digests of all tables as they were after one block, a part at a time.
+class all_table_sums {
+public:
+  /// True when all tables are done.
+  result<bool> advance(const storage::ledger& ledger, block_height height) {
+    if (!tables_) {
+      TALLYMESH_TRY(const auto stored, ledger.tables());
+      tables_.emplace();
+      for (const auto& each : stored)
+        tables_->push_back({each.table, {}});
+    }
+    if (next_ < tables_->size()) {
+      auto& certified = (*tables_)[next_];
+      const auto added = ledger.add_rows_at(certified.name, height, certified.sum, part_bytes);
+      if (!added && added.error().code != errc::damaged) return added.error();
+      certified.is_damaged = !added;
+      if (certified.is_damaged)
+        spdlog::error("cannot compare {}: {}", certified.name, added.error().context);
+      if (certified.is_damaged || certified.sum.done) ++next_;
+    }
+    return next_ == tables_->size();
+  }
+
+  std::uint64_t records() const {
+    std::uint64_t all = 0;
+    for (const auto& each : *tables_)
+      all += each.sum.records;
+    return all;
+  }
+
+  /// In the form of GET /v1/digest, and salted like it with a signature that only nodes know.
+  std::string to_json(const storage::stored_block& block) const {
+    constexpr std::size_t max_listed_bytes = 60'000; // reconciliation.lua limits the text
+    const auto& salt = block.block->signed_by.raw;
+    const auto entry = [&](std::string_view name, std::uint64_t records, const digest& content,
+                           bool is_damaged) {
+      return fmt::format(R"({{"table":"{}","records":{},"digest":"{}"}},)", name, records,
+                         is_damaged ? "damaged"
+                                    : hash(digest_kind::table, {salt, content.raw}).hex());
+    };
+    std::string list;
+    storage::table_sum_at rest;
+    for (const auto& [name, sum, is_damaged] : *tables_) {
+      if (sum.records == 0 && !is_damaged) continue; // it may be newer than the block
+      if (list.size() < max_listed_bytes) {
+        list += entry(name, sum.records, sum.content, is_damaged);
+        continue;
+      }
+      rest.records += sum.records;
+      rest.content = hash(digest_kind::table, {rest.content.raw, sum.content.raw});
+    }
+    if (!rest.content.is_zero())
+      list += entry("other tables", rest.records, rest.content, false);
+    if (!list.empty()) list.pop_back();
+    return fmt::format(R"({{"height":{},"salt_digest":"{}","execution":"{}","tables":[{}]}})",
+                       block.block->content.height, hash(digest_kind::record, salt).hex(),
+                       block.execution.hex(), list);
+  }
+
+private:
+  struct table {
+    std::string name;
+    storage::table_sum_at sum;
+    bool is_damaged = false;
+  };
+  std::optional<std::vector<table>> tables_;
+  std::size_t next_ = 0;
+};
+
+class certifier {
+public:
+  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+    if (retry_at_ms_ <= node::now().monotonic_ms) {
+      retry_at_ms_.reset();
+      postponed_.clear();
+    }
+    // Work that has begun is finished, even if its order has expired meanwhile. Not so with the
+    // archive, where it can take a request for each row.
+    TALLYMESH_TRY(const auto archived, context.ledger->archived_through());
+    std::erase_if(begun_, [&](const auto& each) {
+      const auto ordered_ms = context.ledger->time_of(each.second.order_height);
+      const auto head = context.ledger->head();
+      return each.second.height < archived && ordered_ms && head
+             && *ordered_ms + reconciliation::max_order_ms < head->time_ms;
+    });
+    std::vector<order> open;
+    for (const auto& [id, begun] : begun_)
+      open.push_back({.id = id, .node = begun.node});
+    const auto rules = context.in_force.look();
+    for (const auto& node : rules->mesh().nodes)
+      TALLYMESH_CHECK(add_unsigned_orders(context, *rules, node.name, open));
+    TALLYMESH_CHECK(forget_statements(context, *rules));
+    std::erase_if(open, [&](const order& each) {
+      return statements_.contains(each.id) || postponed_.contains(each.id);
+    });
+    if (!open.empty()) {
+      const auto& next = turns_.next(open, [](const order& each) { return each.node; });
+      const auto done = continue_with(context, begun_.try_emplace(next.id, next).first->second);
+      if (!done && !storage::is_archived(done.error())) return done.error();
+      if (!done) { // It must not hold up other orders.
+        begun_.erase(next.id);
+        postponed_.insert(next.id);
+        if (!retry_at_ms_) retry_at_ms_ = node::now().monotonic_ms + postponed_order_ms;
+      }
+    }
+    is_unfinished_ = open.size() > 1 || !begun_.empty();
+    std::vector<owed> all;
+    for (const auto& [id, statement] : statements_)
+      if (all.size() < limit) all.push_back(statement.operation);
+    return all;
+  }
+  bool is_unfinished() const { return is_unfinished_; }
+  /// Not a time that has passed, because the duty does not run while the node catches up.
+  std::optional<std::int64_t> resume_at_ms() const {
+    return retry_at_ms_ > node::now().monotonic_ms ? retry_at_ms_ : std::nullopt;
+  }
+
+private:
+  struct order {
+    std::string id, node, table;
+    block_height height = 0, order_height = 0;
+    bytes salt;
+    credentials signer;
+    storage::table_sum_at sum;
+    std::string prefix;
+    contracts::key_range keys; ///< that begin with `prefix`
+    all_table_sums all = {};   ///< if all tables are ordered
+  };
+
+  struct signed_statement {
+    owed operation;
+    std::int64_t signed_ms = 0; ///< by the time of the chain
+  };
+
+  static result<bool> has_signed(const node::context& context,
+                                 const contracts::contract_set& rules, const std::string& id) {
+    const auto* signatures = rules.find_table(reconciliation::signatures_table);
+    TALLYMESH_INVARIANT(signatures != nullptr);
+    const auto own = contracts::key_of(*signatures, value_list{id, context.config.node});
+    TALLYMESH_INVARIANT(own.has_value());
+    TALLYMESH_TRY(const auto signature, context.ledger->row(signatures->full_name, *own));
+    return signature.row.has_value();
+  }
+
+  /// Those that are on the chain, or could not get there in the time that an order has.
+  result<void> forget_statements(const node::context& context,
+                                 const contracts::contract_set& rules) {
+    TALLYMESH_TRY(const auto head, context.ledger->head());
+    for (auto at = statements_.begin(); at != statements_.end();) {
+      TALLYMESH_TRY(const bool is_stored, has_signed(context, rules, at->first));
+      const bool has_expired =
+          at->second.signed_ms + reconciliation::max_order_ms < head.time_ms;
+      at = is_stored || has_expired ? statements_.erase(at) : std::next(at);
+    }
+    return {};
+  }
+
+  /// Adds orders of this node, the oldest first.
+  result<void> add_unsigned_orders(const node::context& context,
+                                   const contracts::contract_set& rules,
+                                   const std::string& node, std::vector<order>& into) {
+    const auto* orders = rules.find_table(reconciliation::certificates_table);
+    TALLYMESH_INVARIANT(orders != nullptr);
+    const auto& ledger = *context.ledger;
+    TALLYMESH_TRY(const auto head, ledger.head());
+    auto& from_ms = from_ms_[node];
+    from_ms = std::max(from_ms, head.time_ms - reconciliation::max_order_ms);
+    const auto index_key = [&](std::int64_t ordered_ms) {
+      return contracts::encode_key(*orders, orders->indexes[reconciliation::by_node],
+                                   value_list{node, ordered_ms});
+    };
+    std::vector<bytes> keys; // the contract limits the orders of an hour
+    TALLYMESH_CHECK(ledger.walk_entries(orders->full_name, reconciliation::by_node,
+                                        {index_key(from_ms), index_key(INT64_MAX), false},
+                                        [&](bytes_view, bytes_view key) {
+                                          keys.push_back(raw(key));
+                                          return true;
+                                        }));
+    std::size_t found = 0;
+    for (const auto& key : keys) {
+      TALLYMESH_TRY(const auto stored_order, ledger.row(orders->full_name, key));
+      TALLYMESH_INVARIANT(stored_order.row.has_value()); // orders are never deleted
+      const auto row = contracts::stored_row(*stored_order.row);
+      const auto& id = contracts::text_in(row, "id");
+      // All older ones are signed, so the next search starts here.
+      if (found == 0) from_ms = contracts::number_in(row, "ordered_ms");
+      TALLYMESH_TRY(const bool is_signed, has_signed(context, rules, id));
+      if (is_signed) continue;
+      const auto* key_prefix = find(row, "key_prefix");
+      into.push_back({id,
+                      node,
+                      contracts::text_in(row, "subject"),
+                      static_cast<block_height>(contracts::number_in(row, "height")),
+                      stored_order.created.height,
+                      *find(row, "salt")->as<bytes>(),
+                      signer_for(context, row),
+                      {},
+                      contracts::text_in(row, "prefix"),
+                      contracts::keys_with(key_prefix ? *key_prefix->as<bytes>() : bytes())});
+      if (++found == max_unsigned_orders + postponed_.size()) break;
+    }
+    return {};
+  }
+
+  result<void> continue_with(const node::context& context, order& next_order) {
+    const bool covers_all = next_order.table == reconciliation::all_tables;
+    const auto end_ms = node::now().monotonic_ms + max_hashing_ms;
+    for (std::size_t i = 0;
+         i < parts_per_turn && !next_order.sum.done && node::now().monotonic_ms < end_ms; ++i) {
+      context.certified_bytes += part_bytes;
+      if (covers_all) {
+        TALLYMESH_TRY(next_order.sum.done,
+                      next_order.all.advance(*context.ledger, next_order.height));
+      } else {
+        TALLYMESH_CHECK(context.ledger->add_rows_at(
+            next_order.table, next_order.height, next_order.sum, part_bytes,
+            {next_order.keys.from, next_order.keys.to}));
+      }
+    }
+    if (!next_order.sum.done) return {};
+    TALLYMESH_TRY(const auto block, context.ledger->block(next_order.height));
+    // Not that of `block`: the account chooses this one, and handovers publish some signatures.
+    TALLYMESH_TRY(const auto ordered_in, context.ledger->block(next_order.order_height));
+    const auto& secret = ordered_in.block->signed_by;
+    const auto salt_digest = hash(digest_kind::record, secret.raw);
+    const auto digests = covers_all
+                             ? next_order.all.to_json(block)
+                             : fmt::format(R"({{"salt_digest":"{}"}})", salt_digest.hex());
+    if (covers_all) {
+      next_order.sum.records = next_order.all.records();
+      next_order.sum.content = hash(digest_kind::table, as_bytes(digests));
+    }
+    const certified_table certified{
+        next_order.table,
+        next_order.height,
+        block.block->id,
+        block.block->content.time_ms,
+        next_order.sum.records,
+        salted_content(secret, next_order.id, next_order.salt, next_order.sum.content),
+        next_order.id,
+        next_order.order_height,
+        salt_digest,
+        next_order.prefix};
+    owed statement{
+        .contract = "reconciliation",
+        .action = "attest",
+        .arguments = contracts::make_row(
+            {{"id", next_order.id},
+             {"digests", digests},
+             {"records", static_cast<std::int64_t>(certified.records)},
+             {"content", raw(certified.content.raw)},
+             {"signature", raw(attest(next_order.signer, certified).signed_by.raw)}}),
+        .purpose = "certificate " + next_order.id};
+    TALLYMESH_TRY(const auto head, context.ledger->head());
+    statements_.emplace(next_order.id, signed_statement{std::move(statement), head.time_ms});
+    begun_.erase(std::string(next_order.id));
+    return {};
+  }
+
+  /// By node. All its older orders are signed or too old.
+  std::map<std::string, std::int64_t> from_ms_;
+  turns turns_;
+  std::set<std::string> postponed_;         ///< orders that the archive has failed
+  std::optional<std::int64_t> retry_at_ms_; ///< of these; monotonic
+  bool is_unfinished_ = false;
+  std::map<std::string, order> begun_;                 ///< their digests are being computed
+  std::map<std::string, signed_statement> statements_; ///< signed, and not on the chain yet
+};
+
+} // namespace
+
+duty certifying() {
+  const auto state = std::make_shared<certifier>();
+  return {.name = "certificates of consistency",
+          .tables = {std::string(reconciliation::certificates_table)},
+          .look = [state](const node::context& context,
+                          std::size_t limit) { return state->look(context, limit); },
+          .is_unfinished = [state] { return state->is_unfinished(); },
+          .resume_at_ms = [state] { return state->resume_at_ms(); },
+          .rests = true};
+}
+
+} // namespace tallymesh::maintenance

@@ -1,0 +1,73 @@
+#include "actors/maintenance/proposals/advance_changes.hpp"
+
+#include "actors/runtime/tables/ledger_tables.hpp"
+#include "contracts/builtin/mesh/misfits.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/change_steps.hpp"
+#include "contracts/execution/engine.hpp"
+
+namespace tallymesh::maintenance {
+
+/// A write to any table can resolve a misfit, for example by adding the row that it refers to.
+static constexpr std::int64_t misfit_check_interval_ms = 1000;
+
+/// Tries the step without storing it, so that a change that waits adds nothing to the chain.
+static result<bool> has_resolved_misfits(const node::context& context,
+                                         const contracts::contract_set& rules,
+                                         const value_map& progress) {
+  bool has_resolved = false;
+  TALLYMESH_CHECK(context.ledger->look([&](const storage::ledger_view& seen) {
+    const contract_executor::view_tables below(
+        seen, [](const error& why) { node::end_process(why, "ledger"); });
+    contracts::overlay over;
+    over.begin_block(UINT64_MAX);
+    contracts::engine code;
+    contracts::transaction tx(rules, over, below, {});
+    tx.set_code_runner(&code);
+    const auto left = contracts::lifecycle::recheck_misfits(tx, progress);
+    has_resolved = left && left->has_changed;
+  }));
+  return has_resolved;
+}
+
+static result<std::vector<owed>> next_steps(const node::context& context, std::size_t limit,
+                                            std::optional<std::int64_t>& resume_at_ms) {
+  resume_at_ms.reset();
+  if (limit == 0) return std::vector<owed>();
+  const auto rules = context.in_force.look();
+  const auto& progress = *rules->find_table(contracts::progress_table);
+  std::vector<owed> all;
+  TALLYMESH_TRY(const auto changes, context.ledger->rows("mesh.changes", {}, limit));
+  for (const auto& each : changes) {
+    const std::string id(contracts::row_view(each.row).text("proposal"));
+    TALLYMESH_TRY(const auto stored,
+                  context.ledger->row(progress.full_name, *contracts::key_of(progress, {id})));
+    const auto state = contracts::stored_row(*stored.row);
+    if (contracts::text_in(state, "phase") == contracts::lifecycle::waiting_phase) {
+      TALLYMESH_TRY(const bool is_due, has_resolved_misfits(context, *rules, state));
+      resume_at_ms = node::now().monotonic_ms + misfit_check_interval_ms;
+      if (!is_due) continue;
+    }
+    const auto step = contracts::number_in(state, "step");
+    // Another epoch can have another quorum, so the voters ask again.
+    all.push_back({"mesh", "advance", contracts::make_row({{"proposal", id}, {"step", step}}),
+                   id + " step " + std::to_string(step) + " epoch "
+                       + std::to_string(context.epoch()->members.epoch)});
+  }
+  return all;
+}
+
+duty advance_changes() {
+  const auto resume_at_ms = std::make_shared<std::optional<std::int64_t>>();
+  return {.name = "changes of contracts",
+          .tables = {std::string(contracts::progress_table)},
+          .look =
+              [resume_at_ms](const node::context& context, std::size_t limit) {
+                return next_steps(context, limit, *resume_at_ms);
+              },
+          .resume_at_ms = [resume_at_ms] { return *resume_at_ms; },
+          .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },
+          .has_local_work = true}; // so that a former voter stops checking
+}
+
+} // namespace tallymesh::maintenance

@@ -1,0 +1,37 @@
+// What this node found in each proposed contract, from when it looks at it until the chain has
+// its verdict. Each is looked at once, or a few times if the process ends meanwhile.
+// Owned by the duty `verify_proposals`; one thread.
+#pragma once
+
+#include "actors/machines/maintenance/machine.hpp"
+#include "actors/maintenance/proposals/begun_verifications.hpp"
+#include "actors/maintenance/proposals/verification.hpp"
+#include "actors/maintenance/turns.hpp"
+#include "contracts/builtin/mesh/lifecycle.hpp"
+
+namespace tallymesh::maintenance {
+
+class candidates {
+public:
+  using waiting = contracts::lifecycle::waiting_proposal;
+  using look_at = std::function<findings(const waiting&)>; ///< verifies one proposal
+
+  candidates(begun_verifications begun, look_at look)
+      : begun_(std::move(begun)), look_(std::move(look)) {}
+
+  /// The verdicts on those that wait for this node's, in their order, as far as they were
+  /// looked at; looks at one more, in turns between the proposing nodes. It is called again
+  /// when a verdict is on the chain. Errors: storage.
+  result<std::vector<owed>> verdicts_on(const std::vector<waiting>& open);
+
+private:
+  result<findings> found_in(const waiting& x);
+  result<void> forget_others(const std::vector<waiting>& open);
+
+  begun_verifications begun_;
+  look_at look_;
+  turns turns_;
+  std::map<std::string, findings> found_; ///< by proposal
+};
+
+} // namespace tallymesh::maintenance

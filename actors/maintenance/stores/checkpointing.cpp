@@ -1,0 +1,176 @@
+#include "actors/maintenance/stores/checkpointing.hpp"
+
+#include "actors/runtime/log.hpp"
+#include "contracts/builtin/mesh/checkpoints.hpp"
+#include "contracts/execution/members.hpp"
+#include "storage/checkpoints/checkpoint_store.hpp"
+
+namespace tallymesh::maintenance {
+
+namespace {
+
+namespace checkpoints = contracts::checkpoints;
+
+constexpr std::int64_t checkpoint_turn_ms = 100;
+
+/// The row of mesh.checkpoints.
+result<value_map> checkpoint_row(const node::context& context, block_height height) {
+  const auto& table = *context.executor.base()->find_table(checkpoints::checkpoints_table);
+  const value_list key{value(static_cast<std::int64_t>(height))};
+  TALLYMESH_TRY(const auto stored,
+                context.ledger->row(table.full_name, *contracts::key_of(table, key)));
+  return contracts::stored_row(stored.row.value());
+}
+
+/// The checkpoints that still matter: from the older of the two newest certified ones on.
+struct recent_checkpoints {
+  struct entry {
+    checkpoint_id own;
+    std::optional<digest> certified;
+  };
+  std::vector<entry> entries; ///< the newest first
+  std::size_t certified = 0;
+
+  static result<recent_checkpoints> read(const node::context& context) {
+    TALLYMESH_TRY(const auto stored,
+                  storage::checkpoint_store(*context.ledger, *context.batches).list());
+    recent_checkpoints recent;
+    for (auto each = stored.rbegin();
+         each != stored.rend() && recent.certified < max_served_checkpoints; ++each) {
+      TALLYMESH_TRY(const auto row, checkpoint_row(context, each->height));
+      auto& added = recent.entries.emplace_back(entry{*each, {}});
+      if (find(row, "digest") == nullptr) continue;
+      added.certified = contracts::raw_in<digest>(row, "digest");
+      ++recent.certified;
+    }
+    return recent;
+  }
+
+  /// S39.5.
+  void publish(node::context& context) const {
+    std::vector<checkpoint_id> served;
+    block_height differing = 0;
+    for (const auto& [own, state] : entries) {
+      if (!state || own.chunks == 0) continue;
+      if (*state == own.state)
+        served.insert(served.begin(), own);
+      else if (served.empty())
+        differing = std::max(differing, own.height);
+    }
+    context.served_checkpoints.set(std::move(served));
+    if (context.differing_checkpoint.exchange(differing) < differing)
+      spdlog::error("this node's state at height {} differs from the checkpoint that a quorum "
+                    "has certified; see `why`",
+                    differing);
+  }
+};
+
+class checkpointer {
+public:
+  explicit checkpointer(node::context& context)
+      : context_(context), store_(*context.ledger, *context.batches) {}
+
+  result<std::vector<owed>> look(const node::context&, std::size_t limit) {
+    is_unfinished_ = false;
+    due_ms_ = INT64_MAX;
+    TALLYMESH_TRY(auto recent, recent_checkpoints::read(context_));
+    // A node that catches up would hash checkpoints that are long out of date.
+    if (!context_.registry.look().consensus.catching_up) {
+      TALLYMESH_CHECK(work(recent));
+      TALLYMESH_TRY(recent, recent_checkpoints::read(context_));
+    }
+    recent.publish(context_);
+    std::vector<owed> due;
+    if (limit == 0) return due;
+    const auto epoch = " epoch " + std::to_string(context_.epoch()->members.epoch);
+    for (const auto& [own, certified] : recent.entries) {
+      if (certified) break;
+      if (own.chunks == 0) continue;
+      due.push_back({"mesh", "confirm_checkpoint",
+                     contracts::make_row({{"height", static_cast<std::int64_t>(own.height)},
+                                          {"digest", contracts::raw_value(own.state)}}),
+                     "checkpoint " + std::to_string(own.height) + epoch});
+      break;
+    }
+    const auto last = recent.entries.empty() ? 0 : recent.entries.front().own.height;
+    TALLYMESH_TRY(const bool is_due, is_next_due(last));
+    if (is_due)
+      due.push_back({"mesh", "checkpoint", {}, "after " + std::to_string(last) + epoch});
+    return due;
+  }
+  bool is_unfinished() const { return is_unfinished_; }
+  /// An idle mesh needs no checkpoint, so blocks tell the time.
+  bool has_work_in(const execution& block) const {
+    return block.time_ms >= due_ms_ || block.height == 1;
+  }
+
+private:
+  result<bool> is_next_due(block_height last) {
+    TALLYMESH_TRY(const auto head, context_.ledger->head());
+    if (head.height == 0) return false;
+    TALLYMESH_TRY(const auto last_ms,
+                  context_.ledger->time_of(std::max<block_height>(last, 1)));
+    if (head.time_ms < last_ms + checkpoints::interval_ms) {
+      due_ms_ = last_ms + checkpoints::interval_ms;
+      return false;
+    }
+    TALLYMESH_TRY(const auto changing, context_.ledger->rows("mesh.changes", {}, 1));
+    return changing.empty();
+  }
+
+  /// The newest one, unless it is void (S39.1), and those that are certified. 0: none.
+  result<block_height> next_to_hash(const recent_checkpoints& recent) const {
+    for (const auto& [own, certified] : recent.entries) // so that one of them gets finished
+      if (own.height == hashing_ && own.chunks == 0) return hashing_;
+    for (const auto& each : recent.entries) {
+      if (each.own.chunks > 0 || (!each.certified && &each != &recent.entries.front()))
+        continue;
+      TALLYMESH_TRY(const auto changing,
+                    context_.ledger->rows_at("mesh.changes", each.own.height, {}, SIZE_MAX));
+      if (changing.rows.empty()) return each.own.height;
+    }
+    return 0;
+  }
+
+  result<void> work(const recent_checkpoints& recent) {
+    TALLYMESH_TRY(hashing_, next_to_hash(recent));
+    if (hashing_ == 0 && recent.certified < max_served_checkpoints) return {};
+    const auto end_ms = node::now().monotonic_ms + checkpoint_turn_ms;
+    bool is_done = false;
+    do {
+      TALLYMESH_TRY(is_done, hashing_ != 0
+                                 ? store_.hash_next(hashing_)
+                                 : store_.prune_next(recent.entries.back().own.height));
+    } while (!is_done && node::now().monotonic_ms < end_ms);
+    is_unfinished_ = !is_done || hashing_ != 0;
+    return {};
+  }
+
+  node::context& context_;
+  storage::checkpoint_store store_;
+  block_height hashing_ = 0;
+  std::int64_t due_ms_ = INT64_MAX; ///< block time of the next checkpoint, until it is due
+  bool is_unfinished_ = false;
+};
+
+} // namespace
+
+result<void> publish_checkpoints(node::context& context) {
+  TALLYMESH_TRY(const auto recent, recent_checkpoints::read(context));
+  recent.publish(context);
+  return {};
+}
+
+duty checkpointing(node::context& context) {
+  const auto state = std::make_shared<checkpointer>(context);
+  return {.name = "checkpoints",
+          .tables = {std::string(checkpoints::checkpoints_table), "mesh.changes"},
+          .look = std::bind_front(&checkpointer::look, state),
+          .is_unfinished = std::bind_front(&checkpointer::is_unfinished, state),
+          .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },
+          .has_local_work = true,
+          .rests = true,
+          .has_work_in = std::bind_front(&checkpointer::has_work_in, state)};
+}
+
+} // namespace tallymesh::maintenance

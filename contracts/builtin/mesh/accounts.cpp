@@ -1,0 +1,183 @@
+#include "contracts/builtin/mesh/accounts.hpp"
+
+#include "contracts/execution/members.hpp"
+#include "messages/base/unicode.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::contracts::accounts {
+
+namespace {
+
+constexpr std::pair<const char*, std::optional<std::uint64_t> account_limits::*>
+    limit_fields[] = {{"bytes_per_day", &account_limits::bytes_per_day},
+                      {"gas_per_second", &account_limits::gas_per_second}};
+
+refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
+
+/// The node whose accounts the author may change.
+result<node_index, refusal> own_node(const transaction& tx) {
+  const auto& mesh = tx.rules().mesh();
+  const auto& actor = tx.facts().author;
+  const auto home = mesh.index_of(actor.node);
+  const auto* author = home ? mesh.find_account(*home, actor.account) : nullptr;
+  if (author == nullptr || !author->is_admin) return refuse(outcome::forbidden, "accounts");
+  return *home;
+}
+
+std::optional<bool> flag_in(const value_map& arguments, std::string_view name) {
+  const auto* found = find(arguments, name);
+  if (found == nullptr || found->is_null()) return std::nullopt;
+  return *found->as<bool>();
+}
+
+std::optional<public_key> key_in(const value_map& arguments) {
+  if (find(arguments, "key") == nullptr) return std::nullopt;
+  return raw_in<public_key>(arguments, "key");
+}
+
+std::span<const value> list_in(const value_map& arguments, std::string_view name) {
+  const auto* found = find(arguments, name);
+  return found == nullptr ? std::span<const value>() : *found->as<value_list>();
+}
+
+result<void, refusal> grant(account& account, std::span<const value> roles) {
+  for (const auto& each : roles) {
+    const auto role = each.to_text();
+    if (!is_name(role) || role == admin_role) return refused("bad_role");
+    account.roles.insert(role);
+  }
+  if (account.roles.size() > max_roles) return refused("too_many_roles");
+  return {};
+}
+
+/// Null if there are none, which removes the former value.
+value names_value(const std::set<std::string, std::less<>>& names) {
+  std::string text;
+  for (const auto& each : names)
+    text += (text.empty() ? "" : ", ") + each;
+  return text.empty() ? value() : value(std::move(text));
+}
+
+bool has_administrator(const account_map& accounts) {
+  return std::any_of(accounts.begin(), accounts.end(), [](const auto& each) {
+    return each.second.is_admin && each.second.is_active;
+  });
+}
+
+/// With an at sign, it could be mistaken for the name of an account.
+bool is_display_name(std::string_view text) {
+  if (text.starts_with(' ') || text.ends_with(' ')) return false;
+  while (!text.empty()) {
+    const auto [code, size] = first_code_point(text);
+    if (size == 0 || is_unsafe(code) || code == '@' || code == 0xFE6B || code == 0xFF20)
+      return false;
+    text.remove_prefix(size);
+  }
+  return true;
+}
+
+/// In force from the next operation on.
+result<void, refusal> store(transaction& tx, node_index home, const std::string& name,
+                            account account) {
+  auto mesh = tx.rules().mesh();
+  auto copied = mesh.nodes[home].accounts->size();
+  for (const auto& [other, each] : *mesh.nodes[home].accounts)
+    copied += each.admitted.size() + each.roles.size();
+  TALLYMESH_CHECK(tx.charge(copying_gas(mesh) + prices.visited * copied));
+  auto row = make_row({{"active", account.is_active},
+                       {"admin", account.is_admin},
+                       {"name", name},
+                       {"node", mesh.nodes[home].name}});
+  put(row, "admitted", names_value(account.admitted));
+  put(row, "roles", names_value(account.roles));
+  put(row, "key",
+      account.key ? value(bytes(account.key->raw.begin(), account.key->raw.end())) : value());
+  for (const auto& [field, limit] : limit_fields) {
+    const auto amount = account.limits.*limit;
+    put(row, field, amount ? value(static_cast<std::int64_t>(*amount)) : value());
+  }
+  TALLYMESH_CHECK(tx.put("mesh.accounts", row));
+  mesh.put_account(home, name, std::move(account));
+  if (!has_administrator(*mesh.nodes[home].accounts)) return refused("last_administrator");
+  return set_mesh(tx, std::move(mesh));
+}
+
+} // namespace
+
+result<void, refusal> add_first(transaction& tx, node_index home) {
+  account first;
+  first.is_admin = true;
+  return store(tx, home, "admin", std::move(first));
+}
+
+result<void, refusal> add(transaction& tx, const value_map& arguments) {
+  TALLYMESH_TRY(const auto home, own_node(tx));
+  const auto& mesh = tx.rules().mesh();
+  const auto& name = text_in(arguments, "name");
+  if (!is_name(name)) return refused("bad_name");
+  if (mesh.find_account(home, name) != nullptr) return refused("name_taken");
+  if (mesh.nodes[home].accounts->size() >= max_per_node) return refused("too_many_accounts");
+  account account;
+  account.key = key_in(arguments);
+  account.is_admin = flag_in(arguments, "admin").value_or(false);
+  TALLYMESH_CHECK(grant(account, list_in(arguments, "roles")));
+  return store(tx, home, name, std::move(account));
+}
+
+result<void, refusal> change(transaction& tx, const value_map& arguments) {
+  TALLYMESH_TRY(const auto home, own_node(tx));
+  const auto& mesh = tx.rules().mesh();
+  const auto& name = text_in(arguments, "name");
+  const auto at = mesh.nodes[home].accounts->find(name);
+  if (at == mesh.nodes[home].accounts->end()) return refuse(outcome::not_found, name);
+  auto next = at->second;
+  next.is_admin = flag_in(arguments, "admin").value_or(next.is_admin);
+  next.is_active = flag_in(arguments, "active").value_or(next.is_active);
+  if (const auto key = key_in(arguments)) next.key = key;
+  if (const auto& node = text_in(arguments, "admit"); !node.empty()) {
+    const auto other = mesh.index_of(node);
+    if (!is_present(mesh, node) || other == home) return refused("unknown_node");
+    if (!next.key) return refused("no_key");
+    next.admitted.insert(node);
+  }
+  next.admitted.erase(text_in(arguments, "dismiss"));
+  for (const auto& each : list_in(arguments, "revoke"))
+    if (next.roles.erase(each.to_text()) == 0) return refused("no_such_role");
+  TALLYMESH_CHECK(grant(next, list_in(arguments, "grant")));
+  for (const auto& [field, limit] : limit_fields) {
+    if (find(arguments, field) == nullptr) continue;
+    next.limits.*limit = number_in(arguments, field);
+    if (next.limits.*limit == 0u) (next.limits.*limit).reset();
+  }
+  return store(tx, home, name, std::move(next));
+}
+
+result<void, refusal> void_token(transaction& tx, const value_map& arguments) {
+  const auto& author = tx.facts().author;
+  if (author.account != node_account) return refuse(outcome::forbidden, "void_token");
+  auto row = arguments;
+  put(row, "node", std::string(author.node));
+  return tx.put(void_tokens_table, row);
+}
+
+result<void, refusal> set_display_name(transaction& tx, const value_map& arguments) {
+  constexpr std::string_view names_table = "mesh.display_names";
+  TALLYMESH_TRY(const auto home, own_node(tx));
+  const auto& mesh = tx.rules().mesh();
+  const auto& node = mesh.nodes[home].name;
+  auto name = text_in(arguments, "name");
+  if (name.empty()) name = node_account;
+  if (mesh.find_account(home, name) == nullptr) return refuse(outcome::not_found, name);
+  const auto& text = text_in(arguments, "display_name");
+  if (!is_display_name(text)) return refused("bad_display_name");
+  if (!text.empty())
+    return tx.put(names_table,
+                  make_row({{"account", name}, {"display_name", text}, {"node", node}}));
+  const value_list key{node, name};
+  TALLYMESH_TRY(const auto present, tx.get(names_table, key));
+  if (!present) return refuse(outcome::no_change, "");
+  return tx.remove(names_table, key);
+}
+
+} // namespace tallymesh::contracts::accounts

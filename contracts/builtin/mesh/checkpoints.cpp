@@ -1,0 +1,73 @@
+#include "contracts/builtin/mesh/checkpoints.hpp"
+
+#include "contracts/execution/floors.hpp"
+#include "contracts/execution/members.hpp"
+
+namespace tallymesh::contracts::checkpoints {
+
+bool is_by_voter(const transaction& tx) {
+  const auto& facts = tx.facts();
+  return facts.author.account == node_account && is_voter(tx.rules().mesh(), facts.author.node);
+}
+
+/// Those that began after `since_ms`, and the one before them; the newest first.
+static result<std::vector<value_map>, refusal> begun_since(transaction& tx,
+                                                           std::int64_t since_ms) {
+  for (std::size_t limit = 8;; limit *= 4) {
+    TALLYMESH_TRY(auto rows, tx.range(checkpoints_table, {}, limit, true));
+    const auto older = std::ranges::find_if(
+        rows, [&](const value_map& row) { return number_in(row, "time_ms") <= since_ms; });
+    if (older == rows.end() && rows.size() == limit) continue;
+    if (older != rows.end()) rows.erase(older + 1, rows.end());
+    return rows;
+  }
+}
+
+result<void, refusal> begin(transaction& tx) {
+  const auto& facts = tx.facts();
+  const bool is_ordered =
+      facts.author.is_admin && is_voter(tx.rules().mesh(), facts.author.node);
+  if (!is_ordered && !is_by_voter(tx)) return refuse(outcome::forbidden, "checkpoint");
+  const auto forgotten_ms = facts.time_ms - id_days * day_ms;
+  TALLYMESH_TRY(const auto earlier, begun_since(tx, forgotten_ms));
+  const auto height = static_cast<std::int64_t>(facts.height);
+  for (const auto& each : earlier) { // S39.1
+    if (number_in(each, "time_ms") <= facts.time_ms - interval_ms) break;
+    if (!is_ordered || number_in(each, "height") == height) return {};
+    if (text_in(each, "ordered_by") == facts.author.node)
+      return refuse(outcome::refused_by_contract, "too_often");
+  }
+  TALLYMESH_TRY(const auto changing, tx.range("mesh.changes", {}, 1));
+  if (!changing.empty()) return refuse(outcome::wrong_state, "changes");
+  if (!earlier.empty() && number_in(earlier.back(), "time_ms") <= forgotten_ms) // S42.1
+    TALLYMESH_CHECK(
+        tx.put(horizon_table,
+               make_row({{"name", "ids"}, {"height", number_in(earlier.back(), "height")}})));
+  return tx.put(
+      checkpoints_table,
+      make_row({{"height", height},
+                {"time_ms", facts.time_ms},
+                {"ordered_by", is_ordered ? value(std::string(facts.author.node)) : value()}}));
+}
+
+result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
+  if (!is_by_voter(tx)) return refuse(outcome::forbidden, "confirm_checkpoint");
+  const auto &height = *find(arguments, "height"), &state = *find(arguments, "digest");
+  const value node(std::string(tx.facts().author.node));
+  TALLYMESH_TRY(const auto checkpoint, tx.get(checkpoints_table, {height}));
+  if (!checkpoint) return refuse(outcome::not_found, "checkpoints");
+  TALLYMESH_TRY(const auto own, tx.get(votes_table, {height, node}));
+  if (own || find(*checkpoint, "digest") != nullptr) return {};
+  TALLYMESH_CHECK(
+      tx.put(votes_table, make_row({{"height", height}, {"node", node}, {"digest", state}})));
+  TALLYMESH_TRY(const auto votes, tx.range(votes_table, {height}, limits::max_members));
+  TALLYMESH_CHECK(tx.charge_node_searches(votes.size() + 1));
+  const auto& mesh = tx.rules().mesh();
+  const auto equal = std::ranges::count_if(votes, [&](const value_map& vote) {
+    return *find(vote, "digest") == state && is_voter(mesh, text_in(vote, "node"));
+  });
+  if (static_cast<std::size_t>(equal) < mesh.quorum()) return {}; // S39.4
+  return tx.put(checkpoints_table, make_row({{"height", height}, {"digest", state}}));
+}
+
+} // namespace tallymesh::contracts::checkpoints

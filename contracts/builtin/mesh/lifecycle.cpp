@@ -1,0 +1,854 @@
+#include "contracts/builtin/mesh/lifecycle.hpp"
+
+#include "contracts/builtin/mesh/accounts.hpp"
+#include "contracts/builtin/mesh/checkpoints.hpp"
+#include "contracts/builtin/mesh/membership.hpp"
+#include "contracts/builtin/mesh/misfits.hpp"
+#include "contracts/builtin/mesh/retention.hpp"
+#include "contracts/builtin/row_id.hpp"
+#include "contracts/builtin/sources.hpp"
+#include "contracts/execution/activation.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/change_steps.hpp"
+#include "contracts/execution/rules_in_force.hpp"
+#include "contracts/lua/loading/reading.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::contracts::lifecycle {
+
+namespace {
+
+refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
+
+bool flag_in(const value_map& row, std::string_view field) {
+  const auto* found = find(row, field);
+  return found != nullptr && *found->as<bool>();
+}
+
+value digest_value(const digest& x) { return bytes(x.raw.begin(), x.raw.end()); }
+std::int64_t signed_height(const transaction& tx) {
+  return static_cast<std::int64_t>(tx.facts().height);
+}
+
+value or_null(const value_map& row, std::string_view field) {
+  const auto* found = find(row, field);
+  return found == nullptr ? value() : *found;
+}
+
+// --- rules
+
+/// The threshold of a rule; 0 means a quorum.
+std::size_t threshold(const mesh_facts& mesh, std::int64_t asked) {
+  const auto min_approvals = mesh.faulty() + 1;
+  return asked == 0 ? mesh.quorum() : std::max(min_approvals, static_cast<std::size_t>(asked));
+}
+
+result<void, refusal> check_party(transaction& tx, std::string_view grantees) {
+  TALLYMESH_CHECK(tx.charge(names_gas(grantees)));
+  if (!is_named(grantees, tx.facts().author, tx.rules().mesh()))
+    return refuse(outcome::forbidden, "mesh");
+  return {};
+}
+
+// --- proposing
+
+result<void, refusal> check_proposer(transaction& tx, std::string_view contract) {
+  TALLYMESH_TRY(const auto rules, rules_for(tx, contract));
+  return check_party(tx, rules.propose);
+}
+
+result<std::optional<value_map>, refusal> row_of(transaction& tx, std::string_view table,
+                                                 value key) {
+  return tx.get(table, value_list{std::move(key)});
+}
+
+/// Expired proposals are not closed by a timer, but by the next operation that reads them.
+bool has_expired(const transaction& tx, const value_map& proposal) {
+  return tx.facts().time_ms > number_in(proposal, "until_ms");
+}
+
+bool is_open(const value_map& proposal) {
+  const auto& state = text_in(proposal, "state");
+  return state == "verifying" || state == "voting";
+}
+
+bool is_activating(const value_map& proposal) {
+  return text_in(proposal, "state") == "activating";
+}
+
+/// How a proposal ended. Only codes and names, which all program versions write alike.
+struct decision {
+  std::string_view state; ///< accepted, refused or withdrawn
+  std::string code;
+  activation_refusal about = {};
+  std::string node = {};
+};
+
+result<void, refusal> close(transaction& tx, const value_map& proposal, decision decision) {
+  const auto if_any = [](std::string text, std::size_t max_bytes) {
+    return text.empty() ? value() : value(clipped(std::move(text), max_bytes));
+  };
+  if (auto& about = decision.about; about.row_key) {
+    TALLYMESH_CHECK(record_misfits(tx, text_in(proposal, "id"), {about}));
+    if (!may_read(*tx.rules().find_table(about.table), the_public)) about.row.clear();
+  }
+  TALLYMESH_CHECK(
+      tx.put("mesh.proposals",
+             make_row({{"decided_height", signed_height(tx)},
+                       {"id", text_in(proposal, "id")},
+                       {"outcome", std::move(decision.code)},
+                       {"outcome_cause", if_any(std::move(decision.about.cause), 64)},
+                       {"outcome_detail", if_any(std::move(decision.about.detail), 64)},
+                       {"outcome_node", if_any(std::move(decision.node), 64)},
+                       {"outcome_row", if_any(std::move(decision.about.row), 600)},
+                       {"outcome_table", if_any(std::move(decision.about.table), 130)},
+                       {"state", std::string(decision.state)}})));
+  const auto state = decision.state;
+  return tx.emit("proposal_" + std::string(state),
+                 make_row({{"contract", text_in(proposal, "contract")},
+                           {"proposal", text_in(proposal, "id")}}));
+}
+
+/// Proposals of different accounts for the same contract do not block each other. The first one
+/// that is accepted makes the others outdated.
+result<void, refusal> refuse_if_too_many(transaction& tx, std::string_view kind,
+                                         std::string_view contract) {
+  const auto self = full_name(tx.facts().author);
+  std::size_t of_node = 0, of_account = 0;
+  for (const std::string state : {"verifying", "voting"}) {
+    TALLYMESH_TRY(auto all, tx.find("mesh.proposals", 2,
+                                    value_list{std::string(tx.facts().author.node), state},
+                                    max_open_of_node + 1));
+    for (const auto& earlier : all) {
+      if (has_expired(tx, earlier)) {
+        TALLYMESH_CHECK(close(tx, earlier, {"refused", "timed_out"}));
+        continue;
+      }
+      ++of_node;
+      if (text_in(earlier, "proposer") != self) continue;
+      ++of_account;
+      if (text_in(earlier, "kind") == kind && text_in(earlier, "contract") == contract)
+        return refused("already_open");
+    }
+  }
+  if (of_node >= max_open_of_node || of_account >= max_open_of_account)
+    return refused("too_many_open");
+  return {};
+}
+
+/// The digest of the active version; null if there is none.
+value base_of(const transaction& tx, std::string_view contract) {
+  const auto* now = tx.rules().find_contract(contract);
+  return now == nullptr ? value() : digest_value(now->source);
+}
+
+bool is_about_state(std::string_view kind) { return kind == "freeze" || kind == "unfreeze"; }
+
+/// The proposal that set what a proposal of this kind would replace: version, state or rules.
+/// Null if that dates from genesis. It distinguishes the present version from an earlier
+/// activation of the same source.
+result<value, refusal> base_proposal_of(transaction& tx, std::string_view kind,
+                                        std::string_view contract) {
+  std::string_view table = "mesh.versions", field = "proposal";
+  value_list key{std::string(contract)};
+  if (kind == "rules") {
+    table = "mesh.rules";
+  } else if (is_about_state(kind)) {
+    table = "mesh.contracts";
+    field = "state_proposal";
+  } else {
+    auto base = base_of(tx, contract);
+    if (base.is_null()) return value();
+    key.push_back(std::move(base));
+  }
+  TALLYMESH_TRY(const auto row, tx.get(table, key));
+  return row ? or_null(*row, field) : value();
+}
+
+result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
+                                    std::string_view contract, value_map row,
+                                    const value_map& arguments) {
+  TALLYMESH_CHECK(refuse_if_too_many(tx, kind, contract));
+  constexpr std::int64_t day_ms = 86'400'000;
+  const auto& facts = tx.facts();
+  const auto id = row_id(full_name(facts.author), facts.operation);
+  // A contract can propose twice in one operation.
+  TALLYMESH_TRY(const auto taken, row_of(tx, "mesh.proposals", id));
+  if (taken) return refuse(outcome::not_unique, "id");
+  const bool verified = kind == "install" || kind == "rollback";
+  if (verified) {
+    TALLYMESH_TRY(const auto limited,
+                  reached_hourly_limit(tx, {"mesh.proposals", 3, "time_ms", "proposer"},
+                                       max_proposals_per_hour));
+    if (limited) return refused("too_often");
+    if (auto base = base_of(tx, contract); !base.is_null()) put(row, "base", std::move(base));
+  }
+  TALLYMESH_TRY(auto brought_by, base_proposal_of(tx, kind, contract));
+  if (!brought_by.is_null()) put(row, "base_proposal", std::move(brought_by));
+  put(row, "contract", std::string(contract));
+  put(row, "height", signed_height(tx));
+  put(row, "id", id);
+  put(row, "kind", std::string(kind));
+  put(row, "node", std::string(facts.author.node));
+  put(row, "position", std::int64_t{facts.position});
+  put(row, "proposer", full_name(facts.author));
+  if (auto why = or_null(arguments, "reason"); !why.is_null())
+    put(row, "reason", std::move(why));
+  put(row, "state", verified ? "verifying" : "voting");
+  put(row, "time_ms", facts.time_ms);
+  put(row, "until_ms", facts.time_ms + proposal_days * day_ms);
+  TALLYMESH_CHECK(tx.put("mesh.proposals", row));
+  return tx.emit("proposed", make_row({{"contract", std::string(contract)},
+                                       {"kind", std::string(kind)},
+                                       {"proposal", id}}));
+}
+
+result<void, refusal> store_source(transaction& tx, const digest& source_digest,
+                                   std::string_view source) {
+  return tx.put("mesh.sources", make_row({{"digest", digest_value(source_digest)},
+                                          {"source", std::string(source)}}));
+}
+
+/// The source is not parsed here: gas cannot bound the time of Lua's compiler on hostile input.
+/// Verification and activation check that it declares this name and version.
+result<void, refusal> propose(transaction& tx, const value_map& arguments) {
+  const auto &name = text_in(arguments, "contract"), &source = text_in(arguments, "source");
+  TALLYMESH_CHECK(check_proposer(tx, name));
+  TALLYMESH_CHECK(tx.charge(6 * prices.comparison * source.size())); // for check_source
+  if (find_builtin(name) != nullptr || !check_source(source, name))
+    return refused("not_parsed");
+  const auto id = hash(digest_kind::contract, as_bytes(source));
+  const auto version = number_in(arguments, "version");
+  const auto* active = tx.rules().find_contract(name);
+  if (active != nullptr && active->source == id) return refused("same_source");
+  if (active != nullptr && version <= active->version) return refused("old_version");
+  TALLYMESH_CHECK(store_source(tx, id, source));
+  return open_proposal(tx, "install", name,
+                       make_row({{"digest", digest_value(id)}, {"version", version}}),
+                       arguments);
+}
+
+result<void, refusal> roll_back(transaction& tx, const value_map& arguments) {
+  const auto& name = text_in(arguments, "contract");
+  TALLYMESH_CHECK(check_proposer(tx, name));
+  const auto* active = tx.rules().find_contract(name);
+  if (active == nullptr || find_builtin(name) != nullptr) return refused("unknown_contract");
+  const auto target_digest = or_null(arguments, "digest");
+  if (target_digest == digest_value(active->source)) return refused("same_source");
+  TALLYMESH_TRY(const auto kept, tx.get("mesh.versions", value_list{name, target_digest}));
+  if (!kept) return refused("never_active");
+  return open_proposal(
+      tx, "rollback", name,
+      make_row({{"digest", target_digest}, {"version", number_in(*kept, "version")}}),
+      arguments);
+}
+
+result<void, refusal> propose_state(transaction& tx, std::string_view kind,
+                                    const value_map& arguments) {
+  const auto& name = text_in(arguments, "contract");
+  TALLYMESH_CHECK(check_proposer(tx, name));
+  if (tx.rules().find_contract(name) == nullptr || find_builtin(name) != nullptr)
+    return refused("unknown_contract");
+  if (tx.rules().is_frozen(name) == (kind == "freeze")) return refused("same_state");
+  return open_proposal(tx, kind, name, {}, arguments);
+}
+
+/// Whether these nodes can propose and decide under the rule. The account `node` does not
+/// count, as it has no token.
+result<bool, refusal> can_meet(transaction& tx, const value_map& rule, const mesh_facts& mesh) {
+  using node = mesh_facts::node;
+  TALLYMESH_TRY(const auto proposers, nodes_with_account(tx, mesh, text_in(rule, "propose")));
+  TALLYMESH_TRY(const auto approvers, nodes_with_account(tx, mesh, text_in(rule, "approve")));
+  const std::size_t voters = std::ranges::count_if(approvers, &node::votes);
+  return std::ranges::any_of(proposers, &node::is_present)
+         && voters >= threshold(mesh, number_in(rule, "approvals"))
+         && mesh.voters() >= threshold(mesh, number_in(rule, "verdicts"));
+}
+
+/// Now, and after the changes of nodes that are decided.
+result<bool, refusal> will_meet(transaction& tx, const value_map& rule) {
+  const auto& now = tx.rules().mesh();
+  TALLYMESH_CHECK(tx.charge(3 * copying_gas(now)));
+  for (const auto& mesh : {now, projected(now, false), projected(now, true)}) {
+    TALLYMESH_TRY(const auto met, can_meet(tx, rule, mesh));
+    if (!met) return false;
+  }
+  return true;
+}
+
+result<void, refusal> propose_rules(transaction& tx, const value_map& arguments) {
+  const auto& mesh = tx.rules().mesh();
+  const auto& name = text_in(arguments, "contract");
+  TALLYMESH_CHECK(check_proposer(tx, name));
+  value_map row;
+  for (const std::string_view list : {"propose", "approve"}) {
+    const auto& grantees = text_in(arguments, list);
+    TALLYMESH_TRY(const auto unknown, unknown_name(tx, grantees));
+    if (unknown) return refused("unknown_party");
+    put(row, std::string(list), grantees);
+  }
+  for (const std::string_view number : {"approvals", "verdicts"}) {
+    const auto asked = number_in(arguments, number);
+    if (asked != 0 && asked <= static_cast<std::int64_t>(mesh.faulty()))
+      return refused("bad_threshold");
+    put(row, std::string(number), asked);
+  }
+  // Rules that cannot be satisfied could never be changed again.
+  TALLYMESH_TRY(const auto met, will_meet(tx, row));
+  if (!met) return refused("bad_threshold");
+  return open_proposal(tx, "rules", name, std::move(row), arguments);
+}
+
+// --- deciding
+
+/// Also one whose steps can still be cancelled.
+result<value_map, refusal> open_proposal_of(transaction& tx, const value_map& arguments) {
+  TALLYMESH_TRY(auto found, row_of(tx, "mesh.proposals", text_in(arguments, "proposal")));
+  if (!found) return refuse(outcome::not_found, "proposal");
+  if (!is_activating(*found) && (!is_open(*found) || has_expired(tx, *found)))
+    return refused("not_open");
+  return std::move(*found);
+}
+
+struct count {
+  std::size_t yes = 0, no = 0;
+};
+result<count, refusal> count_verdicts(transaction& tx, std::string_view proposal) {
+  TALLYMESH_TRY(auto rows, tx.range("mesh.verdicts", value_list{std::string(proposal)},
+                                    limits::max_members));
+  TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
+  count counted;
+  for (const auto& each : rows)
+    if (is_voter(tx.rules().mesh(), text_in(each, "node")))
+      ++(flag_in(each, "good") ? counted.yes : counted.no);
+  return counted;
+}
+
+/// Counts only accounts that may vote now, since rules and accounts may have changed.
+result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
+                                   const approval_rules& rules) {
+  TALLYMESH_TRY(auto rows, tx.range("mesh.approvals", value_list{std::string(proposal)},
+                                    limits::max_members));
+  TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
+  TALLYMESH_CHECK(tx.charge(names_gas(rules.approve) * rows.size()));
+  count counted;
+  for (const auto& each : rows) {
+    const auto& mesh = tx.rules().mesh();
+    const auto& name = text_in(each, "account");
+    const auto* known = mesh.find_account(name);
+    if (known != nullptr && known->is_active && is_voter(mesh, text_in(each, "node"))
+        && is_named(rules.approve, *party_named(mesh, name), known->is_admin))
+      ++(flag_in(each, "approve") ? counted.yes : counted.no);
+  }
+  return counted;
+}
+
+result<void, refusal> record_version(transaction& tx, const contracts::contract& contract,
+                                     value height, value proposal) {
+  return tx.put("mesh.versions", make_row({{"contract", contract.name},
+                                           {"digest", digest_value(contract.source)},
+                                           {"height", std::move(height)},
+                                           {"proposal", std::move(proposal)},
+                                           {"version", std::int64_t{contract.version}}}));
+}
+
+/// Stores the version from genesis before its first replacement, so that it can be restored.
+result<void, refusal> store_current_version(transaction& tx, std::string_view name) {
+  const auto* entry = tx.rules().find_entry(name);
+  if (entry == nullptr) return {};
+  const auto& now = entry->declared;
+  TALLYMESH_TRY(const auto known,
+                tx.get("mesh.versions", value_list{now.name, digest_value(now.source)}));
+  if (known) return {};
+  TALLYMESH_CHECK(store_source(tx, now.source, entry->source));
+  return record_version(tx, now, std::int64_t{0}, {});
+}
+
+result<void, refusal> record_active(transaction& tx, const contracts::contract& contract,
+                                    bool frozen, const value_map& proposal) {
+  auto row = make_row({{"contract", contract.name},
+                       {"digest", digest_value(contract.source)},
+                       {"height", signed_height(tx)},
+                       {"proposal", text_in(proposal, "id")},
+                       {"state", frozen ? "frozen" : "active"},
+                       {"version", std::int64_t{contract.version}}});
+  TALLYMESH_TRY(auto state_set_by, is_about_state(text_in(proposal, "kind"))
+                                       ? result<value, refusal>(text_in(proposal, "id"))
+                                       : base_proposal_of(tx, "freeze", contract.name));
+  if (!state_set_by.is_null()) put(row, "state_proposal", std::move(state_set_by));
+  return tx.put("mesh.contracts", row);
+}
+
+/// Why a proposal has become invalid; empty if it has not. Votes count only for the situation
+/// in which they were cast: not for a later freeze, nor after the base version was replaced and
+/// restored.
+result<std::string, refusal> why_outdated(transaction& tx, const value_map& proposal) {
+  const auto& kind = text_in(proposal, "kind");
+  const auto& contract = text_in(proposal, "contract");
+  if (is_about_state(kind) && tx.rules().is_frozen(contract) == (kind == "freeze"))
+    return std::string("same_state");
+  if (!is_present(tx.rules().mesh(), text_in(proposal, "node"))) return std::string("outdated");
+  if (kind == "rules") {
+    TALLYMESH_TRY(const auto met, will_meet(tx, proposal));
+    if (!met) return std::string("outdated");
+  }
+  const bool of_version = kind == "install" || kind == "rollback";
+  if (of_version && base_of(tx, contract) != or_null(proposal, "base"))
+    return std::string("outdated");
+  TALLYMESH_TRY(const auto brought_by, base_proposal_of(tx, kind, contract));
+  return std::string(brought_by == or_null(proposal, "base_proposal") ? "" : "outdated");
+}
+
+result<void, refusal> accept(transaction& tx, const value_map& proposal) {
+  return close(tx, proposal, {"accepted", "in_force"});
+}
+
+/// After its version has come into force.
+result<void, refusal> accept_version(transaction& tx, const value_map& proposal) {
+  const auto& now = *tx.rules().find_contract(text_in(proposal, "contract"));
+  TALLYMESH_CHECK(record_version(tx, now, signed_height(tx), text_in(proposal, "id")));
+  TALLYMESH_CHECK(record_active(tx, now, tx.rules().is_frozen(now.name), proposal));
+  return accept(tx, proposal);
+}
+
+decision refusal_for(activation_refusal why) {
+  return {"refused", std::string(to_string(why.why)), std::move(why)};
+}
+
+result<void, refusal> decide(transaction& tx, value_map proposal);
+
+/// The migration runs on behalf of the proposer, not of the account that voted last.
+actor proposer_of(const transaction& tx, const value_map& proposal) {
+  const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
+  TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
+  return *proposer;
+}
+
+/// Marks the changes that `work` makes as the migration of this proposal.
+auto as_migration(transaction& tx, const value_map& proposal, const auto& work) {
+  const transaction::migrating scope(tx, text_in(proposal, "contract"),
+                                     static_cast<std::uint32_t>(number_in(proposal, "version")),
+                                     text_in(proposal, "id"), proposer_of(tx, proposal));
+  return work();
+}
+
+/// The change in steps of one proposal. The row of mesh.progress is its state between them.
+class stepwise_change {
+public:
+  stepwise_change(transaction& tx, const value_map& proposal)
+      : tx_(tx), proposal_(proposal), id_(text_in(proposal, "id")),
+        contract_(text_in(proposal, "contract")) {}
+
+  /// The contract in force has got its change, or a new phase of it.
+  result<void, refusal> begin_phase() {
+    TALLYMESH_CHECK(store_layout(tx_, entry(), id_));
+    TALLYMESH_TRY(const auto progress, row_of(tx_, progress_table, id_));
+    TALLYMESH_CHECK(save_step(progress ? number_in(*progress, "step") + 1 : 0,
+                              make_row({{"contract", contract_},
+                                        {"phase", std::string(to_string(change().phase))},
+                                        {"phase_ms", tx_.facts().time_ms},
+                                        {"rows", std::int64_t{0}}}),
+                              value()));
+    return continue_after("", false);
+  }
+
+  result<void, refusal> step(const value_map& progress) {
+    if (text_in(progress, "phase") == waiting_phase) return check_misfits(progress);
+    const auto& table = text_in(progress, "table");
+    const auto visit_rows = [&] {
+      return run_step(tx_, *tx_.rules().find_table(table), cursor_in(progress));
+    };
+    TALLYMESH_TRY(const auto done, as_migration(tx_, proposal_, visit_rows));
+    TALLYMESH_TRY(const auto added, record_misfits(tx_, id_, done.misfits));
+    const auto misfits = number_in(progress, "misfits") + added;
+    const auto rows = number_in(progress, "rows") + static_cast<std::int64_t>(done.rows);
+    TALLYMESH_CHECK(save_step(number_in(progress, "step") + 1,
+                              make_row({{"misfits", misfits}, {"rows", rows}}),
+                              done.cursor ? value(*done.cursor) : value()));
+    return done.is_last ? continue_after(table, misfits > 0) : result<void, refusal>();
+  }
+
+  /// While building. The old version stays, and the new index entries are removed.
+  result<void, refusal> abandon(decision why) {
+    TALLYMESH_CHECK(close(tx_, proposal_, std::move(why)));
+    TALLYMESH_TRY(const auto progress, row_of(tx_, progress_table, id_));
+    auto undoing = change();
+    undoing.built = {undoing.since, text_in(*progress, "table"), cursor_in(*progress)};
+    undoing.phase = change_phase::undoing;
+    undoing.since = tx_.next_place();
+    put_in_force(version_during(undoing));
+    return begin_phase();
+  }
+
+private:
+  static std::optional<bytes> cursor_in(const value_map& progress) {
+    const auto* cursor = find(progress, "cursor");
+    return cursor ? std::optional(*cursor->as<bytes>()) : std::nullopt;
+  }
+  const contract_entry& entry() const { return *tx_.rules().find_entry(contract_); }
+  const contract_change& change() const { return *entry().change; }
+
+  /// `version` declares the same as the one in force.
+  void put_in_force(contract_entry version) {
+    auto rules = tx_.rules().with(std::move(version));
+    TALLYMESH_INVARIANT(rules.has_value());
+    tx_.set_rules(std::move(*rules));
+  }
+
+  result<void, refusal> save(value_map fields) {
+    put(fields, "proposal", id_);
+    return tx_.put(progress_table, fields);
+  }
+
+  result<void, refusal> save_step(std::int64_t next_step, value_map fields, value cursor) {
+    put(fields, "cursor", std::move(cursor));
+    put(fields, "height", signed_height(tx_));
+    put(fields, "ready", value());
+    put(fields, "step", next_step);
+    put(fields, "time_ms", tx_.facts().time_ms);
+    return save(std::move(fields));
+  }
+
+  result<void, refusal> continue_after(std::string_view table, bool has_misfits) {
+    if (const auto* next = next_table_to_visit(entry().declared, table))
+      return save({{"cursor", value()}, {"table", next->full_name}});
+    if (change().phase != change_phase::building) return end();
+    return has_misfits ? save(make_row({{"phase", std::string(waiting_phase)}}))
+                       : switch_versions();
+  }
+
+  /// `table` and `cursor` stay where building has ended, for `abandon`.
+  result<void, refusal> check_misfits(const value_map& progress) {
+    TALLYMESH_TRY(auto left, recheck_misfits(tx_, progress));
+    TALLYMESH_CHECK(
+        save_step(number_in(progress, "step") + 1,
+                  make_row({{"first_misfit", std::move(left.first)}, {"misfits", left.count}}),
+                  or_null(progress, "cursor")));
+    return left.count == 0 ? switch_versions() : result<void, refusal>();
+  }
+
+  result<void, refusal> switch_versions() {
+    auto finishing = change();
+    finishing.phase = change_phase::finishing;
+    finishing.since = tx_.next_place();
+    auto next = std::make_shared<contract_entry>(*finishing.after);
+    for (const auto& plan : plans_for(finishing.before->declared, finishing.after->declared))
+      if (plan.converts)
+        std::ranges::find(next->declared.tables, plan.after->name, &table::name)->conversion = {
+            .since = finishing.since, .migrates = plan.migrates};
+    finishing.after = std::move(next);
+    auto rules = tx_.rules().with(version_during(finishing));
+    if (!rules) // another contract has changed meanwhile
+      return abandon(refusal_for({activation_fault::contradicts_others}));
+    tx_.set_rules(std::move(*rules));
+    TALLYMESH_CHECK(accept_version(tx_, proposal_));
+    return begin_phase();
+  }
+
+  result<void, refusal> end() {
+    const bool has_switched = change().phase == change_phase::finishing;
+    auto version = has_switched ? *change().after : *change().before;
+    for (auto& each : version.declared.tables)
+      if (has_switched && each.conversion) each.conversion->until = tx_.facts().height;
+    put_in_force(std::move(version));
+    TALLYMESH_CHECK(store_layout(tx_, entry(), id_));
+    TALLYMESH_CHECK(save({{"cursor", value()}, {"phase", "done"}, {"table", value()}}));
+    return decide_waiting();
+  }
+
+  /// Approved versions have waited for the end of this change.
+  result<void, refusal> decide_waiting() {
+    std::size_t left = 4; // each emits an event; later ones are decided by their next vote
+    TALLYMESH_TRY(const auto rules, rules_for(tx_, contract_));
+    TALLYMESH_TRY(const auto open,
+                  tx_.find("mesh.proposals", 0, value_list{"voting"},
+                           max_open_of_node * tx_.rules().mesh().nodes.size()));
+    for (const auto& each : open) {
+      if (left == 0 || text_in(each, "contract") != contract_ || has_expired(tx_, each))
+        continue;
+      TALLYMESH_TRY(const auto votes, count_votes(tx_, text_in(each, "id"), rules));
+      if (votes.yes < rules.approvals) continue;
+      --left;
+      // The end of this change must not depend on another proposal.
+      if (const auto before = tx_.mark(); !decide(tx_, each)) tx_.rewind(before);
+    }
+    return {};
+  }
+
+  transaction& tx_;
+  const value_map& proposal_;
+  const std::string &id_, &contract_;
+};
+
+result<void, refusal> install(transaction& tx, const value_map& proposal) {
+  const auto& name = text_in(proposal, "contract");
+  if (const auto* now = tx.rules().find_entry(name); now && now->change) return {}; // it waits
+  TALLYMESH_TRY(const auto kept,
+                tx.get("mesh.sources", value_list{or_null(proposal, "digest")}));
+  TALLYMESH_INVARIANT(kept.has_value()); // stored with the proposal and never removed
+  const auto before = tx.mark();
+  TALLYMESH_CHECK(store_current_version(tx, name));
+  TALLYMESH_CHECK(tx.allow_long_work());
+  const auto activate_source = [&] {
+    return activate(tx, text_in(*kept, "source"), proposer_of(tx, proposal),
+                    proposed_version{name, number_in(proposal, "version")},
+                    on_misfit::begin_steps);
+  };
+  TALLYMESH_TRY(auto why, as_migration(tx, proposal, activate_source));
+  if (why) {
+    tx.rewind(before);
+    return close(tx, proposal, refusal_for(std::move(*why)));
+  }
+  const auto& id = text_in(proposal, "id");
+  if (const auto& now = *tx.rules().find_entry(name); !now.change) {
+    TALLYMESH_CHECK(store_layout(tx, now, id));
+    return accept_version(tx, proposal);
+  }
+  TALLYMESH_CHECK(tx.put("mesh.proposals", make_row({{"id", id}, {"state", "activating"}})));
+  return stepwise_change(tx, proposal).begin_phase();
+}
+
+result<void, refusal> set_frozen(transaction& tx, const value_map& proposal, bool frozen) {
+  const auto& name = text_in(proposal, "contract");
+  TALLYMESH_CHECK(store_current_version(tx, name));
+  TALLYMESH_CHECK(tx.charge(copying_gas(tx.rules().mesh())));
+  tx.set_rules(tx.rules().with_frozen(name, frozen));
+  TALLYMESH_CHECK(record_active(tx, *tx.rules().find_contract(name), frozen, proposal));
+  return accept(tx, proposal);
+}
+
+result<void, refusal> set_rules(transaction& tx, const value_map& proposal) {
+  TALLYMESH_CHECK(
+      tx.put("mesh.rules", make_row({{"approvals", number_in(proposal, "approvals")},
+                                     {"approve", text_in(proposal, "approve")},
+                                     {"contract", text_in(proposal, "contract")},
+                                     {"proposal", text_in(proposal, "id")},
+                                     {"propose", text_in(proposal, "propose")},
+                                     {"verdicts", number_in(proposal, "verdicts")}})));
+  return accept(tx, proposal);
+}
+
+result<void, refusal> execute(transaction& tx, const value_map& proposal) {
+  const auto& kind = text_in(proposal, "kind");
+  return kind == "rules"      ? set_rules(tx, proposal)
+         : kind == "freeze"   ? set_frozen(tx, proposal, true)
+         : kind == "unfreeze" ? set_frozen(tx, proposal, false)
+                              : install(tx, proposal);
+}
+
+/// The first node with a negative verdict; mesh.verdicts has its findings.
+result<std::string, refusal> first_negative_verdict(transaction& tx,
+                                                    std::string_view proposal) {
+  TALLYMESH_TRY(auto rows, tx.range("mesh.verdicts", value_list{std::string(proposal)},
+                                    limits::max_members));
+  for (const auto& each : rows)
+    if (!flag_in(each, "good") && is_voter(tx.rules().mesh(), text_in(each, "node")))
+      return text_in(each, "node");
+  return std::string();
+}
+
+/// Called after each verdict and vote. Executes or refuses the proposal once that is certain.
+result<void, refusal> decide(transaction& tx, value_map proposal) {
+  const auto& id = text_in(proposal, "id");
+  TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
+  TALLYMESH_TRY(const auto votes, count_votes(tx, id, rules));
+  const auto nodes = tx.rules().mesh().voters();
+  const bool is_rejected = votes.no + rules.approvals > nodes;
+  if (is_activating(proposal))
+    return is_rejected ? stepwise_change(tx, proposal).abandon({"refused", "cancelled"})
+                       : result<void, refusal>();
+  TALLYMESH_TRY(auto outdated, why_outdated(tx, proposal));
+  if (!outdated.empty()) return close(tx, proposal, {"refused", std::move(outdated)});
+  if (is_rejected) return close(tx, proposal, {"refused", "voted_against"});
+  if (text_in(proposal, "state") == "verifying") {
+    TALLYMESH_TRY(const auto verdicts, count_verdicts(tx, id));
+    if (verdicts.no + rules.verdicts > nodes) {
+      TALLYMESH_TRY(auto node, first_negative_verdict(tx, id));
+      return close(tx, proposal, {"refused", "verification_failed", {}, std::move(node)});
+    }
+    if (verdicts.yes < rules.verdicts) return {};
+    put(proposal, "state", "voting");
+    TALLYMESH_CHECK(tx.put("mesh.proposals", proposal));
+  }
+  if (votes.yes < rules.approvals) return {};
+  return execute(tx, proposal);
+}
+
+/// A node submits its verdict even if the proposal is already decided.
+result<void, refusal> verdict(transaction& tx, const value_map& arguments) {
+  const auto& facts = tx.facts();
+  if (facts.author.account != node_account) return refuse(outcome::forbidden, "verdict");
+  const auto& id = text_in(arguments, "proposal");
+  const std::string node(facts.author.node);
+  TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
+  if (!proposal) return refuse(outcome::not_found, "proposal");
+  if (has_expired(tx, *proposal)) return refused("not_open");
+  TALLYMESH_TRY(const auto verdict, tx.get("mesh.verdicts", value_list{id, node}));
+  if (verdict) return refused("has_verdict");
+  auto row = arguments;
+  put(row, "node", node);
+  put(row, "time_ms", facts.time_ms);
+  TALLYMESH_CHECK(tx.put("mesh.verdicts", row));
+  return is_open(*proposal) ? decide(tx, *proposal) : result<void, refusal>();
+}
+
+result<void, refusal> vote(transaction& tx, bool approve, const value_map& arguments) {
+  TALLYMESH_TRY(auto proposal, open_proposal_of(tx, arguments));
+  TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
+  TALLYMESH_CHECK(check_party(tx, rules.approve));
+  const auto& facts = tx.facts();
+  if (!is_voter(tx.rules().mesh(), facts.author.node))
+    return refuse(outcome::forbidden, "mesh");
+  // Null removes the reason of an earlier vote.
+  auto row = make_row({{"account", full_name(facts.author)},
+                       {"approve", approve},
+                       {"node", std::string(facts.author.node)},
+                       {"proposal", text_in(arguments, "proposal")},
+                       {"time_ms", facts.time_ms}});
+  put(row, "reason", or_null(arguments, "reason"));
+  TALLYMESH_CHECK(tx.put("mesh.approvals", row));
+  return decide(tx, std::move(proposal));
+}
+
+result<void, refusal> withdraw(transaction& tx, const value_map& arguments) {
+  TALLYMESH_TRY(auto proposal, open_proposal_of(tx, arguments));
+  if (text_in(proposal, "proposer") != full_name(tx.facts().author))
+    return refused("not_proposer");
+  if (is_activating(proposal)) return refused("not_open"); // only votes can cancel it
+  return close(tx, proposal, {"withdrawn", "withdrawn"});
+}
+
+/// A step runs when a quorum has asked for it. An honest voter asks when it has stored the
+/// previous one, so steps never pile up before other operations, whatever faulty nodes do.
+result<void, refusal> advance(transaction& tx, const value_map& arguments) {
+  const auto& author = tx.facts().author;
+  const auto& mesh = tx.rules().mesh();
+  if (author.account != node_account || !is_voter(mesh, author.node))
+    return refuse(outcome::forbidden, "advance");
+  const auto& id = text_in(arguments, "proposal");
+  TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, id));
+  if (!progress) return refuse(outcome::not_found, "proposal");
+  // The voters beyond the quorum come late.
+  if (text_in(*progress, "phase") == "done"
+      || number_in(arguments, "step") < number_in(*progress, "step"))
+    return {};
+  if (number_in(arguments, "step") > number_in(*progress, "step")
+      || number_in(*progress, "height") == signed_height(tx))
+    return refuse(outcome::wrong_state, "step");
+  const auto names = names_in(text_in(*progress, "ready"));
+  TALLYMESH_CHECK(tx.charge_node_searches(names.size()));
+  std::set<std::string_view> ready{author.node};
+  std::ranges::copy_if(names, std::inserter(ready, ready.end()),
+                       [&](std::string_view each) { return is_voter(mesh, each); });
+  if (ready.size() < mesh.quorum()) {
+    std::string list;
+    for (const auto each : ready)
+      list.append(list.empty() ? "" : ",").append(each);
+    return tx.put(progress_table, make_row({{"proposal", id}, {"ready", std::move(list)}}));
+  }
+  TALLYMESH_CHECK(tx.allow_long_work());
+  const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
+  return stepwise_change(tx, *proposal).step(*progress);
+}
+
+result<void, refusal> perform(transaction& tx, std::string_view action,
+                              const value_map& arguments) {
+  // Contracts cannot propose or vote on behalf of their caller.
+  if (!tx.facts().caller.empty()) return refuse(outcome::forbidden, action);
+  if (action == "add_account") return accounts::add(tx, arguments);
+  if (action == "change_account") return accounts::change(tx, arguments);
+  if (action == "void_token") return accounts::void_token(tx, arguments);
+  if (action == "set_display_name") return accounts::set_display_name(tx, arguments);
+  if (action == "propose") return propose(tx, arguments);
+  if (action == "roll_back") return roll_back(tx, arguments);
+  if (action == "propose_freeze") return propose_state(tx, "freeze", arguments);
+  if (action == "propose_unfreeze") return propose_state(tx, "unfreeze", arguments);
+  if (action == "propose_rules") return propose_rules(tx, arguments);
+  if (action == "verdict") return verdict(tx, arguments);
+  if (action == "advance") return advance(tx, arguments);
+  if (action == "checkpoint") return checkpoints::begin(tx);
+  if (action == "confirm_checkpoint") return checkpoints::confirm(tx, arguments);
+  if (action == "retire") return retiring::step(tx, arguments);
+  if (action == "approve") return vote(tx, true, arguments);
+  if (action == "reject") return vote(tx, false, arguments);
+  if (action == "withdraw") return withdraw(tx, arguments);
+  return membership::perform(tx, action, arguments);
+}
+
+} // namespace
+
+builtin contract() {
+  return {"mesh", lifecycle_source, &perform, nullptr, retiring::check_upgrade};
+}
+
+result<approval_rules, refusal> rules_for(transaction& tx, std::string_view contract) {
+  for (const std::string_view name : {contract, std::string_view("*")}) {
+    TALLYMESH_TRY(auto row, row_of(tx, "mesh.rules", std::string(name)));
+    const auto& mesh = tx.rules().mesh();
+    if (row)
+      return approval_rules{text_in(*row, "propose"), text_in(*row, "approve"),
+                            threshold(mesh, number_in(*row, "approvals")),
+                            threshold(mesh, number_in(*row, "verdicts"))};
+  }
+  approval_rules defaults;
+  defaults.approvals = defaults.verdicts = tx.rules().mesh().quorum();
+  return defaults;
+}
+
+result<bool, refusal> breaks_rules(transaction& tx, const mesh_facts& before,
+                                   const mesh_facts& after) {
+  TALLYMESH_TRY(const auto all, tx.range("mesh.rules", {}, SIZE_MAX));
+  for (const auto& rule : all) {
+    TALLYMESH_TRY(const auto met_after, can_meet(tx, rule, after));
+    if (met_after) continue;
+    TALLYMESH_TRY(const auto met_before, can_meet(tx, rule, before));
+    if (met_before) return true;
+  }
+  return false;
+}
+
+/// Adds proposals in this state that have a source, have not expired, and lack a verdict of
+/// `node`.
+static result<void, refusal> add_waiting(transaction& tx, const std::string& state,
+                                         std::string_view node, std::int64_t now_ms,
+                                         std::vector<value_map>& into) {
+  // All open proposals are read, the oldest first; of the refused ones, only the latest.
+  const bool open = state != "refused";
+  const auto looked_at = open ? max_open_of_node * tx.rules().mesh().nodes.size() : 64;
+  TALLYMESH_TRY(auto found, tx.find("mesh.proposals", 0, value_list{state}, looked_at, !open));
+  for (auto& each : found) {
+    if (find(each, "digest") == nullptr || now_ms > number_in(each, "until_ms")) continue;
+    if (text_in(each, "outcome") == "outdated") continue;
+    TALLYMESH_TRY(const auto verdict,
+                  tx.get("mesh.verdicts", value_list{text_in(each, "id"), std::string(node)}));
+    if (!verdict) into.push_back(std::move(each));
+  }
+  return {};
+}
+
+result<std::vector<waiting_proposal>, refusal>
+unverified(transaction& tx, std::string_view node, std::int64_t now_ms, std::size_t max_count) {
+  std::vector<value_map> all;
+  for (const std::string state : {"verifying", "voting", "refused"})
+    TALLYMESH_CHECK(add_waiting(tx, state, node, now_ms, all));
+  std::set<std::string> proposing_nodes;
+  std::vector<const value_map*> ordered, later;
+  for (const auto& each : all)
+    (proposing_nodes.insert(text_in(each, "node")).second ? ordered : later).push_back(&each);
+  ordered.insert(ordered.end(), later.begin(), later.end());
+  ordered.resize(std::min(ordered.size(), max_count));
+  std::vector<waiting_proposal> waiting;
+  for (const auto* each : ordered) {
+    TALLYMESH_TRY(const auto source, row_of(tx, "mesh.sources", or_null(*each, "digest")));
+    TALLYMESH_INVARIANT(source.has_value()); // kept when it was proposed
+    waiting.push_back({text_in(*each, "id"),
+                       text_in(*source, "source"),
+                       text_in(*each, "proposer"),
+                       {text_in(*each, "contract"), number_in(*each, "version")}});
+  }
+  return waiting;
+}
+
+} // namespace tallymesh::contracts::lifecycle

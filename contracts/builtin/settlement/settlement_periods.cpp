@@ -1,0 +1,372 @@
+// Actions on periods: opening and closing, statements, disputes, payments.
+#include "contracts/builtin/settlement/settlement_book.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::contracts::settlement {
+
+static result<value_map, refusal> required(transaction& tx, std::string_view table,
+                                           const value_list& key,
+                                           std::string_view description) {
+  TALLYMESH_TRY(auto row, tx.get(table, key));
+  if (!row) return refuse(outcome::not_found, description);
+  return std::move(*row);
+}
+
+static result<std::vector<value_map>, refusal> currencies(transaction& tx) {
+  return tx.range("settlement.currencies", {}, max_currencies);
+}
+
+/// Not decoded, because 1,152 nodes can have 662,976 of them.
+static result<std::vector<transaction::keyed_row>, refusal>
+statements_of(transaction& tx, const std::string& period, const std::string& currency) {
+  const auto& statements = *tx.rules().find_table("settlement.statements");
+  TALLYMESH_TRY(auto prefix,
+                transaction::encode_prefix(statements, statements.key, {period, currency}));
+  TALLYMESH_CHECK(tx.charge(prices.walk));
+  return tx.scan(statements, keys_with(std::move(prefix)), SIZE_MAX);
+}
+
+// --- open and close
+
+/// The open period that was opened last; empty if there is none.
+static result<std::string, refusal> latest_open(transaction& tx) {
+  TALLYMESH_TRY(const auto open, tx.find("settlement.periods", 0, {"open"}, 1, true));
+  return open.empty() ? std::string() : text_in(open.front(), "period");
+}
+
+/// Makes `period` the default for settlements in `currency`.
+static result<void, refusal> set_current(transaction& tx, const std::string& currency,
+                                         const std::string& period) {
+  value_map row = make_row({{"currency", currency}});
+  put(row, "period", period.empty() ? value() : value(period));
+  return tx.put("settlement.currencies", row);
+}
+
+result<void, refusal> open_period(transaction& tx, arguments params) {
+  TALLYMESH_CHECK(require_right(tx, "periods"));
+  const auto& period = text_in(params, "period");
+  TALLYMESH_TRY(const auto held, tx.get("settlement.periods", {period}));
+  if (held) return refuse(outcome::wrong_state, "period");
+  TALLYMESH_CHECK(tx.put(
+      "settlement.periods",
+      make_row({{"period", period}, {"state", "open"}, {"opened_ms", tx.facts().time_ms}})));
+  TALLYMESH_TRY(const auto all, currencies(tx));
+  for (const auto& each : all)
+    TALLYMESH_CHECK(set_current(tx, text_in(each, "currency"), period));
+  return {};
+}
+
+/// Adds up the statements of the period for each node.
+static result<void, refusal> enter_positions(transaction& tx, const std::string& period,
+                                             const std::string& currency) {
+  TALLYMESH_TRY(const auto rows, statements_of(tx, period, currency));
+  std::map<std::string, money> nets;
+  const auto change = [&](const std::string& node, money units) -> result<void, refusal> {
+    TALLYMESH_TRY(const auto sum, add(nets[node], units, "amount"));
+    nets[node] = sum;
+    return {};
+  };
+  for (const auto& found : rows) {
+    TALLYMESH_TRY(const auto each, tx.decoded(*found.held.row));
+    TALLYMESH_TRY(const auto b_gains,
+                  add(units_in(each, "a_owes"), -units_in(each, "b_owes"), "amount"));
+    TALLYMESH_CHECK(change(text_in(each, "a"), -b_gains));
+    TALLYMESH_CHECK(change(text_in(each, "b"), b_gains));
+  }
+  for (const auto& [node, net] : nets) {
+    TALLYMESH_CHECK(tx.put("settlement.positions", make_row({{"period", period},
+                                                             {"currency", currency},
+                                                             {"node", node},
+                                                             {"net", amount(net)},
+                                                             {"paid", amount(0)}})));
+  }
+  return {};
+}
+
+/// Each operation checks only its own changes; this checks all accounts.
+static result<void, refusal> check_zero_sum(transaction& tx, const std::string& currency) {
+  TALLYMESH_TRY(const auto rows,
+                tx.range("settlement.accounts", {currency}, limits::max_members));
+  __extension__ __int128 sum = 0;
+  for (const auto& each : rows)
+    sum += units_in(each, "balance");
+  TALLYMESH_INVARIANT(sum == 0);
+  return {};
+}
+
+static result<void, refusal> close_for(transaction& tx, const std::string& period,
+                                       const value_map& currency_row, const std::string& next) {
+  const auto& currency = text_in(currency_row, "currency");
+  TALLYMESH_CHECK(check_zero_sum(tx, currency));
+  TALLYMESH_CHECK(enter_positions(tx, period, currency));
+  TALLYMESH_CHECK(renew_payments(tx, period, currency));
+  if (text_in(currency_row, "period") != period) return {};
+  return set_current(tx, currency, next);
+}
+
+result<void, refusal> close_period(transaction& tx, arguments params) {
+  TALLYMESH_CHECK(require_right(tx, "periods"));
+  const auto& period = text_in(params, "period");
+  TALLYMESH_TRY(const auto row, required(tx, "settlement.periods", {period}, "period"));
+  if (text_in(row, "state") == "closed") return refuse(outcome::period_closed, period);
+  TALLYMESH_CHECK(tx.put(
+      "settlement.periods",
+      make_row({{"period", period}, {"state", "closed"}, {"closed_ms", tx.facts().time_ms}})));
+  TALLYMESH_CHECK(tx.allow_long_work());
+  // With many nodes, the statements need more than the gas of an operation.
+  const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  TALLYMESH_TRY(const auto next, latest_open(tx));
+  TALLYMESH_TRY(const auto all, currencies(tx));
+  for (const auto& each : all)
+    TALLYMESH_CHECK(close_for(tx, period, each, next));
+  return {};
+}
+
+// --- statements
+
+bool is_agreed(const value_map& statement) {
+  return text_in(statement, "a_says") == "confirmed"
+         && text_in(statement, "b_says") == "confirmed";
+}
+
+result<void, refusal> confirm(transaction& tx, arguments params) {
+  TALLYMESH_CHECK(require_right(tx, "statements"));
+  const std::string me(tx.facts().author.node);
+  const auto& other = text_in(params, "with");
+  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  const auto& period = text_in(params, "period");
+  TALLYMESH_TRY(const auto when, required(tx, "settlement.periods", {period}, "period"));
+  if (text_in(when, "state") != "closed") return refuse(outcome::wrong_state, "period");
+  const value_list key{period, in.name, std::min(me, other), std::max(me, other)};
+  TALLYMESH_TRY(const auto row, required(tx, "settlement.statements", key, "statement"));
+  if (number_in(row, "disputed") > 0) return refuse(outcome::wrong_state, "disputed");
+  // The statement may have changed since the node read it.
+  if (number_in(params, "revision") != number_in(row, "revision"))
+    return refuse(outcome::wrong_state, "revision");
+  return tx.put("settlement.statements",
+                make_row({{"period", period},
+                          {"currency", in.name},
+                          {"a", key[2]},
+                          {"b", key[3]},
+                          {me < other ? "a_says" : "b_says", "confirmed"}}));
+}
+
+// --- disputes
+
+/// The entry that the arguments name.
+static result<value_map, refusal> entry_of(transaction& tx, arguments params) {
+  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  return required(tx, "settlement.entries",
+                  {in.name, text_in(params, "payer"), number_in(params, "number")}, "entry");
+}
+
+static result<void, refusal> set_state(transaction& tx, const value_map& entry,
+                                       std::string_view state, value disputed_by = {},
+                                       value reason = {}) {
+  auto row = make_row({{"currency", text_in(entry, "currency")},
+                       {"payer", text_in(entry, "payer")},
+                       {"number", number_in(entry, "number")},
+                       {"state", std::string(state)},
+                       {"disputed_by", std::move(disputed_by)},
+                       {"reason", std::move(reason)}});
+  return tx.put("settlement.entries", row);
+}
+
+/// Allows changes of the row that the entry settled, if there is one.
+static result<void, refusal> open_row(transaction& tx, const value_map& entry) {
+  const auto* record = find(entry, "record");
+  if (record == nullptr) return {};
+  return tx.put("settlement.closed_rows", make_row({{"record", *record}, {"state", "open"}}));
+}
+
+/// Forbids changes of the row again. Refuses if it was written meanwhile, even if it has its
+/// old values again: otherwise an account could test guesses of a hidden field.
+static result<void, refusal> close_row(transaction& tx, const value_map& entry) {
+  const auto* record = find(entry, "record");
+  if (record == nullptr) return {};
+  TALLYMESH_TRY(const auto row, required(tx, "settlement.closed_rows", {*record}, "row"));
+  if (text_in(row, "state") != "open") return refuse(outcome::wrong_state, "row");
+  return tx.put("settlement.closed_rows", make_row({{"record", *record}, {"state", "closed"}}));
+}
+
+static statement_change change_by(const value_map& entry) {
+  return {text_in(entry, "period"), text_in(entry, "currency"), text_in(entry, "payer"),
+          text_in(entry, "payee")};
+}
+
+result<void, refusal> dispute(transaction& tx, arguments params) {
+  TALLYMESH_CHECK(require_right(tx, "statements"));
+  TALLYMESH_TRY(const auto entry, entry_of(tx, params));
+  const std::string me(tx.facts().author.node);
+  if (me != text_in(entry, "payer") && me != text_in(entry, "payee"))
+    return refuse(outcome::forbidden, "entry");
+  if (text_in(entry, "state") != "settled" || text_in(entry, "kind") == "payment")
+    return refuse(outcome::wrong_state, "entry");
+  auto change = change_by(entry);
+  for (const auto& node : {change.payer, change.payee})
+    if (!is_staying(tx.rules().mesh(), node)) return refuse(outcome::not_found, node);
+  TALLYMESH_TRY(const auto statement,
+                required(tx, "settlement.statements",
+                         {change.period, change.currency, std::min(change.payer, change.payee),
+                          std::max(change.payer, change.payee)},
+                         "statement"));
+  if (is_agreed(statement)) return refuse(outcome::period_closed, change.period);
+  change.units = -units_in(entry, "amount");
+  change.entries = -1;
+  change.disputed = 1;
+  change.disputed_by = me;
+  TALLYMESH_CHECK(set_state(tx, entry, "disputed", me, text_in(params, "reason")));
+  TALLYMESH_CHECK(open_row(tx, entry));
+  return change_statement(tx, change);
+}
+
+/// The disputed entry, if the author may end the dispute: as the node in field `party`, or as
+/// an arbiter named by the rule "disputes".
+static result<value_map, refusal> disputed_entry(transaction& tx, arguments params,
+                                                 std::string_view party) {
+  TALLYMESH_TRY(auto entry, entry_of(tx, params));
+  const bool own = text_in(entry, party) == tx.facts().author.node;
+  TALLYMESH_CHECK(own ? require_right(tx, "statements") : require_right(tx, "disputes"));
+  if (text_in(entry, "state") != "disputed") return refuse(outcome::wrong_state, "entry");
+  return entry;
+}
+
+result<void, refusal> withdraw(transaction& tx, arguments params) {
+  TALLYMESH_TRY(const auto entry, disputed_entry(tx, params, "disputed_by"));
+  auto change = change_by(entry);
+  change.units = units_in(entry, "amount");
+  change.entries = 1;
+  change.disputed = -1;
+  TALLYMESH_CHECK(set_state(tx, entry, "settled"));
+  TALLYMESH_CHECK(close_row(tx, entry));
+  return change_statement(tx, change);
+}
+
+result<void, refusal> cancel(transaction& tx, arguments params) {
+  // Only the payee can give up its claim.
+  TALLYMESH_TRY(const auto entry, disputed_entry(tx, params, "payee"));
+  auto change = change_by(entry);
+  change.disputed = -1;
+  TALLYMESH_TRY(const auto in, read_currency(tx, change.currency));
+  postings books(tx, in);
+  books.allow_former_nodes();
+  TALLYMESH_CHECK(books.move(change.payee, change.payer, units_in(entry, "amount")));
+  TALLYMESH_CHECK(books.commit());
+  TALLYMESH_CHECK(set_state(tx, entry, "cancelled"));
+  if (const auto* record = find(entry, "record"))
+    TALLYMESH_CHECK(tx.remove("settlement.closed_rows", {*record}));
+  return change_statement(tx, change);
+}
+
+// --- payments
+
+static result<void, refusal> add_paid(transaction& tx, const std::string& period,
+                                      const std::string& currency, const std::string& node,
+                                      money units) {
+  TALLYMESH_TRY(const auto row,
+                required(tx, "settlement.positions", {period, currency, node}, "position"));
+  TALLYMESH_TRY(const auto paid_so_far, add(units_in(row, "paid"), units, "amount"));
+  return tx.put("settlement.positions", make_row({{"period", period},
+                                                  {"currency", currency},
+                                                  {"node", node},
+                                                  {"paid", amount(paid_so_far)}}));
+}
+
+/// A payment is entered in the opposite direction: it reduces what the payer owes.
+static result<void, refusal> enter_payment(transaction& tx, const currency& in,
+                                           arguments params, const std::string& payer,
+                                           const std::string& payee) {
+  const auto units = units_in(params, "amount");
+  postings books(tx, in);
+  books.allow_former_nodes();
+  TALLYMESH_CHECK(books.move(payee, payer, units));
+  TALLYMESH_TRY(const auto number, books.next_number(payee));
+  TALLYMESH_CHECK(books.commit());
+  return tx.put("settlement.entries", make_row({{"currency", in.name},
+                                                {"payer", payee},
+                                                {"number", number},
+                                                {"payee", payer},
+                                                {"amount", amount(units)},
+                                                {"period", text_in(params, "period")},
+                                                {"kind", "payment"},
+                                                {"state", "settled"},
+                                                {"author", full_name(tx.facts().author)},
+                                                {"height", std::int64_t(tx.facts().height)},
+                                                {"time_ms", tx.facts().time_ms}}));
+}
+
+result<void, refusal> paid(transaction& tx, arguments params) {
+  TALLYMESH_CHECK(require_right(tx, "statements"));
+  TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
+  const auto units = units_in(params, "amount");
+  TALLYMESH_CHECK(check_amount(in, units));
+  const auto &period = text_in(params, "period"), &payer = text_in(params, "from");
+  const std::string me(tx.facts().author.node);
+  TALLYMESH_TRY(const auto row,
+                required(tx, "settlement.payments", {period, in.name, payer, me}, "payment"));
+  const auto due = units_in(row, "due");
+  if (units > due) return refuse(outcome::out_of_range, "amount");
+  TALLYMESH_TRY(const auto paid_so_far, add(units_in(row, "paid"), units, "amount"));
+  TALLYMESH_CHECK(tx.put("settlement.payments", make_row({{"period", period},
+                                                          {"currency", in.name},
+                                                          {"from", payer},
+                                                          {"to", me},
+                                                          {"due", amount(due - units)},
+                                                          {"paid", amount(paid_so_far)}})));
+  TALLYMESH_CHECK(add_paid(tx, period, in.name, payer, units));
+  TALLYMESH_CHECK(add_paid(tx, period, in.name, me, -units));
+  return enter_payment(tx, in, params, payer, me);
+}
+
+// --- removing a node
+
+static refusal unsettled() { return refuse(outcome::refused_by_contract, "unsettled_money"); }
+
+/// A balance of zero is not enough: debts and claims of different periods are paid separately.
+static result<void, refusal> check_settled(transaction& tx, const std::string& node,
+                                           const std::string& currency) {
+  TALLYMESH_TRY(const auto own, tx.get("settlement.accounts", {currency, node}));
+  if (!own) return {};
+  if (units_in(*own, "balance") != 0) return unsettled();
+  TALLYMESH_TRY(const auto periods, tx.range("settlement.periods", {}, SIZE_MAX));
+  for (const auto& each : periods) {
+    const auto& period = text_in(each, "period");
+    const bool is_open = text_in(each, "state") == "open";
+    TALLYMESH_TRY(const auto position,
+                  tx.get("settlement.positions", {period, currency, node}));
+    if (position && units_in(*position, "net") != -units_in(*position, "paid"))
+      return unsettled();
+    if (!position && !is_open) continue;
+    for (const auto& other : tx.rules().mesh().nodes) {
+      TALLYMESH_TRY(const auto statement, tx.get("settlement.statements",
+                                                 {period, currency, std::min(node, other.name),
+                                                  std::max(node, other.name)}));
+      if (statement && (is_open || number_in(*statement, "disputed") > 0)) return unsettled();
+    }
+  }
+  return {};
+}
+
+/// Whether only accounts of this node may change settlement.rules.
+static result<bool, refusal> sets_rules_alone(transaction& tx, const std::string& node) {
+  TALLYMESH_TRY(const auto rule, tx.get("settlement.rules", {"rules"}));
+  if (!rule) return false;
+  TALLYMESH_TRY(const auto nodes,
+                nodes_with_account(tx, tx.rules().mesh(), text_in(*rule, "may")));
+  std::vector<std::string> able;
+  for (const auto* each : nodes)
+    if (each->is_present() && each->role != node_role::leaving) able.push_back(each->name);
+  return able == std::vector{node};
+}
+
+result<void, refusal> check_removal(transaction& tx, const std::string& node) {
+  TALLYMESH_TRY(const auto all, currencies(tx));
+  for (const auto& each : all)
+    TALLYMESH_CHECK(check_settled(tx, node, text_in(each, "currency")));
+  TALLYMESH_TRY(const auto alone, sets_rules_alone(tx, node));
+  if (alone) return refuse(outcome::refused_by_contract, "settlement_rules");
+  return {};
+}
+
+} // namespace tallymesh::contracts::settlement
