@@ -136,6 +136,9 @@ BOOST_AUTO_TEST_CASE(a_job_cannot_reach_the_files_of_the_node) {
   check_refused("read", [] { return ::open("../key", O_RDONLY) >= 0; });
   check_refused("write", [] { return ::open("../key", O_WRONLY) >= 0; });
   check_refused("open", [] { return ::open("../key", O_ACCMODE) >= 0; });
+  // Without Landlock the key is out of sight, so only a visible file shows the filter.
+  check_refused("open in mode 3",
+                [] { return std::ofstream("file") && ::open("file", O_ACCMODE) >= 0; });
   check_refused("empty", [] { return ::open("../key", O_ACCMODE | O_TRUNC) >= 0; });
   check_refused("truncate", [] { return ::truncate("../key", 0) == 0; });
   check_refused("chmod", [] { return ::chmod("../key", 0644) == 0; });
