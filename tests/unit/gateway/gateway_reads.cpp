@@ -764,6 +764,7 @@ BOOST_AUTO_TEST_CASE(status_health_and_metrics) {
         "tallymesh_http_requests_total{code=\"404\"} 1\n",
         "# TYPE tallymesh_cpu_seconds_total counter\n"})
     BOOST_TEST(text.find(line) != std::string::npos, line);
+  BOOST_TEST(text.find("\ntallymesh_resident_bytes ") != std::string::npos);
   BOOST_TEST(text.find("tallymesh_resident_bytes 0\n") == std::string::npos);
 }
 
