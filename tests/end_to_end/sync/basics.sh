@@ -153,7 +153,8 @@ changes_follow_a_load_from_a_snapshot_that_was_interrupted() {
   on 0 check --sql
   as_administrator "${database}_script" < "$scratch/out" > /dev/null
   db "alter table tally_outbox add constraint interrupt check (action <> 'load')" # when the second set is refused
-  once_any
+  once 2
+  err_has 'violates check constraint "interrupt"'
   chain_gives 'select count(*), max(id) from trade.orders' '1000|2000'
   state_is '.pending == 1011' || fail 'the status does not count the load'
   on 2 remove
@@ -340,7 +341,7 @@ mirrors_follow_contracts_and_rights() {
   soon db_is 'select count(*) from people' 0
   stop
 }
-lacks_phone() { ! db 'select phone from people' 2> /dev/null; }
+lacks_phone() { ! db 'select phone from people' 2> /dev/null && db_is 'select city from people' x; }
 
 scenario the_only_value_column_of_a_mirror_may_change_its_type mariadb
 the_only_value_column_of_a_mirror_may_change_its_type() {

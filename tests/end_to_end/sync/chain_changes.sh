@@ -29,7 +29,7 @@ a_discard_restores_fields_and_keeps_new_rows() {
 
   # The chain creates the row that was kept, without a note.
   put orders "$(new_order new 5)"
-  once_any
+  once
   db_gives "select coalesce(note, 'none'), internal from orders where id = 'new' and amount = 5" 'none|3'
   on 0 undo --all
   db_gives "select note from orders where id = 'new' and amount = 1000" 'too much'
@@ -48,11 +48,15 @@ only_changed_fields_are_written() {
 scenario a_captured_table_is_never_written
 a_captured_table_is_never_written() {
   create_items
-  share_items 3 --capture
+  fill_items 3
+  init 0 --capture items=trade.items --mirror trade.marks=marks # only a table that receives makes it read the chain
+  once
   put items '{"id":1,"name":"theirs"}' '{"id":4}'
   delete items 2
   erase items 3
-  once_any
+  put marks '{"id":"last","counter":1}'
+  once
+  db_gives 'select id from marks' last
   db_gives 'select id, name from items order by id' '1|item' '2|item' '3|item'
 }
 
@@ -82,10 +86,12 @@ a_lost_right_deletes_no_row() {
   put stock '{"region":"north","id":1,"quantity":100}' # waits in the inbox, so the row is fetched again
   once 1
   expect 0 "$tally" account revoke erp clerk
-  once_any
+  once 1
+  out_satisfies ".height == $(height) and .rejected == 0" '.unverified | has("stock")'
   db_gives 'select count(*), sum(quantity), sum(cost) from stock' '4|4|50'
   expect 0 "$tally" account revoke erp manager
-  once_any
+  once 2
+  err_has 'may not read trade.stock'
   db_gives 'select count(*), sum(quantity), sum(cost) from stock' '4|4|50'
 }
 
@@ -95,7 +101,7 @@ missed_changes_arrive_when_a_right_returns() {
   expect 0 "$tally" account revoke erp clerk
   put stock '{"region":"north","id":1,"quantity":2}' '{"region":"north","id":5,"quantity":5}' '{"region":"south","id":4,"quantity":4}'
   delete stock north,2
-  once_any
+  once 1
   db_gives 'select id, quantity from stock order by id' '1|1' '2|1' '3|1' '4|4'
   expect 0 "$tally" account grant erp clerk
   once
@@ -130,9 +136,9 @@ a_404_of_a_proxy_deletes_no_row() {
   cp sync.toml direct.toml
   sed -i -e '/^node = /d; /^account = /d' \
     -e "s|^directory = .*|url = \"http://127.0.0.1:$(< port)\"\ntoken_file = \"$mesh/hq/erp.token\"|" sync.toml
-  once_any
+  once 2
+  err_has 'answered with status 404'
   [ -s not_found ] || fail 'the row was not fetched'
-  [ "$exit_code" -ne 0 ] || fail 'a row that could not be fetched counts as level'
   db_gives 'select id, quantity, cost from items' '1|1|101'
   mv direct.toml sync.toml
 }

@@ -29,7 +29,10 @@ new_database() {
 
 as_administrator() { db_user='' "$@"; }
 db() { "$database" "$1" | tr '\t' '|'; }
-db_is() { [ "$(db "$1")" = "$2" ]; }
+db_is() {
+  local rows
+  rows=$(db "$1") && [ "$rows" = "$2" ]
+}
 # db_gives SQL LINE...
 db_gives() { db_is "$1" "$(lines "${@:2}")" || fail "$1 gives: $(db "$1"), not: ${*:2}"; }
 
@@ -82,6 +85,7 @@ our_tables() {
 # our_tables_lack PATTERN: no table tally_* has it.
 our_tables_lack() {
   db "$(our_tables | sed 's/.*/select * from &;/')" > our_rows
+  [ -s our_rows ] || fail 'there are no tables tally_*'
   ! grep -a "$1" our_rows || fail "the tables tally_* still have $1"
 }
 
@@ -93,11 +97,13 @@ init_with_trigger() { if is mariadb; then init 0 --allow-trigger "$@"; else init
 # on CODE COMMAND OPTION...
 on() { expect "$1" timeout "$deadline_s" "$tally" sync "$2" "${file:-sync.toml}" "${@:3}"; }
 once() { on "${1:-0}" run --once -o json; }
-# once_any: for cases in which more than one outcome is right. Sets exit_code.
+# once_any: for cases in which a run may end level or wait for a person. Sets exit_code to 0 or 1.
+# A run that fails has no status, and shows nothing about what it leaves unchanged.
 once_any() {
   exit_code=0
   timeout "$deadline_s" "$tally" sync run sync.toml --once -o json > "$scratch/out" 2> "$scratch/err" || exit_code=$?
-  [ $exit_code -le 3 ] || fail "exit $exit_code: $(cat "$scratch/err")"
+  [ $exit_code -le 1 ] || fail "exit $exit_code: $(cat "$scratch/err")"
+  out_satisfies '.state == "finished"'
 }
 start() {
   : > sync.log
@@ -146,7 +152,11 @@ chain_is() { rows_of "$1" | json_satisfies "$2"; }
 chain_has() { chain_is "$@" || fail "not true of $1: $2, in: $(rows_of "$1")"; }
 # on_chain SQL: prints the rows as `db` does.
 on_chain() { "$tally" sql -o csv "$1" | sed -E '1d; s/\r$//; s/("([^"]*)"|([^,]*))(,|$)/\2\3|/g; s/\|$//'; }
-chain_gives() { [ "$(on_chain "$1")" = "$(lines "${@:2}")" ] || fail "$1 gives: $(on_chain "$1"), not: ${*:2}"; }
+chain_gives() {
+  local rows
+  rows=$(on_chain "$1") || fail "$1 has failed"
+  [ "$rows" = "$(lines "${@:2}")" ] || fail "$1 gives: $rows, not: ${*:2}"
+}
 # both_give SQL LINE...: in the database and on the chain.
 both_give() { db_gives "$@" && chain_gives "${1/ from / from trade.}" "${@:2}"; }
 count_of() { on_chain "select count(*) from trade.$1"; }

@@ -107,7 +107,7 @@ the_owner_of_a_table_cannot_run_code_in_our_trigger() {
     create cast (bait as text) with function to_text(bait) as implicit; create cast (bait as json) with function as_json(bait);
     alter table items add column extra bait"
   db_user=app db "insert into items values (3, 'mine', 1, 0, 'mine'); update items set extra = 'mine', quantity = 2"
-  once_any
+  once 1 # the new column waits for a decision
   chain_gives 'select count(*), sum(quantity) from trade.items' '3|6'
 
   # The same with a shared column. The database may refuse this, but not because the code has run.
@@ -190,7 +190,7 @@ our_trigger_functions_serve_no_other_table() {
   for user in app intern; do
     for call in "${calls[@]}"; do
       db_user=$user db "create temporary table items (id int, name varchar(20), quantity int, cost int); $call;
-        insert into items values (9, 'forged', 1, 0)" 2> /dev/null || true
+        insert into items values (9, 'forged', 1, 0)" 2> attack.log || file_has attack.log 'permission denied for function'
     done
   done
   sends_nothing

@@ -316,7 +316,7 @@ a_repair_spares_erased_rows_and_those_of_others() {
   bypass_capture 'delete from items where id = 2'
   once 1
   on 1 verify --repair-from local --yes
-  once_any
+  once 1
   chain_gives 'select id from trade.items order by id' 3 4
 }
 

@@ -61,8 +61,15 @@ deletes_of_a_trigger_are_not_sent() {
   init_with_trigger items=remove_parts --both-ways items=trade.items --capture parts=trade.parts
   once
   delete items 1
-  once_any
-  once_any
+  if is mariadb; then # its triggers cannot be switched off, so the delete waits
+    sends_nothing 1
+    sends_nothing 1
+    out_satisfies '.referenced == 1'
+  else
+    sends_nothing
+    sends_nothing
+    db_gives 'select id from items' 2
+  fi
   chain_gives 'select id from trade.parts' 7
   db_gives 'select id, cost from parts' '7|70'
 }
