@@ -32,6 +32,7 @@ class Load:
     def __init__(self, mesh):
         self.mesh, self.numbers, self.waits, self.is_running = mesh, itertools.count(STREETS), [], True
         self.locks, self.paused = {node: threading.Lock() for node in NODES}, set()
+        self.written = dict.fromkeys(NODES, 0)
         self.writers = [ThreadPoolExecutor(1).submit(self.write_at, node) for node in NODES]
 
     def write_at(self, node):
@@ -46,6 +47,16 @@ class Load:
                 response = self.mesh.request("POST", "/v1/operations?wait=finalized", {**self.mesh.bearer(node), "Content-Type": "application/json"}, body, node)
                 assert response.status == 200, response.read()
                 self.waits.append(time.monotonic() - began)
+                self.written[node] += 1
+
+    def goes_on(self):
+        """Waits until each node that is not paused has finalized five more writes."""
+        goals = {node: count + 5 for node, count in self.written.items() if node not in self.paused}
+        wait_for(lambda: all(self.written[node] >= goal for node, goal in goals.items()) or any(writer.done() for writer in self.writers),
+                 lambda: f"the writes are {self.written}, not {goals}")
+        for writer in self.writers:
+            if writer.done():
+                writer.result()
 
     @contextmanager
     def without(self, node):
@@ -53,8 +64,7 @@ class Load:
         with self.locks[node]:
             yield
         self.paused.remove(node)
-        done = len(self.waits)
-        wait_for(lambda: len(self.waits) > done + 20 or any(writer.done() for writer in self.writers))
+        self.goes_on()
 
     def stop(self):
         self.is_running = False
@@ -101,6 +111,7 @@ class Rolling(unittest.TestCase):
     def install(self, release, node):
         with self.load.without(node):
             release.tally("down", "--node", node)
+            self.load.goes_on()
             release.tally("up", "--node", node, "--timeout", "120")
             wait_for(lambda: all(member["votes"] for member in release.get("/v1/nodes", node)["nodes"]))
 
@@ -145,6 +156,7 @@ class Rolling(unittest.TestCase):
             with self.load.without("platform"):
                 os.kill(int((self.old.directory / "platform/tallyd.pid").read_text()), signal.SIGKILL)
                 self.new.tally("down", "--node", "platform")
+                self.load.goes_on()
                 self.new.tally("up", "--node", "platform", "--timeout", "120")
         wait_for(lambda: all("converted the stores for mesh version 2" in self.log(node) for node in NODES))
         first, resumed = map(int, re.findall(r"(\d+) % of a file, 2 left", self.log("platform")))
@@ -163,7 +175,8 @@ class Rolling(unittest.TestCase):
 
         longest_ms = round(1000 * max(self.load.waits))
         print(f"measured: the slowest of {len(self.load.waits)} writes took {longest_ms} ms")
-        self.assertLessEqual(longest_ms, options.max_wait_ms or longest_ms)
+        if options.max_wait_ms:  # only on a machine that runs nothing else
+            self.assertLessEqual(longest_ms, options.max_wait_ms)
         self.run_sync(None)
         self.new.tally("sync", "run", self.sync_file, "--once")
         self.assertEqual(self.sql("select count(*) from divisions_streets"), [(STREETS + len(self.load.waits),)])
