@@ -10,7 +10,9 @@ import bisect
 import collections
 import itertools
 import json
+import os
 import random
+import sys
 import threading
 import time
 import uuid
@@ -60,6 +62,7 @@ def violations(all_reads):
     return count
 
 
+threading.excepthook = lambda failure: (sys.excepthook(*failure[:3]), os._exit(1))
 threads = [threading.Thread(target=write, args=(register,)) for register in range(len(NODES))]
 threads += [threading.Thread(target=read, args=(node, level)) for node in NODES for level in reads]
 for thread in threads:

@@ -91,6 +91,20 @@ up() { "$tally" up ${1:+--node "$1"} --timeout "${start_s:-$deadline_s}" > "$scr
 # shellcheck disable=SC2120
 down() { "$tally" down ${1:+--node "$1"} --timeout 10 > /dev/null || fail "down $*"; }
 
+# stop_process PID...: each must still run, and then end with the exit code 0.
+stop_process() {
+  local pid
+  for pid in "$@"; do
+    kill "$pid" || fail "the process $pid has ended by itself"
+    wait "$pid" || fail "exit $? of the process $pid"
+  done
+}
+# wait_for_all PID...: `wait` alone has only the exit code of the last one.
+wait_for_all() {
+  local pid
+  for pid in "$@"; do wait "$pid" || fail "exit $? of the process $pid"; done
+}
+
 pid_of() { cat "$mesh/$1/tallyd.pid"; }
 signal_node() { kill "-$1" "$(pid_of "$2")"; }
 log_of() { printf '%s\n' "$mesh/$1/tallyd.log"; }
