@@ -2,6 +2,7 @@
 """Tests the client libraries in Python and Java with the same cases. README.md describes them.
 
     libraries_test.py JAVA_CLASS_PATH                            the vectors, and gateways that fail or lie
+    libraries_test.py --python                                   the same without Java
     libraries_test.py JAVA_CLASS_PATH KEY_FILE URL=TOKEN...      real nodes with shop.lua: the account's own, and another
 """
 import http.server, json, os, pathlib, random, socket, ssl, struct, subprocess, sys, tempfile, threading, time, unittest, urllib.parse
@@ -433,6 +434,8 @@ class RealNodes(WithProbe):
 
 if __name__ == "__main__":
     commands = {"Python": [sys.executable, HERE / "probe.py"], "Java": ["java", "-XX:TieredStopAtLevel=1", "-Xmx512m", "-cp", sys.argv[1], "tallymesh.Probe"]}
+    if sys.argv[1] == "--python":
+        del commands["Java"]
     suites = (RealNodes,) if len(sys.argv) > 2 else (Vectors, Faults)
     cases = [unittest.defaultTestLoader.loadTestsFromTestCase(type(name, (*suites, unittest.TestCase), {"command": command})) for name, command in commands.items()]
     sys.exit(not unittest.TextTestRunner().run(unittest.TestSuite(cases)).wasSuccessful())
