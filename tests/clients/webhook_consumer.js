@@ -5,7 +5,6 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { setTimeout } from 'node:timers/promises'
-import { Webhook } from 'standardwebhooks'
 
 const hints = { link: '</a.css>; rel=preload' }
 const answers = {
@@ -26,6 +25,15 @@ const answers = {
   silent: (response) => response.writeHead(200, { 'Content-Length': 2 }).flushHeaders(),
 }
 
+async function verify(path, body, headers) {
+  const { Webhook } = await import('standardwebhooks')
+  try {
+    for (const secret of readFileSync(`${path}.secret`, 'utf8').trim().split('\n')) new Webhook(secret).verify(body, headers)
+  } catch (failure) {
+    appendFileSync('unverified', `${path}: ${failure.message}\n`)
+  }
+}
+
 const server = createServer(async (request, response) => {
   const path = request.url.slice(1)
   const body = await text(request)
@@ -35,11 +43,7 @@ const server = createServer(async (request, response) => {
     while (!existsSync('released')) await setTimeout(20)
     return response.end()
   }
-  try {
-    for (const secret of readFileSync(`${path}.secret`, 'utf8').trim().split('\n')) new Webhook(secret).verify(body, request.headers)
-  } catch (failure) {
-    appendFileSync('unverified', `${path}: ${failure.message}\n`)
-  }
+  if (path !== 'held') await verify(path, body, request.headers) // so the scenario with this path needs no npm module
   appendFileSync(`${path}.events`, `${body}\n`)
   answers[path](response)
 })
