@@ -59,6 +59,9 @@ file_has() {
   for text in "$@"; do grep -qF -e "$text" "$file" || fail "no '$text' in: $(tail -n 20 "$file")"; done
 }
 
+# search_data GREP_OPTION... TEXT PATH...: in all files below. The stores are sparse files; with -z, grep skips their holes.
+search_data() { grep -razF "$@"; }
+
 # json_satisfies FILTER: the input is one JSON value, for which the jq filter gives exactly one `true`.
 json_satisfies() { jq --exit-status --slurp "length == 1 and [.[0] | $1] == [true]" > /dev/null; }
 # out_satisfies FILTER...: the same for the output of the last `expect`, and all filters.
