@@ -74,13 +74,18 @@ out_satisfies() {
 # out_value FILTER: prints a part of that output, which must not be null.
 out_value() { jq --exit-status --raw-output --null-input "input | $1" "$scratch/out" || fail "no $1 in: $(head -c 4000 "$scratch/out")"; }
 
-# within SECONDS COMMAND...: repeats the command until it succeeds.
+# within SECONDS COMMAND...: repeats the command until it succeeds. Each attempt starts programs, so the pauses grow
+# from 50 to 500 ms in a long wait. They stay short before the deadline.
 within() {
-  local end_ms=$(($(date +%s%3N) + $1 * 1000))
+  local first_ms=$((${EPOCHREALTIME/[.,]/} / 1000)) limit_ms=$(($1 * 1000)) waited_ms pause_ms
   shift
   until "$@"; do
-    [ "$(date +%s%3N)" -lt "$end_ms" ] || fail "timeout: $*"
-    sleep 0.05
+    waited_ms=$((${EPOCHREALTIME/[.,]/} / 1000 - first_ms))
+    ((waited_ms < limit_ms)) || fail "timeout: $*"
+    pause_ms=$((waited_ms < 4000 ? waited_ms / 8 : 500))
+    ((pause_ms > 50 && waited_ms + pause_ms < limit_ms)) || pause_ms=50
+    printf -v pause_ms %03d "$pause_ms"
+    sleep "0.$pause_ms"
   done
 }
 
