@@ -63,7 +63,8 @@ file_has() {
 search_data() { grep -razF "$@"; }
 
 # json_satisfies FILTER: the input is one JSON value, for which the jq filter gives exactly one `true`.
-json_satisfies() { jq --exit-status --slurp "length == 1 and [.[0] | $1] == [true]" > /dev/null; }
+# These functions use gojq, because jq 1.6 needs 50 ms to start.
+json_satisfies() { gojq --exit-status --slurp "length == 1 and [.[0] | $1] == [true]" > /dev/null; }
 # out_satisfies FILTER...: the same for the output of the last `expect`, and all filters.
 out_satisfies() {
   local filter
@@ -72,7 +73,7 @@ out_satisfies() {
   done
 }
 # out_value FILTER: prints a part of that output, which must not be null.
-out_value() { jq --exit-status --raw-output --null-input "input | $1" "$scratch/out" || fail "no $1 in: $(head -c 4000 "$scratch/out")"; }
+out_value() { gojq --exit-status --raw-output --null-input "input | $1" "$scratch/out" || fail "no $1 in: $(head -c 4000 "$scratch/out")"; }
 
 # within SECONDS COMMAND...: repeats the command until it succeeds. Each attempt starts programs, so the pauses grow
 # from 50 to 500 ms in a long wait. They stay short before the deadline.
