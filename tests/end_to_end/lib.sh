@@ -95,8 +95,9 @@ make_mesh() {
     --contract "$contract" > /dev/null
 }
 # up [NODE], down [NODE]: all nodes by default. With start_s, `up` waits that long.
+# Each node would need 70 ms to load the certificate authorities of the system, which no test uses.
 # shellcheck disable=SC2120
-up() { "$tally" up ${1:+--node "$1"} --timeout "${start_s:-$deadline_s}" > "$scratch/up" || fail "up: $(cat "$scratch/up")"; }
+up() { SSL_CERT_FILE=/dev/null "$tally" up ${1:+--node "$1"} --timeout "${start_s:-$deadline_s}" > "$scratch/up" || fail "up: $(cat "$scratch/up")"; }
 # shellcheck disable=SC2120
 down() { "$tally" down ${1:+--node "$1"} --timeout 10 > /dev/null || fail "down $*"; }
 
