@@ -4,6 +4,7 @@
 
 readonly nodes=(hq coop platform service)
 readonly deadline_s=120 # long, for loaded machines
+helpers=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 
 # start_test BIN_DIRECTORY CONTRACT_FILE
 start_test() {
@@ -93,6 +94,7 @@ within() {
 make_mesh() {
   "$tally" init "$mesh" --nodes hq:level1,coop:level2,platform:level3,service:service \
     --contract "$contract" > /dev/null
+  /usr/bin/python3 -IS "$helpers/reserve_ports.py" "$mesh" $$
 }
 # up [NODE], down [NODE]: all nodes by default. With start_s, `up` waits that long.
 # Each node would need 70 ms to load the certificate authorities of the system, which no test uses.
