@@ -4,6 +4,7 @@ import base64
 import hmac
 import http.client
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -12,6 +13,7 @@ import tomllib
 import unittest
 from pathlib import Path
 
+RESERVE_PORTS = Path(__file__).resolve().parents[1] / "end_to_end/reserve_ports.py"
 DEADLINE_S = 60  # long, for loaded machines
 
 
@@ -53,6 +55,8 @@ class Mesh:
         done = subprocess.run([self.programs / "tally", *words], env={"TALLYMESH_MESH": self.directory},
                               capture_output=True, text=True)
         assert done.returncode == 0, f"tally {words}: {done.stdout}{done.stderr}"
+        if words[:2] == ("init", self.directory):
+            subprocess.run([sys.executable, "-IS", RESERVE_PORTS, self.directory, str(os.getpid())], check=True)
         return done.stdout
 
     def address(self, node="hq"):

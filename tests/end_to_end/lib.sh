@@ -91,9 +91,11 @@ within() {
   done
 }
 
+# make_mesh [NODES [OPTION...]]: by default the four nodes. Other tests cannot take their ports, even while they are down.
+# shellcheck disable=SC2120
 make_mesh() {
-  "$tally" init "$mesh" --nodes hq:level1,coop:level2,platform:level3,service:service \
-    --contract "$contract" > /dev/null
+  "$tally" init "$mesh" --nodes "${1:-hq:level1,coop:level2,platform:level3,service:service}" \
+    --contract "$contract" "${@:2}" > /dev/null
   /usr/bin/python3 -IS "$helpers/reserve_ports.py" "$mesh" $$
 }
 # up [NODE], down [NODE]: all nodes by default. With start_s, `up` waits that long.

@@ -132,7 +132,7 @@ share_items() {
 # --- The chain
 
 new_mesh() {
-  "$tally" init "$mesh" --nodes hq:level1 --contract "$contract" > /dev/null
+  make_mesh hq:level1
   up
   expect 0 "$tally" account add erp --role clerk --save
 }
