@@ -321,11 +321,15 @@ wire_message adversary::odd_message(const member& attacker) {
     return fetch_range{odd()};
   case 4:
     return random_certificate(attacker);
-  case 5:
-    return attestation{attacker.keys.make(item_kind::attestation, odd(), random_digest())};
+  case 5: {
+    const auto result = random_digest();
+    return attestation{attacker.keys.make(item_kind::attestation, odd(), result)};
+  }
   case 6: {
-    auto item = attacker.keys.make(static_cast<item_kind>(chance_.between(1, 6)), odd(),
-                                   random_digest());
+    const auto subject = random_digest();
+    const auto view = odd();
+    auto item =
+        attacker.keys.make(static_cast<item_kind>(chance_.between(1, 6)), view, subject);
     if (chance_.chance(200)) item.signer = lane();
     return item;
   }
@@ -620,8 +624,8 @@ void adversary::propose(node_index self, member& attacker, view_number view) {
   home_.note([&] {
     return "rogue n" + std::to_string(self) + " proposes " + describe(block->content);
   });
-  send_some(self, proposal{block, justify(block->content)},
-            static_cast<std::uint64_t>(chance_.between(200, 1000)));
+  const auto share = static_cast<std::uint64_t>(chance_.between(200, 1000));
+  send_some(self, proposal{block, justify(block->content)}, share);
   learn(block);
 }
 

@@ -120,8 +120,8 @@ void world::crash_all() {
 /// Crashes a node after a commit, when none or only some of the next messages are sent.
 void world::arm_crash() {
   if (auto* process = pick_running()) {
-    process->arm_crash(static_cast<int>(plan_.between(1, 6)),
-                       static_cast<int>(plan_.below(nodes_.size + 1u)));
+    const auto sends = static_cast<int>(plan_.below(nodes_.size + 1u));
+    process->arm_crash(static_cast<int>(plan_.between(1, 6)), sends);
   }
 }
 
@@ -130,8 +130,8 @@ void world::crash_on_certificate() {
   count(fault::mesh_crash);
   for (const auto& each : processes_)
     if (each->running() && each->honest()) {
-      each->arm_crash(static_cast<int>(plan_.between(1, 3)),
-                      static_cast<int>(plan_.below(nodes_.size)));
+      const auto sends = static_cast<int>(plan_.below(nodes_.size));
+      each->arm_crash(static_cast<int>(plan_.between(1, 3)), sends);
     }
 }
 
