@@ -9,6 +9,7 @@ helpers=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 # start_test BIN_DIRECTORY CONTRACT_FILE
 start_test() {
   readonly tally=$1/tally tallyd=$1/tallyd contract=$2
+  exec < /dev/null # `timeout` runs a command in the background, where a terminal would stop it
   scratch=$(mktemp -d)
   mesh=$scratch/mesh
   export TALLYMESH_MESH=$mesh TZ=UTC
