@@ -102,10 +102,9 @@ BOOST_AUTO_TEST_CASE(random_contracts_have_the_same_results_in_different_process
   std::vector<setting> others = {
       {.environment = {"LC_ALL=C.UTF-8", "FILLER=" + std::string(5000, 'x')}, .noise = true},
       {.environment = {"LC_ALL=C"}, .fixed_layout = true, .noise = true}};
-  BOOST_WARN_MESSAGE(german.available(), "localedef is not there, so no other locale is tried");
-  if (german.available())
-    others.push_back({.environment = {"LC_ALL=de_DE.UTF-8", "LOCPATH=" + german.directory()},
-                      .noise = true});
+  BOOST_TEST_REQUIRE(german.available(), "localedef has failed; install the package locales");
+  others.push_back(
+      {.environment = {"LC_ALL=de_DE.UTF-8", "LOCPATH=" + german.directory()}, .noise = true});
   for (const auto& other : others) {
     const auto text = output_of(1, count, other);
     if (!other.environment[0].starts_with("LC_ALL=C"))
