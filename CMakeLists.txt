@@ -2,6 +2,7 @@ cmake_minimum_required(VERSION 3.25)
 project(tallymesh VERSION 0.9.0 LANGUAGES C CXX)
 
 set(TALLYMESH_SANITIZE "" CACHE STRING "Sanitizers to compile with, as -fsanitize takes them")
+set(TALLYMESH_HOT_LIBRARIES "" CACHE STRING "Libraries that get -O1 in a build without optimisation")
 option(TALLYMESH_FUZZ "Build the libFuzzer targets (needs clang)" OFF)
 
 set(CMAKE_CXX_STANDARD 20)
@@ -28,3 +29,4 @@ add_subdirectory(storage)
 add_subdirectory(actors)
 add_subdirectory(tools)
 add_subdirectory(tests)
+tallymesh_share_precompiled_header()

@@ -26,7 +26,7 @@ add_library(tallymesh_machines STATIC
 )
 tallymesh_target(tallymesh_machines)
 # Numbers of peers are used as indexes, so bounds are checked in releases, too.
-target_compile_definitions(tallymesh_machines PRIVATE _GLIBCXX_ASSERTIONS)
+target_compile_options(tallymesh_machines PRIVATE -D_GLIBCXX_ASSERTIONS)
 target_link_libraries(tallymesh_machines PUBLIC tallymesh_messages tallymesh_contracts)
 # The diagnosis of `why`, for the node and the shell.
 add_library(tallymesh_health STATIC machines/health/diagnosis.cpp machines/health/finding.cpp)

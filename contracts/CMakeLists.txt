@@ -76,7 +76,7 @@ add_library(tallymesh_contracts STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/builtin/sources.cpp
 )
 tallymesh_target(tallymesh_contracts)
-tallymesh_split_unity(tallymesh_contracts "^lua/")
+tallymesh_split_unity(tallymesh_contracts "^lua/" "^builtin/")
 tallymesh_replaceable(execution/members.cpp)
 target_link_libraries(tallymesh_contracts PUBLIC tallymesh_messages PRIVATE lua::cxx PkgConfig::sodium)
 

@@ -28,7 +28,7 @@ set(layers
   tools/tally tools/tally/commands
   tools/admin tools/admin/shell tools/admin/commands
   tools/lab/simulator tools/lab/faults tools/lab
-  tools/package
+  tools/cmake tools/package
 )
 
 # Further includes that are forbidden, as regular expressions for "FILE includes HEADER".

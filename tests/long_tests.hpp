@@ -12,6 +12,8 @@ namespace tallymesh {
 inline std::uint64_t long_test_size(std::uint64_t full) {
 #ifdef TALLYMESH_SANITIZED
   constexpr std::uint64_t divisor = 50;
+#elif !defined(NDEBUG)
+  constexpr std::uint64_t divisor = 20; // little is optimised
 #else
   constexpr std::uint64_t divisor = 4;
 #endif

@@ -30,29 +30,27 @@ as_root() {
   fi
 }
 
-# missing_packages [--with-tests|--for-release]: those in tools/packages that are not installed, one per line. The full
-# tests include a release. Node.js and npm can also come from elsewhere.
+# missing_packages [SECTION...]: those of tools/packages that are not installed, one per line. It takes the packages
+# before the first section, and those of each SECTION. Node.js and npm can also come from elsewhere.
 missing_packages() {
-  local name left_out='/^# only for tests/q'
-  if [ "${1:-}" = --with-tests ]; then left_out='/^# only for a release/q'; fi
-  if [ "${1:-}" = --with-tests ] && [ -n "${TALLYMESH_FULL_TESTS:-}" ]; then left_out=; fi
-  if [ "${1:-}" = --for-release ]; then left_out='/^# only for tests/,/^# only for a release/d'; fi
-  sed "$left_out" "$project_dir/tools/packages" | sed -e 's/#.*//' -e 's/[[:space:]]//g' -e '/^$/d' |
+  local name
+  awk -v sections=" $* " '/^\[/ { skips = !index(sections, " " substr($1, 2, length($1) - 2) " "); next }
+    !skips && /^[^#]/ && !seen[$1]++ { print $1 }' "$project_dir/tools/packages" |
     while read -r name; do
-      if [ "$name" = npm ] && command -v npm > /dev/null; then continue; fi
+      if [[ $name == @(npm|nodejs) ]] && command -v "${name%js}" > /dev/null; then continue; fi
       [ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2> /dev/null)" = installed ] ||
         printf '%s\n' "$name"
     done
 }
 
-# install_packages [--with-tests|--for-release]: installs missing packages; needs no network if there are none.
+# install_packages [SECTION...]: installs missing packages; needs no network if there are none.
 install_packages() {
   local missing
   command -v dpkg-query > /dev/null ||
     fail "this script needs Debian 12; on other systems install the packages in tools/packages and use cmake"
   mapfile -t missing < <(missing_packages "$@")
   if [ "${#missing[@]}" -eq 0 ]; then return; fi
-  say "installing ${missing[*]}"
+  say "installing ${#missing[@]} Debian packages of those in tools/packages"
   as_root apt-get update -qq -o Acquire::Languages=none
   as_root env DEBIAN_FRONTEND=noninteractive \
     apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null
@@ -98,11 +96,39 @@ configure() {
   cmake --preset "$1" > "$log" 2>&1 || { cat "$log" >&2 && return 1; }
 }
 
+# show_progress FILES: reads ninja's output, and prints how many of the files are compiled and the time left. A terminal gets
+# one line that changes, a log one line in a minute. Messages of the compiler pass through.
+show_progress() {
+  local files=$1 compiled=0 started_s=$SECONDS shown_s=$SECONDS line left left_s erase=''
+  if [ -t 1 ]; then erase=$'\r\e[K' && printf '   0 of %d files are compiled' "$files"; fi
+  while IFS= read -r line; do
+    case $line in
+      '[step] Building '*) compiled=$((compiled + 1)) ;;
+      '[step] '* | 'ninja: no work to do.' | 'ninja: Entering directory'*) continue ;;
+      *) printf '%s%s\n' "$erase" "$line" && continue ;;
+    esac
+    left_s=$(((SECONDS - started_s) * (files - compiled) / compiled))
+    left="; about $(((left_s + 30) / 60)) min left"
+    if [ "$left_s" -lt 45 ]; then left='; less than a minute left'; fi
+    if [ $((compiled * 5)) -lt "$files" ]; then left=''; fi # too early to tell
+    line="   $compiled of $files files are compiled$left"
+    if [ -t 1 ]; then
+      printf '%s%s' "$erase" "$line"
+    elif [ $((SECONDS - shown_s)) -ge 60 ]; then
+      printf '%s\n' "$line" && shown_s=$SECONDS
+    fi
+  done
+  printf '%s' "$erase"
+}
+
 # build PRESET [TARGET...]: configures build/PRESET and builds the targets, or all.
 build() {
-  local preset=$1
+  local preset=$1 files
   shift
-  say "building $preset${*:+: $*}"
+  say "building in build/$preset"
   configure "$preset" || return
-  cmake --build --preset "$preset" --parallel "$(build_jobs)" ${1:+--target "$@"}
+  # Under its own name, the dry run would end at the step that checks whether CMake must run again.
+  echo 'include build.ninja' > "build/$preset/dry_run.ninja"
+  files=$(NINJA_STATUS='[step] ' ninja -C "build/$preset" -f dry_run.ninja -n "$@" | grep -c '^\[step\] Building ') || true # 0 is no error
+  NINJA_STATUS='[step] ' ninja -C "build/$preset" -j "$(build_jobs)" "$@" 2>&1 | show_progress "$files"
 }

@@ -16,7 +16,7 @@ add_library(tallymesh_runtime STATIC
   vote_keys.cpp
 )
 tallymesh_target(tallymesh_runtime)
-target_precompile_headers(tallymesh_runtime PRIVATE <caf/all.hpp> log.hpp)
+target_precompile_headers(tallymesh_runtime PRIVATE <caf/all.hpp> log.hpp ${TALLYMESH_COMMON_HEADERS})
 target_link_libraries(tallymesh_runtime
   PUBLIC tallymesh_audit tallymesh_ledger_tables tallymesh_configs CAF::core CAF::io
   PRIVATE spdlog::spdlog)

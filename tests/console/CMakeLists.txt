@@ -1,8 +1,14 @@
 # The console in a real browser; see README.md.
-foreach(name console console_audit console_compare console_jobs console_login console_sums)
-  string(REPLACE console_ "" script ${name})
-  add_test(NAME ${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script}_test.py $<TARGET_FILE_DIR:tallyd>)
-  set_tests_properties(${name} PROPERTIES LABELS console TIMEOUT 900)
+function(console_test name script)
+  add_test(NAME ${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script}_test.py $<TARGET_FILE_DIR:tallyd> ${ARGN})
+  set_tests_properties(${name} PROPERTIES LABELS console TIMEOUT ${timeout_s} COST 100) # long tests start first
+endfunction()
+
+console_test(console console)
+set_tests_properties(console PROPERTIES COST 200)
+foreach(script audit compare jobs sums)
+  console_test(console_${script} ${script})
 endforeach()
-add_custom_target(tests_console)
-add_dependencies(tests_console tally tallyd client_modules)
+console_test(console_login login Passwords)
+console_test(console_login_provider login Provider)
+extended(console_login_provider)

@@ -426,6 +426,8 @@ class Refusals(Clerk):
                               (gzip.compress(b"a\n1\n")[:-4], "压缩包已损坏"),
                               (b"a,b\n\xff\xff,\x81\n", "无法确定文件编码"), (b"a,a\n1,2\n", "不重复的标题")):
             with self.subTest(text):
+                if content is bomb and "not optimised" in mesh.tally("--version"):
+                    self.skipTest("this build reaches the time limit of a job first; tools/test release checks it")
                 (scratch / "bad").write_bytes(content)
                 self.choose(scratch / "bad")
                 self.assertRegex(browser.texts("[role=alert]")[0], f"(?s){text}.*技术细节")

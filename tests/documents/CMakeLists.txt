@@ -1,7 +1,6 @@
 # The commands and links in the Markdown files.
 foreach(check links translation readme tutorial)
   add_test(NAME documents_${check} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/documents_test.py $<TARGET_FILE_DIR:tallyd> ${check})
-  set_tests_properties(documents_${check} PROPERTIES LABELS documents TIMEOUT 300)
+  set_tests_properties(documents_${check} PROPERTIES LABELS documents TIMEOUT ${timeout_s})
 endforeach()
-add_custom_target(tests_documents)
-add_dependencies(tests_documents tally tallyd)
+extended(documents_tutorial) # it has a client in Java

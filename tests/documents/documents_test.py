@@ -74,8 +74,8 @@ def run(commands, files, bin_directory):
     """Runs the commands in one shell, in a directory that looks like a built repository. Yields the first problem."""
     with tempfile.TemporaryDirectory() as scratch:
         scratch = pathlib.Path(scratch)
-        (scratch / "build/release").mkdir(parents=True)
-        (scratch / "build/release/bin").symlink_to(bin_directory)
+        (scratch / "build/dev").mkdir(parents=True)
+        (scratch / "build/dev/bin").symlink_to(bin_directory)
         for folder in "configs", "contracts", "tools":
             (scratch / folder).symlink_to(SOURCE / folder)
         for name, content in files.items():

@@ -9,6 +9,7 @@ tallymesh_test(faults_bite LABEL faults SOURCES bite_test.cpp $<TARGET_OBJECTS:t
   LINK tallymesh_faults_language tallymesh_mutant_simulation)
 target_compile_definitions(faults_bite PRIVATE
   SCRIPTS="${CMAKE_CURRENT_SOURCE_DIR}")
+extended(faults_bite)
 
 add_library(tallymesh_faults_power_loss STATIC
   power_loss.cpp
@@ -19,22 +20,24 @@ tallymesh_target(tallymesh_faults_power_loss)
 target_link_libraries(tallymesh_faults_power_loss PUBLIC tallymesh_faults tallymesh_faults_real
   tallymesh_machines tallymesh_storage tallymesh_configs)
 # On an idle machine it takes 15 s.
-tallymesh_test(faults_power_loss LABEL faults TIMEOUT_S ${long_timeout_s} SOURCES power_loss_test.cpp
+tallymesh_test(faults_power_loss LABEL faults SOURCES power_loss_test.cpp
   LINK tallymesh_faults_power_loss)
 add_dependencies(faults_power_loss tally tallyd)
 set_tests_properties(faults_power_loss PROPERTIES RESOURCE_LOCK real_mesh)
+extended_cases(faults_power_loss checker *_is_detected)
 
 # Runs each script in the simulator with several seeds.
-long_test_size(fault_seeds 3 24)
-turn_among(turn 8)
-math(EXPR first_seed "1 + 3 * ${turn}")
+test_size(fault_seeds 1 3 24)
+math(EXPR turns "24 / ${fault_seeds}")
+turn_among(turn ${turns})
+math(EXPR first_seed "1 + ${fault_seeds} * ${turn}")
 function(fault_scripts)
   foreach(path ${ARGN})
     cmake_path(GET path FILENAME name)
     add_test(NAME faults_${name} COMMAND tally faults run
       ${CMAKE_CURRENT_SOURCE_DIR}/${path}.fault --seeds ${fault_seeds} --from ${first_seed} --jobs 1
       --keep ${CMAKE_CURRENT_BINARY_DIR}/failures)
-    set_tests_properties(faults_${name} PROPERTIES LABELS faults TIMEOUT 300)
+    set_tests_properties(faults_${name} PROPERTIES LABELS faults TIMEOUT ${timeout_s})
   endforeach()
 endfunction()
 
@@ -45,12 +48,12 @@ function(real_fault_scripts)
     add_test(NAME faults_real_${name} COMMAND tally faults run
       ${CMAKE_CURRENT_SOURCE_DIR}/${name}.fault --real --verbose
       --keep ${CMAKE_CURRENT_BINARY_DIR}/failures)
-    set_tests_properties(faults_real_${name} PROPERTIES LABELS "faults;faults_real" TIMEOUT 600
+    set_tests_properties(faults_real_${name} PROPERTIES LABELS "faults;faults_real" TIMEOUT ${timeout_s}
       RESOURCE_LOCK real_mesh)
+    extended(faults_real_${name})
   endforeach()
 endfunction()
 
-add_dependencies(tests_faults tally tally_lab tallyd)
 fault_scripts(
   actors_killed
   actors_paused

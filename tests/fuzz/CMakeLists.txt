@@ -4,18 +4,13 @@
 if(NOT TALLYMESH_FUZZ)
   return()
 endif()
-long_test_size(fuzz_seconds 3 60)
+test_size(fuzz_seconds 3 3 60)
 
 add_executable(make_corpus make_corpus.cpp)
 tallymesh_target(make_corpus)
 target_link_libraries(make_corpus PRIVATE tallymesh_messages)
 add_test(NAME fuzz_corpus COMMAND make_corpus ${CMAKE_CURRENT_BINARY_DIR}/corpus)
 set_tests_properties(fuzz_corpus PROPERTIES LABELS fuzz FIXTURES_SETUP fuzz_corpus)
-
-# Fuzz targets and long unit tests spend their time here. For the rest, compiling takes longer than running.
-foreach(layer messages text contracts json storage)
-  target_compile_options(tallymesh_${layer} PRIVATE -O1)
-endforeach()
 
 # Coverage counters would slow down the tests of these, and only fuzz_dump reaches one of them. All users of the precompiled header of
 # tallymesh_runtime must be among them.

@@ -1,13 +1,8 @@
 # The voting rules as a model that spin explores. Needs spin and a C compiler at test time.
-find_program(TALLYMESH_SPIN spin)
-if(NOT TALLYMESH_SPIN)
-  message(STATUS "spin was not found: the model of the voting rules is not checked")
-  return()
-endif()
-
 function(tallymesh_model name)
   add_test(NAME ${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check.sh ${ARGN})
-  set_tests_properties(${name} PROPERTIES LABELS model TIMEOUT 600)
+  set_tests_properties(${name} PROPERTIES LABELS model TIMEOUT ${timeout_s})
+  extended(${name})
 endfunction()
 
 tallymesh_model(model_voting)

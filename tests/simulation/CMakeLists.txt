@@ -1,6 +1,7 @@
 # Tests that run tools/lab/simulator.
-tallymesh_test(simulation_seeds LABEL simulation TIMEOUT_S ${long_timeout_s} SOURCES seeds_test.cpp
+tallymesh_test(simulation_seeds LABEL simulation SOURCES seeds_test.cpp
   LINK tallymesh_simulation)
+extended_cases(simulation_seeds faults every_kind_of_fault_happens) # checks the simulator itself
 tallymesh_test(simulation_judges LABEL simulation SOURCES judges_test.cpp LINK tallymesh_simulation)
 add_subdirectory(mutants)
 add_subdirectory(sync)

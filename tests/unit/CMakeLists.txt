@@ -1,7 +1,7 @@
 # Unit tests: one executable a layer, so that a change rebuilds and links little.
 # SANITIZE on those of messages, contracts, storage and the machines.
 
-tallymesh_test(unit_messages LABEL unit SANITIZE TIMEOUT_S 300 LINK tallymesh_messages
+tallymesh_test(unit_messages LABEL unit SANITIZE LINK tallymesh_messages
   SOURCES messages/messages_encoding.cpp messages/messages_hostile.cpp messages/messages_proofs.cpp
     messages/messages_vocabulary.cpp)
 tallymesh_test(unit_text LABEL unit SANITIZE LINK tallymesh_text SOURCES messages/xml_test.cpp)
@@ -15,10 +15,11 @@ tallymesh_test(unit_supervision LABEL unit LINK tallymesh_node SOURCES actors/su
 tallymesh_test(unit_introspector LABEL unit LINK tallymesh_runtime SOURCES actors/introspector_meter.cpp actors/token_bucket.cpp)
 tallymesh_test(unit_shell LABEL unit SANITIZE LINK tallymesh_shell
   SOURCES tally/shell_hostile_node.cpp tally/shell_tables.cpp tally/shell_why.cpp)
+run_alone(unit_shell)
 tallymesh_test(unit_peer_link_operator LABEL unit SOURCES actors/peer_link_operator_test.cpp LINK tallymesh_peer_link)
 tallymesh_test(unit_peer_link_link LABEL unit SOURCES actors/peer_link_link_test.cpp LINK tallymesh_peer_link)
 
-tallymesh_test(unit_storage LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_storage lmdb::lmdb
+tallymesh_test(unit_storage LABEL unit SANITIZE LINK tallymesh_storage lmdb::lmdb
   SOURCES storage/storage_vote_log.cpp storage/storage_batch_store.cpp storage/storage_ledger.cpp storage/storage_environment.cpp
   storage/storage_erase.cpp storage/storage_dump.cpp storage/storage_archive.cpp)
 
@@ -28,30 +29,30 @@ add_library(tallymesh_machine_tests OBJECT actors/consensus_rules.cpp actors/mem
   actors/history_seeds.cpp)
 tallymesh_test_code(tallymesh_machine_tests)
 target_link_libraries(tallymesh_machine_tests PUBLIC tallymesh_messages PRIVATE tallymesh_test_main)
-tallymesh_test(unit_machines LABEL unit SANITIZE TIMEOUT_S ${long_timeout_s} SOURCES $<TARGET_OBJECTS:tallymesh_machine_tests>
+tallymesh_test(unit_machines LABEL unit SANITIZE SOURCES $<TARGET_OBJECTS:tallymesh_machine_tests>
   LINK tallymesh_machines)
 tallymesh_test(unit_maintenance LABEL unit SANITIZE LINK tallymesh_machines SOURCES actors/maintenance_machine.cpp)
 tallymesh_test(unit_peer_link_tls LABEL unit SOURCES actors/peer_link_tls_test.cpp
   LINK tallymesh_peer_link OpenSSL::SSL OpenSSL::Crypto)
 
-tallymesh_test(unit_contracts LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_machines tallymesh_json
+tallymesh_test(unit_contracts LABEL unit SANITIZE LINK tallymesh_machines tallymesh_json
   SOURCES contracts/contract_parser_test.cpp contracts/contract_row_test.cpp contracts/contract_machine_test.cpp
     contracts/contract_quotas_test.cpp contracts/contract_types_test.cpp
           contracts/contract_transaction_test.cpp contracts/contract_activation_test.cpp contracts/contract_engine_test.cpp contracts/contract_explain_test.cpp
           contracts/contract_rules_in_force_test.cpp contracts/encryption_test.cpp contracts/membership_test.cpp actors/execution_fetch_test.cpp)
 target_compile_definitions(unit_contracts PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
-tallymesh_test(unit_settlement LABEL unit SANITIZE TIMEOUT_S 900 LINK tallymesh_contracts
+tallymesh_test(unit_settlement LABEL unit SANITIZE LINK tallymesh_contracts
   SOURCES contracts/netting_test.cpp contracts/settlement_test.cpp contracts/settlement_history_test.cpp contracts/distribution_test.cpp
   contracts/zero_sum_test.cpp contracts/erasure_test.cpp contracts/certify_test.cpp)
 
-tallymesh_test(unit_verification LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_verification
+tallymesh_test(unit_verification LABEL unit SANITIZE LINK tallymesh_verification
   SOURCES actors/verification_test.cpp actors/checkpoint_test.cpp)
 
 tallymesh_test(unit_configs LABEL unit SOURCES configs/config_genesis.cpp configs/config_node.cpp LINK tallymesh_configs)
 target_compile_definitions(unit_configs PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
-tallymesh_test(unit_gateway LABEL unit TIMEOUT_S 300 SOURCES gateway/gateway_audit.cpp gateway/gateway_console.cpp gateway/gateway_deliveries.cpp gateway/gateway_events.cpp gateway/gateway_freshness.cpp gateway/gateway_login.cpp gateway/gateway_operations.cpp gateway/gateway_reads.cpp gateway/gateway_row_rights.cpp gateway/gateway_soap.cpp gateway/gateway_sockets.cpp gateway/gateway_webhooks.cpp
+tallymesh_test(unit_gateway LABEL unit SOURCES gateway/gateway_audit.cpp gateway/gateway_console.cpp gateway/gateway_deliveries.cpp gateway/gateway_events.cpp gateway/gateway_freshness.cpp gateway/gateway_login.cpp gateway/gateway_operations.cpp gateway/gateway_reads.cpp gateway/gateway_row_rights.cpp gateway/gateway_soap.cpp gateway/gateway_sockets.cpp gateway/gateway_webhooks.cpp
   LINK tallymesh_gateway_actors Boost::json OpenSSL::SSL OpenSSL::Crypto)
 
 tallymesh_test(unit_sync LABEL unit SANITIZE LINK tallymesh_sync_machines
@@ -70,7 +71,7 @@ tallymesh_test(unit_sql LABEL unit LINK tallymesh_sql SOURCES tally/sql_values.c
 
 tallymesh_test(unit_sandbox LABEL unit LINK tallymesh_job SOURCES tally/job_sandbox.cpp)
 
-tallymesh_test(unit_program LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_contracts
+tallymesh_test(unit_program LABEL unit SANITIZE LINK tallymesh_contracts
   SOURCES contracts/contract_program_test.cpp contracts/contract_attack_test.cpp)
 tallymesh_test(unit_program_differential LABEL unit LINK Boost::unit_test_framework
   SOURCES contracts/contract_differential_test.cpp)
@@ -81,11 +82,12 @@ add_dependencies(unit_program_differential contract_differential_run)
 target_compile_definitions(unit_program_differential PRIVATE
   TALLYMESH_DIFFERENTIAL_RUN="$<TARGET_FILE:contract_differential_run>")
 
-tallymesh_test(unit_lifecycle LABEL unit SANITIZE TIMEOUT_S 600 LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp
+tallymesh_test(unit_lifecycle LABEL unit SANITIZE LINK tallymesh_contracts SOURCES contracts/contract_lifecycle_test.cpp
   contracts/contract_steps_test.cpp)
 
 # Not with sanitizers, because it measures time.
-tallymesh_test(unit_prices LABEL unit TIMEOUT_S 300 LINK tallymesh_machines SOURCES contracts/prices_test.cpp)
+tallymesh_test(unit_prices LABEL unit LINK tallymesh_machines SOURCES contracts/prices_test.cpp)
+extended(unit_prices)
 
 # The tests that the contracts of the library hold themselves, as a person runs them.
 foreach(name divisions orders interconnect subscribers)
@@ -96,4 +98,3 @@ foreach(name divisions orders interconnect subscribers)
 endforeach()
 add_test(NAME unit_conditions COMMAND tally contract test ${CMAKE_CURRENT_SOURCE_DIR}/contracts/conditions.lua)
 set_tests_properties(unit_conditions PROPERTIES LABELS unit TIMEOUT 120 FAIL_REGULAR_EXPRESSION "holds no tests")
-add_dependencies(tests_unit tally)

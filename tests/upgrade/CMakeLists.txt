@@ -24,7 +24,6 @@ target_compile_definitions(tallymesh_next PRIVATE TALLYMESH_RELEASE="${PROJECT_V
   $<TARGET_PROPERTY:tallymesh_peer_link,COMPILE_DEFINITIONS>)
 target_include_directories(tallymesh_next PRIVATE $<TARGET_PROPERTY:tallymesh_sync,INCLUDE_DIRECTORIES>)
 
-add_custom_target(tests_upgrade)
 foreach(program tally tally_admin tally_job tally_sync tallyd)
   string(REPLACE _ - file ${program})
   get_target_property(libraries ${program} LINK_LIBRARIES)
@@ -32,12 +31,12 @@ foreach(program tally tally_admin tally_job tally_sync tallyd)
   tallymesh_target(next_${program})
   set_target_properties(next_${program} PROPERTIES OUTPUT_NAME ${file} RUNTIME_OUTPUT_DIRECTORY ${next} LINKER_LANGUAGE CXX)
   target_link_libraries(next_${program} PRIVATE tallymesh_next ${libraries})
-  add_dependencies(tests_upgrade ${program} next_${program})
 endforeach()
 
-long_test_size(limit "" --max-wait-ms=3000) # a loaded machine only reports the time
+test_size(limit "" "" --max-wait-ms=3000) # a loaded machine only reports the time
 add_test(NAME upgrade_rolling COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rolling_test.py $<TARGET_FILE_DIR:tallyd> ${limit})
 foreach(script new_vm sync_tables)
   add_test(NAME upgrade_${script} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script} $<TARGET_FILE_DIR:tallyd> ${next})
 endforeach()
-set_tests_properties(upgrade_rolling upgrade_new_vm upgrade_sync_tables PROPERTIES LABELS upgrade TIMEOUT 600 ENVIRONMENT NEXT_RELEASE=${next})
+set_tests_properties(upgrade_rolling upgrade_new_vm upgrade_sync_tables PROPERTIES LABELS upgrade TIMEOUT ${timeout_s} ENVIRONMENT NEXT_RELEASE=${next})
+extended(upgrade_rolling upgrade_sync_tables)

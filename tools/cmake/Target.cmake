@@ -1,5 +1,10 @@
 find_program(TALLYMESH_MOLD mold)
 
+# Part of every precompiled header. g++ builds what is shipped, and does without it.
+if(CMAKE_CXX_COMPILER_ID STREQUAL Clang)
+  set(TALLYMESH_COMMON_HEADERS ${CMAKE_CURRENT_LIST_DIR}/precompiled.hpp)
+endif()
+
 # What every target of ours is compiled with. Optimisation, hardening and -Werror come from the preset, or
 # from the packager.
 function(tallymesh_target name)
@@ -7,6 +12,12 @@ function(tallymesh_target name)
   target_compile_options(${name} PRIVATE -Wall -Wextra -Wpedantic -Wshadow
     -Wnon-virtual-dtor -Woverloaded-virtual -Wno-missing-field-initializers -fno-plt -pipe
     -fsigned-char) # as on x86, so that all processors compute the same
+  set_property(GLOBAL APPEND PROPERTY tallymesh_targets ${name})
+  # Tests spend their time in these libraries. For the rest, optimising takes longer than it saves.
+  string(REGEX REPLACE ^tallymesh_ "" library ${name})
+  if(library IN_LIST TALLYMESH_HOT_LIBRARIES)
+    target_compile_options(${name} PRIVATE -O1)
+  endif()
   if(TALLYMESH_MOLD)
     target_link_options(${name} PRIVATE -fuse-ld=mold)
   endif()
@@ -16,6 +27,9 @@ function(tallymesh_target name)
     target_compile_options(${name} PRIVATE -Wno-restrict -Wno-subobject-linkage)
     # The compiler collects its garbage less often.
     target_compile_options(${name} PRIVATE --param=ggc-min-heapsize=1048576)
+  else()
+    # ccache can then reuse a precompiled header after a checkout.
+    target_compile_options(${name} PRIVATE "SHELL:-Xclang -fno-pch-timestamp")
   endif()
   if(TALLYMESH_SANITIZE)
     target_compile_options(${name} PUBLIC -fsanitize=${TALLYMESH_SANITIZE}
@@ -32,13 +46,47 @@ function(tallymesh_target name)
   endif()
 endfunction()
 
-# Splits the unity file of a large target in two: the sources whose path matches REGEX, and the others.
-function(tallymesh_split_unity name regex)
+# Gives TALLYMESH_COMMON_HEADERS to each target that has no precompiled header of its own. This saves about 4 s for each
+# file. A precompiled header only fits targets with the same options, so there is one for each set of them.
+function(tallymesh_share_precompiled_header)
+  if(NOT TALLYMESH_COMMON_HEADERS OR CMAKE_DISABLE_PRECOMPILE_HEADERS)
+    return()
+  endif()
+  set(empty ${CMAKE_BINARY_DIR}/empty.cpp)
+  file(CONFIGURE OUTPUT ${empty} CONTENT "")
+  get_property(targets GLOBAL PROPERTY tallymesh_targets)
+  foreach(target IN LISTS targets)
+    get_target_property(type ${target} TYPE)
+    get_target_property(own ${target} PRECOMPILE_HEADERS)
+    get_target_property(reused ${target} PRECOMPILE_HEADERS_REUSE_FROM)
+    if(own OR reused OR type STREQUAL MODULE_LIBRARY)
+      continue()
+    endif()
+    get_target_property(options ${target} COMPILE_OPTIONS)
+    list(FILTER options INCLUDE REGEX "^-O|^-D|^-fno-sanitize=")
+    string(MAKE_C_IDENTIFIER "precompiled${options}" shared)
+    if(NOT TARGET ${shared})
+      add_library(${shared} STATIC EXCLUDE_FROM_ALL ${empty})
+      tallymesh_target(${shared})
+      target_compile_options(${shared} PRIVATE ${options})
+      target_link_libraries(${shared} PRIVATE Boost::json)
+      target_precompile_headers(${shared} PRIVATE ${TALLYMESH_COMMON_HEADERS})
+    endif()
+    target_precompile_headers(${target} REUSE_FROM ${shared})
+  endforeach()
+endfunction()
+
+# Splits the unity file of a large target: one part for the sources whose path matches each REGEX, and one for the others.
+function(tallymesh_split_unity name)
   get_target_property(sources ${name} SOURCES)
   set_target_properties(${name} PROPERTIES UNITY_BUILD_MODE GROUP)
-  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP first)
-  list(FILTER sources INCLUDE REGEX "${regex}")
-  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP second)
+  set_source_files_properties(${sources} PROPERTIES UNITY_GROUP part_0)
+  foreach(regex IN LISTS ARGN)
+    list(FIND ARGV "${regex}" group)
+    set(matching ${sources})
+    list(FILTER matching INCLUDE REGEX "${regex}")
+    set_source_files_properties(${matching} PROPERTIES UNITY_GROUP part_${group})
+  endforeach()
 endfunction()
 
 # Compiles sources on their own, so that tests/upgrade can link programs with another version of them.
@@ -65,29 +113,19 @@ function(tallymesh_test_code name)
   endif()
 endfunction()
 
-# A test executable of Boost.Test cases, registered with CTest under its own name and LABEL. The
-# target tests_<LABEL> builds all of a label. SANITIZE adds the label sanitize: `tools/test asan` runs these
-# again under the address and undefined-behaviour sanitizers, so it is for tests that stay quick there.
+# A test executable of Boost.Test cases, registered with CTest under its own name and LABEL. SANITIZE adds the label
+# sanitize: `tools/test asan` runs these again under the address and undefined-behaviour sanitizers, so it is for tests
+# that stay quick there.
 #   tallymesh_test(unit_codec LABEL unit SOURCES codec_test.cpp LINK tallymesh_messages)
 function(tallymesh_test name)
-  cmake_parse_arguments(arg "SANITIZE" "LABEL;TIMEOUT_S" "SOURCES;LINK" ${ARGN})
+  cmake_parse_arguments(arg "SANITIZE" "LABEL" "SOURCES;LINK" ${ARGN})
   add_executable(${name} ${arg_SOURCES})
   tallymesh_test_code(${name})
   target_link_libraries(${name} PRIVATE ${arg_LINK} tallymesh_test_main)
   add_test(NAME ${name} COMMAND ${name} --log_level=test_suite --color_output=no)
-  if(NOT arg_TIMEOUT_S)
-    set(arg_TIMEOUT_S 120)
-  endif()
   set(labels ${arg_LABEL})
   if(arg_SANITIZE)
     list(APPEND labels sanitize)
   endif()
-  set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${arg_TIMEOUT_S}
-    COST ${arg_TIMEOUT_S}) # long tests start first
-  foreach(label ${labels})
-    if(NOT TARGET tests_${label})
-      add_custom_target(tests_${label})
-    endif()
-    add_dependencies(tests_${label} ${name})
-  endforeach()
+  set_tests_properties(${name} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout_s})
 endfunction()

@@ -34,7 +34,7 @@ error hand_over(const std::string& program, char** argv) {
   return make_error(errc::unavailable,
                     path.string() + ": " + std::strerror(errno)
                         + "; this command needs that program beside tally; install the whole "
-                          "package, or build everything with: cmake --build build/release");
+                          "package, or run tools/build and use build/release/bin/tally");
 }
 
 } // namespace tallymesh::tally

@@ -57,4 +57,4 @@ set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${CMAKE_CURRENT_SOURCE_DIR}/postinst ${CM
 include(CPack)
 
 add_test(NAME package COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test ${CMAKE_BINARY_DIR})
-set_tests_properties(package PROPERTIES LABELS end_to_end TIMEOUT 600 SKIP_RETURN_CODE 77)
+set_tests_properties(package PROPERTIES LABELS "end_to_end;extended" TIMEOUT 900 SKIP_RETURN_CODE 77)

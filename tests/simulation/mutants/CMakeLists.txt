@@ -64,8 +64,10 @@ add_executable(unit_mutants unit_mutants.cpp)
 tallymesh_test_code(unit_mutants)
 target_link_libraries(unit_mutants PRIVATE tallymesh_machine_tests tallymesh_mutants tallymesh_test_main)
 
-tallymesh_test(simulation_mutants LABEL simulation TIMEOUT_S 300 SOURCES mutants_test.cpp
+tallymesh_test(simulation_mutants LABEL simulation SOURCES mutants_test.cpp
   LINK tallymesh_mutants)
 target_compile_definitions(simulation_mutants PRIVATE MUTANTS="${CMAKE_CURRENT_SOURCE_DIR}/mutants.txt"
   UNIT_MUTANTS="$<TARGET_FILE:unit_mutants>")
 add_dependencies(simulation_mutants unit_mutants)
+
+extended(tallymesh_mutant_machines tallymesh_mutant_simulation tallymesh_mutants hunt_mutants unit_mutants simulation_mutants)

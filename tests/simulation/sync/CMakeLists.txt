@@ -4,7 +4,7 @@ tallymesh_target(tallymesh_sync_model)
 target_compile_options(tallymesh_sync_model PRIVATE -O1)
 target_link_libraries(tallymesh_sync_model PUBLIC tallymesh_messages)
 
-tallymesh_test(simulation_sync LABEL simulation SANITIZE TIMEOUT_S ${long_timeout_s} SOURCES seeds_test.cpp
+tallymesh_test(simulation_sync LABEL simulation SANITIZE SOURCES seeds_test.cpp
   LINK tallymesh_sync_model tallymesh_sync_machines)
 
 set(machines ${CMAKE_SOURCE_DIR}/tools/sync/machines)
@@ -15,5 +15,6 @@ add_custom_command(OUTPUT ${mutated}
     -D OUTPUT=${mutated} -P ${CMAKE_CURRENT_SOURCE_DIR}/mutate.cmake
   DEPENDS ${sources} mutants.txt mutate.cmake
   COMMENT "Mutating the machines of tally sync" VERBATIM)
-tallymesh_test(simulation_sync_mutants LABEL simulation TIMEOUT_S 300 SOURCES mutants_test.cpp ${mutated}
+tallymesh_test(simulation_sync_mutants LABEL simulation SOURCES mutants_test.cpp ${mutated}
   LINK tallymesh_sync_model)
+extended(simulation_sync_mutants)

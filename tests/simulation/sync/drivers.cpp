@@ -63,7 +63,7 @@ void world::stop(database& db) {
 void world::step_sender(database& db) {
   using namespace sending;
   if (!start(db)) return;
-  const auto answer = [&](event happened) {
+  const auto answer = [&](sending::event happened) {
     enqueue(db.sender_effects, db.sender->handle(std::move(happened)));
   };
   if (db.sender_effects.empty()) {
@@ -232,7 +232,7 @@ sending::receipts_received world::submit(database& db, const sending::submit& re
 void world::step_applier(database& db) {
   using namespace applying;
   if (!start(db)) return;
-  const auto answer = [&](event happened) {
+  const auto answer = [&](applying::event happened) {
     enqueue(db.applier_effects, db.applier->handle(std::move(happened)));
   };
   if (db.applier_effects.empty()) {

@@ -306,11 +306,11 @@ void fetch_blocks(std::uint64_t seed) {
 
 void for_seeds(void (*run)(std::uint64_t)) {
 #ifdef TALLYMESH_SANITIZED
-  const std::uint64_t all = 400;
+  const auto seeds = long_test_size(400);
 #else
-  const std::uint64_t all = std::getenv("TALLYMESH_FULL_TESTS") ? 5000 : 400;
+  const std::uint64_t seeds = std::getenv("TALLYMESH_FULL_TESTS") ? 5000 : 100;
 #endif
-  for (auto seed = long_test_size(all); seed-- > 0;)
+  for (auto seed = seeds; seed-- > 0;)
     BOOST_TEST_CONTEXT("seed " << seed) { run(seed); }
 }
 

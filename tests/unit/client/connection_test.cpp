@@ -214,7 +214,7 @@ BOOST_AUTO_TEST_CASE(a_broken_stream_continues_at_the_next_gateway_after_the_las
         200, "id: 5-2\nevent: change\ndata: 2\n\nid: 5-3\nevent: change\ndata: 3\n\n"};
   });
   std::string seen;
-  const auto note = [&](const event& change) {
+  const auto note = [&](const client::event& change) {
     return seen += change.id + " ", change.data.json != 2;
   };
   BOOST_TEST(connection(std::vector{first.target(), second.target()})
@@ -230,9 +230,10 @@ BOOST_AUTO_TEST_CASE(a_stream_ends_when_the_account_loses_its_access) {
         200,
         "id: 4-0\n\nevent: error\ndata: {\"code\":\"forbidden\",\"detail\":\"disabled\"}\n\n"};
   });
-  const auto ended = connection(gate.target(), {.retry_for = 60s}).follow({}, [](const event&) {
-    return true;
-  });
+  const auto ended =
+      connection(gate.target(), {.retry_for = 60s}).follow({}, [](const client::event&) {
+        return true;
+      });
   BOOST_REQUIRE(!ended.has_value());
   BOOST_TEST(ended.error().context == gate.target().url() + ": disabled");
 }

@@ -1,4 +1,5 @@
-// Merkle trees and proofs. tests/end_to_end/foreign_verifier also checks them with another verifier.
+// Merkle trees and proofs. tests/end_to_end/foreign_verifier also checks them with another
+// verifier.
 #include "messages/proofs/merkle.hpp"
 #include "messages/proofs/proof_file.hpp"
 

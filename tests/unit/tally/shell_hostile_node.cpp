@@ -144,7 +144,7 @@ caf::behavior random_introspector(caf::event_based_actor* self, std::uint64_t se
   };
 }
 
-#ifdef TALLYMESH_SANITIZED
+#ifndef NDEBUG
 /// This build is many times slower, and a node disconnects a shell that cannot keep up.
 constexpr std::chrono::milliseconds flood_pause{50};
 #else
