@@ -57,6 +57,9 @@ command::command(std::string name, std::string description, std::string version)
     : state_(std::make_unique<state>()) {
   state_->owned = std::make_unique<CLI::App>(description, name);
   state_->app = state_->owned.get();
+#ifdef TALLYMESH_UNOPTIMISED
+  version += unoptimised_mark;
+#endif
   state_->app->set_version_flag("--version", version, "Print the version");
   state_->app->set_help_flag("-h,--help", "Print this help");
   state_->app->require_subcommand(0, 1);

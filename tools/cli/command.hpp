@@ -27,6 +27,9 @@ struct invocation {
   bool json() const { return output == output_format::json; }
 };
 
+/// `--version` adds this to the version of a program that was compiled without optimisation.
+constexpr std::string_view unoptimised_mark = " (not optimised)";
+
 class command {
 public:
   using action = std::function<exit_code(const invocation&)>;

@@ -392,14 +392,30 @@ exit_code run_network(const options& parameters, const invocation& args) {
   return exit_code::ok;
 }
 
+std::string version_of(const fs::path& program) {
+  workspace probe;
+  probe.run({fs::absolute(program), "--version"});
+  return read_text(probe / "log");
+}
+
+/// The figures of a build for development would mislead.
+void require_optimised(const fs::path& programs) {
+  if (version_of(programs / "tallyd").find(cli::unoptimised_mark) != std::string::npos)
+    fail("the programs in " + programs.string()
+         + " are not optimised; run tools/build, and then build/release/bin/tally bench");
+}
+
 exit_code run(options parameters, const invocation& args) {
   if (parameters.workloads.empty()) parameters.workloads = {"bulk", "single", "one"};
   if (parameters.programs.empty()) parameters.programs = program_directory();
   catch_interrupts();
+  require_optimised(parameters.programs);
   if (std::ranges::count(parameters.workloads, "large") > 0) return run_large(parameters, args);
   if (std::ranges::count(parameters.workloads, "years") > 0) return run_years(parameters, args);
   if (std::ranges::count(parameters.workloads, "join") > 0) return run_join(parameters, args);
   check_options(parameters);
+  for (const auto& system : split(parameters.against))
+    if (is_mesh(system)) require_optimised(system);
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
     ::setrlimit(RLIMIT_NOFILE, &files);
