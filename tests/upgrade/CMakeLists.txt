@@ -7,7 +7,7 @@ find_program(TALLYMESH_PATCH patch REQUIRED)
 set(patch ${CMAKE_CURRENT_SOURCE_DIR}/next_release.patch)
 set(next ${CMAKE_CURRENT_BINARY_DIR}/next)
 set(sources messages/protocol/release.cpp contracts/execution/members.cpp storage/format.cpp
-  actors/peer_link/link_reports.cpp tools/sync/formats.cpp)
+  actors/peer_link/link_reports.cpp tools/sync/planning/formats.cpp)
 list(TRANSFORM sources PREPEND ${CMAKE_SOURCE_DIR}/ OUTPUT_VARIABLE originals)
 list(TRANSFORM sources PREPEND ${CMAKE_CURRENT_BINARY_DIR}/ OUTPUT_VARIABLE patched)
 add_custom_command(OUTPUT ${patched}

@@ -2,7 +2,7 @@
 // those of client::connection. One thread.
 #pragma once
 
-#include "tools/sync/binding.hpp"
+#include "tools/sync/model/binding.hpp"
 
 namespace tallymesh::tally::sync {
 

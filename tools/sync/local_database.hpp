@@ -5,7 +5,7 @@
 #include "tools/sync/dialects/dialect.hpp"
 #include "tools/sync/machines/entry.hpp"
 #include "tools/sync/machines/inbox.hpp"
-#include "tools/sync/settings.hpp"
+#include "tools/sync/model/settings.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -21,7 +21,7 @@ inline const std::string chain = "chain", ///< the mesh
     erased_through = "erased_through", ///< the height of the last erasure that was purged
     loaded_for = "loaded_for",         ///< plan::load_version
     history_for = "history_for",       ///< the same of the tables in tally_history
-    loaded = "loaded:",                ///< binding::load_version
+    loaded = "loaded:",                ///< table_binding::load_version
     first_load = "first_load:",        ///< its height; a mirror keeps what retires later (R1.6)
     catalog = "catalog:",     ///< see recorded_catalog. The triggers of PostgreSQL read it too
     backfill = "backfill:",   ///< followed by ":" and a field; "pending", or its last entry
@@ -39,7 +39,7 @@ inline const std::string chain = "chain", ///< the mesh
     receives = "receives:",       ///< the height from which it gets changes
     snapshot = "snapshot:",       ///< it is to get the rows that it lacks
     missed = "missed:",           ///< the height after which it may have missed changes
-    fingerprint = "fingerprint:", ///< binding::fingerprint at the last look
+    fingerprint = "fingerprint:", ///< table_binding::fingerprint at the last look
     restored = "restored:",       ///< the operation that has shown a restore
     suspected = "suspected:", comparing = "comparing:", ///< why it must be compared
     skipped = "skipped:",   ///< keys that no comparison has reached since then

@@ -2,7 +2,7 @@
 
 #include "contracts/rows/row.hpp"
 #include "messages/base/ascii.hpp"
-#include "tools/sync/binding.hpp"
+#include "tools/sync/model/binding.hpp"
 #include "tools/tables/contract_draft.hpp"
 
 #include <algorithm>

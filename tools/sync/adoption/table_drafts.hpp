@@ -3,7 +3,7 @@
 #pragma once
 
 #include "tools/sync/adoption/contract_text.hpp"
-#include "tools/sync/columns.hpp"
+#include "tools/sync/model/columns.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -32,16 +32,16 @@ void print_findings(const plan& planned, findings found, const invocation& args)
   std::vector<column> columns{{"database"}, {""}, {"chain"}, {"key"}, {"columns", true}};
   if (!found.rows.empty()) columns.push_back({"rows", true});
   std::vector<std::vector<cell>> lines;
-  for (const auto& bound : planned.tables) {
-    const auto& name = bound.settings.local;
-    auto& line = lines.emplace_back(
-        std::vector<cell>{name,
-                          !bound.receives                                   ? "->"
-                          : bound.settings.sends() && bound.rules.may_store ? "<->"
-                                                                            : "<-",
-                          bound.settings.chain,
-                          bound.rules.is_keyless ? "(only inserts)" : joined(bound.rules.key),
-                          std::to_string(bound.columns().size())});
+  for (const auto& binding : planned.tables) {
+    const auto& name = binding.settings.local;
+    auto& line = lines.emplace_back(std::vector<cell>{
+        name,
+        !binding.receives                                     ? "->"
+        : binding.settings.sends() && binding.rules.may_store ? "<->"
+                                                              : "<-",
+        binding.settings.chain,
+        binding.rules.is_keyless ? "(only inserts)" : joined(binding.rules.key),
+        std::to_string(binding.columns().size())});
     if (!found.rows.empty())
       line.emplace_back(found.rows.contains(name) ? grouped(found.rows.at(name)) : "");
   }
@@ -277,41 +277,41 @@ private:
 };
 
 /// Why the chain would refuse the row; empty if it would not.
-std::string misfit_of(const binding& bound, const row_image& row) {
+std::string misfit_of(const table_binding& binding, const row_image& row) {
   constexpr std::size_t operation_overhead_bytes = 512, ciphertext_bytes = 112;
   if (!row.problem.empty()) return row.problem + " (--as-text or --except can help)";
-  if (!may_store(*bound.declared, bound.account.actor(), row.values))
+  if (!may_store(*binding.declared, binding.account.actor(), row.values))
     return "it belongs to no value that --writers gives this node";
   const auto size =
-      encode(row.values).size() + ciphertext_bytes * bound.declared->encrypted.size();
+      encode(row.values).size() + ciphertext_bytes * binding.declared->encrypted.size();
   if (size + operation_overhead_bytes <= limits::max_operation_bytes) return {};
   const auto largest = std::ranges::max_element(
       row.values, {}, [](const auto& field) { return encode(field.second).size(); });
   return "it has " + bytes_text(size)
          + ", and an operation at most 256 KiB; its largest column is "
-         + bound.column_of(largest->first)->column.name + " (--except can help)";
+         + binding.column_of(largest->first)->column.name + " (--except can help)";
 }
 
 /// Reads all rows, to name those that the first load would refuse.
-result<void> check_rows(const binding& bound, local_database& local,
+result<void> check_rows(const table_binding& binding, local_database& local,
                         std::vector<std::string>& misfits, findings& found) {
   constexpr std::uint64_t max_named = 3;
-  const auto& table = bound.settings.local;
+  const auto& table = binding.settings.local;
   auto& rows = found.rows[table];
   std::uint64_t refused = 0, large = 0;
   progress bar("reading " + table, 0);
   TALLYMESH_CHECK(local.session().execute(
-      "select " + bound.rows_as_json(local.sql()), [&](database::session::row values) {
+      "select " + binding.rows_as_json(local.sql()), [&](database::session::row values) {
         bar.update(++rows);
-        const auto row = bound.read(local.sql().restored(values[0].value_or("")));
-        const auto why = misfit_of(bound, row);
+        const auto row = binding.read(local.sql().restored(values[0].value_or("")));
+        const auto why = misfit_of(binding, row);
         if (why.empty())
           large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
         if (!why.empty() && ++refused <= max_named)
           misfits.push_back(table
                             + (row.key.empty()
                                    ? ", a row: "
-                                   : ", row " + key_text(*bound.declared, row.key) + ": ")
+                                   : ", row " + key_text(*binding.declared, row.key) + ": ")
                             + why);
       }));
   if (refused > max_named)
@@ -417,9 +417,9 @@ outcome adopt(adopt_options options, const invocation& args) {
   both.chain.assume(std::make_shared<const contracts::contract>(std::move(*contract)));
   TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
   std::vector<std::string> misfits;
-  for (const auto& bound : both.planned.tables)
-    if (bound.contract->name == options.contract && bound.table.read_grant.empty()) {
-      TALLYMESH_CHECK(check_rows(bound, both.local, misfits, found));
+  for (const auto& binding : both.planned.tables)
+    if (binding.contract->name == options.contract && binding.table.read_grant.empty()) {
+      TALLYMESH_CHECK(check_rows(binding, both.local, misfits, found));
     }
   if (!misfits.empty())
     misfits.emplace_back(options.allows_refused_rows
@@ -446,18 +446,18 @@ struct join_options : first_options {
 };
 
 /// What could keep rows of the chain out of a table that exists.
-result<void> check_table(const binding& bound, local_database& local, name_list& filled,
+result<void> check_table(const table_binding& binding, local_database& local, name_list& filled,
                          findings& found) {
-  const auto& name = bound.settings.local;
-  const auto shared = bound.capture().columns;
-  for (const auto& column : bound.table.columns)
+  const auto& name = binding.settings.local;
+  const auto shared = binding.capture().columns;
+  for (const auto& column : binding.table.columns)
     if (!column.is_nullable && column.default_sql.empty() && !column.is_serial
         && !column.is_generated
         && std::ranges::count(shared, column.name, &local_column::name) == 0)
       found.notes.push_back(name + ": new rows would be rejected, because the column "
                             + column.name
                             + " is not shared and needs a value; give it a default");
-  for (const auto* field : bound.columns()) {
+  for (const auto* field : binding.columns()) {
     auto type = field_for(local.session().kind(), field->column, true);
     type.optional = type.optional || field->column.is_key;
     if (type.kind == field->field->kind && field->column.kind != column_kind::dynamic
@@ -467,7 +467,7 @@ result<void> check_table(const binding& bound, local_database& local, name_list&
                             + field->field->type_text() + "; such rows would wait");
   }
   TALLYMESH_TRY(const bool has_rows,
-                bound.table.read_grant.empty() ? local.has(bound.table.sql_name) : false);
+                binding.table.read_grant.empty() ? local.has(binding.table.sql_name) : false);
   if (has_rows) filled.push_back(name);
   return {};
 }
@@ -508,14 +508,14 @@ outcome join_contract(join_options options, const invocation& args) {
   TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
   const auto& planned = both.planned;
   name_list filled, created;
-  for (const auto& bound : planned.tables) {
-    TALLYMESH_TRY(const auto present, both.local.describe(bound.settings.local));
+  for (const auto& binding : planned.tables) {
+    TALLYMESH_TRY(const auto present, both.local.describe(binding.settings.local));
     if (present.columns.empty()) created.push_back(present.name);
-    if (present.columns.empty() || bound.contract->name != contract->name) continue;
-    TALLYMESH_CHECK(check_table(bound, both.local, filled, found));
+    if (present.columns.empty() || binding.contract->name != contract->name) continue;
+    TALLYMESH_CHECK(check_table(binding, both.local, filled, found));
   }
-  if (std::ranges::any_of(planned.tables, [](const binding& bound) {
-        return bound.settings.sends() && !bound.rules.may_store;
+  if (std::ranges::any_of(planned.tables, [](const table_binding& binding) {
+        return binding.settings.sends() && !binding.rules.may_store;
       }))
     found.notes.emplace_back(
         "your application's changes of tables with <- are refused, and `status` lists them");

@@ -5,10 +5,10 @@
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/screens.hpp"
-#include "tools/sync/created_tables.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/planning/created_tables.hpp"
 
 #include <iostream>
 
@@ -230,9 +230,9 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
     if (!planned) return planned.error();
     TALLYMESH_TRY(now, read_status(both.local, &both.planned, true));
     TALLYMESH_TRY(const auto state, both.local.state());
-    for (const auto& bound : both.planned.tables)
+    for (const auto& binding : both.planned.tables)
       if (!both.planned.is_loaded(state))
-        now->unverified.try_emplace(bound.settings.local,
+        now->unverified.try_emplace(binding.settings.local,
                                     "`tally sync run` has not yet set up and loaded all that "
                                     "the file and the contracts ask for");
     if (const auto problem = both.planned.problem(file.path); !problem.empty())
@@ -405,14 +405,14 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   TALLYMESH_CHECK(note_fingerprints(local, planned));
   std::vector<verified_table> tables;
   removals removed;
-  for (const auto& bound : planned.tables) {
-    progress bar("comparing " + bound.settings.local, 0);
+  for (const auto& binding : planned.tables) {
+    progress bar("comparing " + binding.settings.local, 0);
     const auto report = [&](std::uint64_t rows) {
       bar.update(rows);
       return true;
     };
     auto& table = tables.emplace_back();
-    TALLYMESH_TRY(table.compared, compare_and_record(bound, planned, local, chain,
+    TALLYMESH_TRY(table.compared, compare_and_record(binding, planned, local, chain,
                                                      {true, options.accepts, report}));
     if (mode != verify_mode::repair) continue;
     TALLYMESH_TRY(table.repaired, plan_repair(table.compared, source, planned, local, chain));
@@ -425,12 +425,12 @@ outcome verify(const settings& file, const verify_options& options, const invoca
     // The application went on while the question was open.
     TALLYMESH_TRY(repaired, plan_repair(compared, source, planned, local, chain));
     if (repaired.deletes > confirmed_deletes)
-      return make_error(errc::conflict, "more rows of " + compared.bound->settings.local
+      return make_error(errc::conflict, "more rows of " + compared.binding->settings.local
                                             + " would be deleted now; nothing was changed. "
                                               "Run the command again");
   }
   for (const auto& [compared, repaired] : tables) {
-    TALLYMESH_CHECK(start_repair(*compared.bound, repaired, local));
+    TALLYMESH_CHECK(start_repair(*compared.binding, repaired, local));
   }
   print_comparisons(file, tables, mode, args);
   const auto differs = [](const verified_table& table) {

@@ -1,7 +1,7 @@
 // What the subcommands of `tally sync` share. Main thread.
 #pragma once
 
-#include "tools/sync/plan.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 

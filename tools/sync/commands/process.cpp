@@ -140,13 +140,13 @@ public:
       TALLYMESH_CHECK(in_other_session([&] { return applier_->drain_inbox(); }));
     }
     TALLYMESH_TRY(const auto state, local_.state());
-    for (const auto* bound : tables_to_compare(file_, plan_, state, 0, false)) {
-      progress bar("comparing " + bound->settings.local, 0);
+    for (const auto* binding : tables_to_compare(file_, plan_, state, 0, false)) {
+      progress bar("comparing " + binding->settings.local, 0);
       const auto report = [&](std::uint64_t rows) {
         bar.update(rows);
         return !is_stopping;
       };
-      TALLYMESH_CHECK(compare_and_record(*bound, plan_, local_, chain_, {.report = report}));
+      TALLYMESH_CHECK(compare_and_record(*binding, plan_, local_, chain_, {.report = report}));
     }
     return read_status(local_, &newest_plan_, true);
   }
@@ -252,12 +252,12 @@ private:
   result<void> send_snapshots(const sync_state& state) {
     const auto unread = state.below(state_key::unread);
     if (unread.empty() || !plan_.can_send) return {};
-    std::vector<const binding*> tables;
-    for (const auto& bound : plan_.tables)
-      if (unread.contains(bound.settings.local)) tables.push_back(&bound);
+    std::vector<const table_binding*> tables;
+    for (const auto& binding : plan_.tables)
+      if (unread.contains(binding.settings.local)) tables.push_back(&binding);
     TALLYMESH_TRY(auto reader, open_watched(file_));
-    for (const auto* bound : parents_first(tables)) {
-      const auto& name = bound->settings.local;
+    for (const auto* binding : parents_first(tables)) {
+      const auto& name = binding->settings.local;
       const auto total = reserved_entries::from_text(unread.at(name)).rows;
       progress bar("sending " + name, total);
       const auto report = [&](std::uint64_t rows) {
@@ -266,7 +266,7 @@ private:
         return !is_stopping;
       };
       TALLYMESH_TRY(const auto stored,
-                    load_from_snapshot(file_, plan_, *bound, reader, report));
+                    load_from_snapshot(file_, plan_, *binding, reader, report));
       bar.finish();
       if (stored > 0)
         log_line("the chain has " + counted(stored, "row", "rows") + " of " + name);
@@ -317,7 +317,7 @@ private:
 
   result<void> load_tables(const sync_state& state) {
     account_ = chain_.self;
-    if (plan_.with_load.empty() && std::ranges::none_of(plan_.tables, &binding::receives))
+    if (plan_.with_load.empty() && std::ranges::none_of(plan_.tables, &table_binding::receives))
       return {};
     for (const auto& step : plan_.with_load)
       log_line(step.description);
@@ -382,16 +382,16 @@ private:
     const auto due =
         tables_to_compare(file_, plan_, state, compare_again_ms, last_status_.is_stuck());
     if (due.empty()) return {};
-    const auto last_compared = [&](const binding* bound) {
-      return state.number(state_key::compared_ms + bound->settings.local);
+    const auto last_compared = [&](const table_binding* binding) {
+      return state.number(state_key::compared_ms + binding->settings.local);
     };
     comparing_ = std::async(
-        std::launch::async, [this, bound = std::ranges::min(due, {}, last_compared)] {
+        std::launch::async, [this, binding = std::ranges::min(due, {}, last_compared)] {
           const auto started = steady::now();
           const auto done = without_exceptions([&]() -> result<void> {
             TALLYMESH_TRY(auto connections, connect());
             TALLYMESH_CHECK(
-                compare_and_record(*bound, plan_, connections.first, connections.second,
+                compare_and_record(*binding, plan_, connections.first, connections.second,
                                    {.report = [&](std::uint64_t) { return !has_ended_; }}));
             return {};
           });

@@ -189,12 +189,12 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
                                    {"notes", json_list(notes)},
                                    {"failed_preconditions", json_list(failed_preconditions)}});
   std::vector<std::vector<cell>> lines;
-  for (const auto& bound : planned.tables)
-    lines.push_back({bound.settings.local,
-                     !bound.settings.sends() ? "<-"
-                     : bound.receives        ? "<->"
-                                             : "->",
-                     bound.settings.chain, std::to_string(bound.columns().size())});
+  for (const auto& binding : planned.tables)
+    lines.push_back({binding.settings.local,
+                     !binding.settings.sends() ? "<-"
+                     : binding.receives        ? "<->"
+                                               : "->",
+                     binding.settings.chain, std::to_string(binding.columns().size())});
   if (!lines.empty())
     print_table(std::cout, {{"database"}, {""}, {"chain"}, {"columns", true}}, lines);
   print_lines("`tally sync run` will:", descriptions);
@@ -266,7 +266,7 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
   std::vector<std::vector<cell>> lines, rows;
   std::uint64_t differences = 0, repairs = 0;
   for (const auto& [compared, repaired] : tables) {
-    const auto& table = compared.bound->settings;
+    const auto& table = compared.binding->settings;
     const auto count = compared.differences.size();
     json::array first;
     for (const auto& found :
@@ -307,7 +307,7 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
               lines);
   for (const auto& [compared, repaired] : tables)
     if (compared.retired > 0)
-      std::cout << printable(compared.bound->settings.local) << " keeps "
+      std::cout << printable(compared.binding->settings.local) << " keeps "
                 << counted(compared.retired, "row that has", "rows that have")
                 << " retired on the chain\n";
   if (differences == 0) return;

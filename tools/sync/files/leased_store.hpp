@@ -4,7 +4,7 @@
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"
-#include "tools/sync/settings.hpp"
+#include "tools/sync/model/settings.hpp"
 
 namespace tallymesh::tally::sync::files {
 

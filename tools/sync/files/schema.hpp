@@ -2,7 +2,7 @@
 // engines. Value types; any thread.
 #pragma once
 
-#include "tools/sync/binding.hpp"
+#include "tools/sync/model/binding.hpp"
 
 namespace tallymesh::tally::sync::files {
 

@@ -26,36 +26,38 @@ constexpr std::size_t max_selected_tables = 63;
 /// Between two attempts to lock a row that the application has locked.
 constexpr auto lock_pause = 10ms;
 
-bool is_local(const binding* bound) {
-  return bound != nullptr && bound->receives && bound->settings.sends();
+bool is_local(const table_binding* binding) {
+  return binding != nullptr && binding->receives && binding->settings.sends();
 }
 
 error load_stopped() { return make_error(errc::expired, "the load was stopped"); }
 
 /// Nothing if the event changes no row of the local table.
-std::optional<row_change> local_change_in(const binding& bound, const chain_event& event) {
-  const auto& declared = *bound.declared;
+std::optional<row_change> local_change_in(const table_binding& binding,
+                                          const chain_event& event) {
+  const auto& declared = *binding.declared;
   const auto &before = event.before.json, &after = event.after.json;
   // A key of an earlier version may not fit any more.
   const auto key_parts = typed_key(declared, list_of(event.key.json));
   const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
-  if (!key || !bound.has_constants(*key_parts, true)) return std::nullopt;
-  if (bound.rules.is_keyless && (!before.is_null() || after.is_null())) return std::nullopt;
+  if (!key || !binding.has_constants(*key_parts, true)) return std::nullopt;
+  if (binding.rules.is_keyless && (!before.is_null() || after.is_null())) return std::nullopt;
   row_change change{.key = *key,
                     .transaction = event.author + " " + event.operation,
-                    .identities = ids_of(bound.identities, *key_parts)};
+                    .identities = ids_of(binding.identities, *key_parts)};
   const bool is_delete = event.action == "delete";
   if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
     change.action = change_action::erase;
-    change.fields = bound.shared_fields();
+    change.fields = binding.shared_fields();
     return change;
   }
   if (!is_delete && after.is_null()) return std::nullopt; // it was erased later
   const auto old_row = typed_row(declared, before), new_row = typed_row(declared, after);
-  const bool was_ours = !before.is_null() && (!old_row || bound.has_constants(*old_row, false)),
-             is_ours = !is_delete && (!new_row || bound.has_constants(*new_row, false));
+  const bool was_ours =
+                 !before.is_null() && (!old_row || binding.has_constants(*old_row, false)),
+             is_ours = !is_delete && (!new_row || binding.has_constants(*new_row, false));
   if (!was_ours && !is_ours) return std::nullopt;
-  for (const auto& shared : bound.fields) { // R1.1
+  for (const auto& shared : binding.fields) { // R1.1
     const auto *old = was_ours ? member(before, shared.field->name) : nullptr,
                *now = member(after, shared.field->name);
     // Equal markers can stand for different values.
@@ -64,13 +66,13 @@ std::optional<row_change> local_change_in(const binding& bound, const chain_even
       change.fields.insert(shared.field->name);
   }
   change.is_new = before.is_null();
-  if (was_ours && old_row) change.before = bound.project(*old_row);
+  if (was_ours && old_row) change.before = binding.project(*old_row);
   if (is_delete) change.action = change_action::remove;
-  if (change.is_new) change.fields = bound.shared_fields(); // also those without a value
-  if (!is_ours || !new_row || !bound.decryption_problem(*new_row).empty()) return change;
+  if (change.is_new) change.fields = binding.shared_fields(); // also those without a value
+  if (!is_ours || !new_row || !binding.decryption_problem(*new_row).empty()) return change;
   change.action = change_action::upsert;
-  change.values = bound.project(*new_row);
-  change.parents = ids_of(bound.parents, change.values);
+  change.values = binding.project(*new_row);
+  change.parents = ids_of(binding.parents, change.values);
   for (const auto& name : change.fields) // a value that only its author sees can go, too
     if (member(before, name) && !member(after, name) && !find(change.values, name))
       put(change.values, name, value());
@@ -93,8 +95,8 @@ const std::string inbox_columns =
 /// Of the tables that are in tally_history.
 std::string history_version(const plan& planned) {
   std::string versions;
-  for (const auto& bound : planned.tables)
-    if (bound.receives && bound.settings.keeps_history) versions += bound.load_version;
+  for (const auto& binding : planned.tables)
+    if (binding.receives && binding.settings.keeps_history) versions += binding.load_version;
   return versions.empty() ? versions : derived_name(versions);
 }
 
@@ -109,9 +111,9 @@ client::event_filter applier_driver::filter(std::string after) const {
   client::event_filter selected{.table = accounts_table,
                                 .kinds = "change,erase,contract,block",
                                 .after = std::move(after)};
-  for (const auto& bound : plan_.tables)
-    if (bound.receives && bound.settings.chain != accounts_table)
-      selected.table += "," + bound.settings.chain;
+  for (const auto& binding : plan_.tables)
+    if (binding.receives && binding.settings.chain != accounts_table)
+      selected.table += "," + binding.settings.chain;
   if (plan_.receivers.size() > max_selected_tables) selected.table.clear();
   return selected;
 }
@@ -145,15 +147,15 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
   auto local_height = at;
   statements all;
   auto waiting_tables = plan_.receivers;
-  std::set<const binding*> new_mirrors, kept_mirrors;
-  for (const auto& bound : plan_.tables) {
-    if (!bound.receives) continue;
-    const auto& name = bound.settings.local;
-    const bool is_new = state.text(state_key::loaded + name) != bound.load_version;
-    all.push_back(local_.state_statement(state_key::loaded + name, bound.load_version));
-    if (!is_local(&bound)) {
-      (is_new ? new_mirrors : kept_mirrors).insert(&bound);
-      if (is_new) waiting_tables.erase(bound.settings.chain);
+  std::set<const table_binding*> new_mirrors, kept_mirrors;
+  for (const auto& binding : plan_.tables) {
+    if (!binding.receives) continue;
+    const auto& name = binding.settings.local;
+    const bool is_new = state.text(state_key::loaded + name) != binding.load_version;
+    all.push_back(local_.state_statement(state_key::loaded + name, binding.load_version));
+    if (!is_local(&binding)) {
+      (is_new ? new_mirrors : kept_mirrors).insert(&binding);
+      if (is_new) waiting_tables.erase(binding.settings.chain);
       if (!state.contains(state_key::first_load + name))
         all.push_back(local_.state_statement(state_key::first_load + name, std::to_string(at)));
       continue;
@@ -193,11 +195,11 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
     TALLYMESH_CHECK(local_.run("delete from " + local_.sql().inbox
                                + " where chain_table not in "
                                + local_.text_list(waiting_tables)));
-    for (const auto* bound : new_mirrors) {
-      TALLYMESH_CHECK(load_mirror(*bound, at, count));
-      if (const auto first = state_key::first_load + bound->settings.local;
+    for (const auto* binding : new_mirrors) {
+      TALLYMESH_CHECK(load_mirror(*binding, at, count));
+      if (const auto first = state_key::first_load + binding->settings.local;
           state.contains(first)) {
-        TALLYMESH_CHECK(load_retired_rows(*bound, state.number(first), at, count));
+        TALLYMESH_CHECK(load_retired_rows(*binding, state.number(first), at, count));
       }
     }
     TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, count));
@@ -219,11 +221,11 @@ result<std::string> applier_driver::position_after(std::uint64_t height) {
   return std::to_string(height + 1) + "-0" + page.next.substr(suffix);
 }
 
-result<void> applier_driver::load_mirror(const binding& bound, std::uint64_t at,
+result<void> applier_driver::load_mirror(const table_binding& binding, std::uint64_t at,
                                          const progress_report& count) {
   constexpr std::size_t rows_at_once = 5000;
   TALLYMESH_CHECK(
-      local_.run(local_.sql().for_application("delete from " + bound.table.sql_name)));
+      local_.run(local_.sql().for_application("delete from " + binding.table.sql_name)));
   const auto write_page = [&](const table_page& page) {
     return in_parts(
         page.rows,
@@ -232,20 +234,21 @@ result<void> applier_driver::load_mirror(const binding& bound, std::uint64_t at,
           for (const auto& [key, row] : part) {
             TALLYMESH_TRY(rows.emplace_back().values, decode<value_map>(row));
           }
-          TALLYMESH_CHECK(write_mirror(local_, bound, rows, true));
+          TALLYMESH_CHECK(write_mirror(local_, binding, rows, true));
           return count(rows.size()) ? result<void>() : load_stopped();
         },
         rows_at_once);
   };
-  TALLYMESH_CHECK(read_snapshot(chain_.node, bound.settings.chain, at, write_page));
+  TALLYMESH_CHECK(read_snapshot(chain_.node, binding.settings.chain, at, write_page));
   return {};
 }
 
 /// R1.6: a snapshot lacks them. They come from the node and not from the old mirror, so that
 /// present rights and erasures apply.
-result<void> applier_driver::load_retired_rows(const binding& bound, std::uint64_t since,
-                                               std::uint64_t at, const progress_report& count) {
-  const auto& declared = *bound.declared;
+result<void> applier_driver::load_retired_rows(const table_binding& binding,
+                                               std::uint64_t since, std::uint64_t at,
+                                               const progress_report& count) {
+  const auto& declared = *binding.declared;
   if (!may_retire(declared)) return {};
   std::optional<std::string> before;
   do {
@@ -261,7 +264,7 @@ result<void> applier_driver::load_retired_rows(const binding& bound, std::uint64
         rows.push_back({fitting_values(declared, change.before.json)});
     std::erase_if(rows,
                   [&](const mirrored_row& row) { return !row_key_of(declared, row.values); });
-    TALLYMESH_CHECK(write_mirror(local_, bound, rows, true));
+    TALLYMESH_CHECK(write_mirror(local_, binding, rows, true));
     TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
     if (!count(rows.size())) return load_stopped();
   } while (before);
@@ -269,7 +272,7 @@ result<void> applier_driver::load_retired_rows(const binding& bound, std::uint64
 }
 
 /// Readers see all mirrors at one height, so those that are kept get the changes up to it.
-result<void> applier_driver::advance_mirrors(const std::set<const binding*>& mirrors,
+result<void> applier_driver::advance_mirrors(const std::set<const table_binding*>& mirrors,
                                              std::uint64_t at, const progress_report& count) {
   if (mirrors.empty()) return {};
   TALLYMESH_TRY(auto after, position_after(mirror_height_));
@@ -292,10 +295,10 @@ result<void> applier_driver::advance_mirrors(const std::set<const binding*>& mir
 
 result<void> applier_driver::load_local_tables(const sync_state& state,
                                                const progress_report& count) {
-  std::vector<const binding*> tables;
-  for (const auto& bound : plan_.tables)
-    if (is_local(&bound) && state.contains(state_key::snapshot + bound.settings.local))
-      tables.push_back(&bound);
+  std::vector<const table_binding*> tables;
+  for (const auto& binding : plan_.tables)
+    if (is_local(&binding) && state.contains(state_key::snapshot + binding.settings.local))
+      tables.push_back(&binding);
   while (!tables.empty() && local_height_ < mirror_height_) {
     if (const auto done = apply_page(100ms); !done && done.error().code != errc::overloaded)
       return done;
@@ -303,35 +306,35 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
   }
   tables = parents_first(tables);
   // Triggers of other tables may insert into these, and would fail if the rows were there.
-  std::stable_partition(tables.begin(), tables.end(), [](const binding* bound) {
-    return bound->fires_triggers || !bound->identities.empty();
+  std::stable_partition(tables.begin(), tables.end(), [](const table_binding* binding) {
+    return binding->fires_triggers || !binding->identities.empty();
   });
-  for (const auto* bound : tables) {
-    const bool may_have_missed = state.contains(state_key::missed + bound->settings.local);
+  for (const auto* binding : tables) {
+    const bool may_have_missed = state.contains(state_key::missed + binding->settings.local);
     bool could_duplicate =
         false; // R7.5: a local row that differs can be the one that is missing
-    if (may_have_missed && bound->rules.is_keyless) {
+    if (may_have_missed && binding->rules.is_keyless) {
       TALLYMESH_TRY(const auto compared,
-                    compare(*bound, plan_, local_, chain_,
+                    compare(*binding, plan_, local_, chain_,
                             {.report = [&](std::uint64_t) { return count(0); }}));
       could_duplicate = std::ranges::count(compared.differences, difference::kind::only_local,
                                            &difference::type)
                         > 0;
     }
     if (!could_duplicate) {
-      TALLYMESH_CHECK(insert_missing_rows(*bound, count));
+      TALLYMESH_CHECK(insert_missing_rows(*binding, count));
     }
     if (may_have_missed) {
-      TALLYMESH_CHECK(catch_up(*bound, count));
+      TALLYMESH_CHECK(catch_up(*binding, count));
     }
     for (const auto& [field, pending] :
-         state.below(state_key::fill + bound->settings.local + ":")) {
+         state.below(state_key::fill + binding->settings.local + ":")) {
       TALLYMESH_CHECK(
-          local_.set_state(state_key::fill + bound->settings.local + ":" + field, ""));
+          local_.set_state(state_key::fill + binding->settings.local + ":" + field, ""));
     }
-    TALLYMESH_CHECK(local_.set_state(state_key::snapshot + bound->settings.local, ""));
+    TALLYMESH_CHECK(local_.set_state(state_key::snapshot + binding->settings.local, ""));
     // Rows that refer to each other can be complete now, and the next tables need them.
-    if (const auto done = bound->parents.empty() ? result<void>() : drain_inbox();
+    if (const auto done = binding->parents.empty() ? result<void>() : drain_inbox();
         !done && done.error().code != errc::overloaded)
       return done;
   }
@@ -340,33 +343,33 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
 
 /// Upserts without changed fields, in short transactions, because the application uses the
 /// table.
-result<void> applier_driver::insert_missing_rows(const binding& bound,
+result<void> applier_driver::insert_missing_rows(const table_binding& binding,
                                                  const progress_report& count) {
   constexpr std::size_t rows_at_once = 500;
-  sent_rows local{row_counts(bound)};
-  if (bound.rules.is_keyless) {
-    TALLYMESH_TRY(local, read_sent_rows(bound, local_, local_height_));
+  sent_rows local{row_counts(binding)};
+  if (binding.rules.is_keyless) {
+    TALLYMESH_TRY(local, read_sent_rows(binding, local_, local_height_));
   }
   TALLYMESH_CHECK(read_snapshot(
-      chain_.node, bound.settings.chain, local_height_, [&](const table_page& page) {
+      chain_.node, binding.settings.chain, local_height_, [&](const table_page& page) {
         return in_parts(
             page.rows,
             [&](const auto& part) -> result<void> {
               applying::batch_received batch;
               for (const auto& [key, encoded] : part) {
                 TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-                const row_key name{bound.settings.chain, to_hex(key)};
-                if (!bound.has_constants(row, false)
-                    || (bound.rules.is_keyless
+                const row_key name{binding.settings.chain, to_hex(key)};
+                if (!binding.has_constants(row, false)
+                    || (binding.rules.is_keyless
                         && (local.open.contains(name) || local.counts.take(row))))
                   continue;
                 batch.changes.push_back({.key = name,
-                                         .action = bound.decryption_problem(row).empty()
+                                         .action = binding.decryption_problem(row).empty()
                                                        ? change_action::upsert
                                                        : change_action::refresh,
-                                         .values = bound.project(row),
-                                         .identities = ids_of(bound.identities, row),
-                                         .parents = ids_of(bound.parents, row)});
+                                         .values = binding.project(row),
+                                         .identities = ids_of(binding.identities, row),
+                                         .parents = ids_of(binding.parents, row)});
               }
               for (;;) {
                 const auto done = apply(batch, local_height_);
@@ -381,18 +384,20 @@ result<void> applier_driver::insert_missing_rows(const binding& bound,
 }
 
 /// R1.5
-result<void> applier_driver::catch_up(const binding& bound, const progress_report& count) {
+result<void> applier_driver::catch_up(const table_binding& binding,
+                                      const progress_report& count) {
   TALLYMESH_TRY(const auto compared,
-                compare(bound, plan_, local_, chain_,
+                compare(binding, plan_, local_, chain_,
                         {.report = [&](std::uint64_t) { return count(0); }}));
   if (compared.differences.empty() && compared.skipped.empty())
-    return local_.set_state(state_key::missed + bound.settings.local, "");
+    return local_.set_state(state_key::missed + binding.settings.local, "");
   std::vector<row_change> requests;
-  const auto new_fields = loaded_.below(state_key::fill + bound.settings.local + ":");
+  const auto new_fields = loaded_.below(state_key::fill + binding.settings.local + ":");
   for (const auto& found : compared.differences) {
-    if (found.key.empty() || bound.rules.is_keyless) continue;
+    if (found.key.empty() || binding.rules.is_keyless) continue;
     auto& request = requests.emplace_back(row_change{found.key, change_action::catch_up});
-    if (!found.on_chain || may_store(*bound.declared, bound.account.actor(), *found.on_chain))
+    if (!found.on_chain
+        || may_store(*binding.declared, binding.account.actor(), *found.on_chain))
       continue;
     for (const auto& [name, content] : *found.on_chain) // R3.3
       if (new_fields.contains(name) && !content.is_null()) request.fields.insert(name);
@@ -400,7 +405,7 @@ result<void> applier_driver::catch_up(const binding& bound, const progress_repor
   for (const auto& key : compared.skipped)
     requests.push_back({key, change_action::catch_up});
   TALLYMESH_CHECK(local_.append_to_inbox(requests));
-  return local_.suspect(bound.settings.local, "it may have missed changes of the chain");
+  return local_.suspect(binding.settings.local, "it may have missed changes of the chain");
 }
 
 // --- Blocks
@@ -481,17 +486,17 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
   for (const auto& event : events) {
     if (height_of(event) <= mirror_height_) continue;
     const bool is_account = event.table == accounts_table && event.key.json == own_account;
-    for (const auto& bound : plan_.tables) {
-      const bool is_other_version =
-          event.contract == bound.contract->name && event.version != bound.contract->version;
-      if (!bound.receives || (!is_account && !is_other_version)) continue;
+    for (const auto& binding : plan_.tables) {
+      const bool is_other_version = event.contract == binding.contract->name
+                                    && event.version != binding.contract->version;
+      if (!binding.receives || (!is_account && !is_other_version)) continue;
       has_changed = true;
       // The next plan compares the tables with a newer version, but not with one in between.
       if (!is_account && height_of(event) > plan_.height) continue;
-      TALLYMESH_CHECK(
-          local_.run_all({local_.state_statement(state_key::loaded + bound.settings.local, ""),
-                          local_.state_statement(state_key::history_for, ""),
-                          local_.state_statement(state_key::loaded_for, "")}));
+      TALLYMESH_CHECK(local_.run_all(
+          {local_.state_statement(state_key::loaded + binding.settings.local, ""),
+           local_.state_statement(state_key::history_for, ""),
+           local_.state_statement(state_key::loaded_for, "")}));
     }
   }
   return has_changed ? make_error(errc::expired, "a contract or the account has changed")
@@ -500,14 +505,14 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
 
 /// R7.5: no local row can be found for such a change.
 result<void> applier_driver::suspect_keyless(std::span<const chain_event> events) {
-  std::set<const binding*> tables;
+  std::set<const table_binding*> tables;
   for (const auto& event : events)
-    if (const auto* bound = plan_.receiver_of(event.table);
-        is_local(bound) && bound->rules.is_keyless && height_of(event) > local_height_
+    if (const auto* binding = plan_.receiver_of(event.table);
+        is_local(binding) && binding->rules.is_keyless && height_of(event) > local_height_
         && (event.kind == "erase" || event.action == "delete" || !event.before.json.is_null()))
-      tables.insert(bound);
-  for (const auto* bound : tables) {
-    TALLYMESH_CHECK(local_.suspect(bound->settings.local,
+      tables.insert(binding);
+  for (const auto* binding : tables) {
+    TALLYMESH_CHECK(local_.suspect(binding->settings.local,
                                    "it has no key, and the chain has removed or changed rows"));
   }
   return {};
@@ -538,12 +543,12 @@ applier_driver::local_changes(std::span<const chain_event> events) {
   TALLYMESH_TRY(const auto local_operations, own_operations(events));
   std::vector<row_change> changes;
   for (const auto& event : events) {
-    const auto* bound = plan_.receiver_of(event.table);
-    if (!is_local(bound)
+    const auto* binding = plan_.receiver_of(event.table);
+    if (!is_local(binding)
         || height_of(event) <= std::max(
-               local_height_, loaded_.number(state_key::receives + bound->settings.local)))
+               local_height_, loaded_.number(state_key::receives + binding->settings.local)))
       continue;
-    auto change = local_change_in(*bound, event);
+    auto change = local_change_in(*binding, event);
     if (!change) continue;
     change->is_own = change->action != change_action::erase
                      && local_operations.contains(change->transaction);
@@ -554,28 +559,29 @@ applier_driver::local_changes(std::span<const chain_event> events) {
 }
 
 result<void> applier_driver::write_mirrors(std::span<const chain_event> events) {
-  std::map<const binding*, std::map<row_key, mirrored_row>> newest;
+  std::map<const table_binding*, std::map<row_key, mirrored_row>> newest;
   for (const auto& event : events) {
-    const auto* bound = plan_.receiver_of(event.table);
-    if (bound == nullptr || is_local(bound) || height_of(event) <= mirror_height_) continue;
+    const auto* binding = plan_.receiver_of(event.table);
+    if (binding == nullptr || is_local(binding) || height_of(event) <= mirror_height_) continue;
     // R1.6: the erasure of a retired row comes without a delete.
     if (event.kind != "change"
-        && (!bound->declared->retire || !typed_key(*bound->declared, list_of(event.key.json))))
+        && (!binding->declared->retire
+            || !typed_key(*binding->declared, list_of(event.key.json))))
       continue;
     const auto& after = event.after.json;
     TALLYMESH_TRY(auto values, after.is_null()
-                                   ? typed_key(*bound->declared, list_of(event.key.json))
-                                   : typed_row(*bound->declared, after));
-    TALLYMESH_TRY(const auto key, row_key_of(*bound->declared, values));
-    const auto [place, is_first] = newest[bound].try_emplace(key);
+                                   ? typed_key(*binding->declared, list_of(event.key.json))
+                                   : typed_row(*binding->declared, after));
+    TALLYMESH_TRY(const auto key, row_key_of(*binding->declared, values));
+    const auto [place, is_first] = newest[binding].try_emplace(key);
     place->second = {std::move(values), !after.is_null(),
                      is_first ? event.before.json.is_null() : place->second.is_new};
   }
-  for (auto& [bound, by_key] : newest) {
+  for (auto& [binding, by_key] : newest) {
     std::vector<mirrored_row> rows;
     for (auto& [key, row] : by_key)
       rows.push_back(std::move(row));
-    TALLYMESH_CHECK(write_mirror(local_, *bound, rows, false));
+    TALLYMESH_CHECK(write_mirror(local_, *binding, rows, false));
   }
   return newest.empty() ? result<void>() : take_back_side_effects();
 }
@@ -622,8 +628,8 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
                || (!(*row)[1].empty() && (*row)[1] == (*(row - 1))[1]));
          ++row) {
       const auto key = row_key::from_text((*row)[0]);
-      if (const auto* bound = plan_.receiver_of(key.table))
-        (is_local(bound) ? keys : mirrored).insert(key);
+      if (const auto* binding = plan_.receiver_of(key.table))
+        (is_local(binding) ? keys : mirrored).insert(key);
       if ((*row)[2] == name_of(change_action::erase)) erased.insert(key);
     }
     TALLYMESH_CHECK(refresh_mirrored(mirrored));
@@ -651,23 +657,23 @@ result<std::size_t> applier_driver::apply_untried() {
 
 result<void> applier_driver::refresh_mirrored(const std::set<row_key>& keys) {
   return in_parts(keys, [&](const auto& part) -> result<void> {
-    std::map<const binding*, std::vector<mirrored_row>> fetched;
+    std::map<const table_binding*, std::vector<mirrored_row>> fetched;
     for (const auto& key : part) {
-      const auto& bound = *plan_.receiver_of(key.table);
-      auto key_parts = key_values(*bound.declared, key);
+      const auto& binding = *plan_.receiver_of(key.table);
+      auto key_parts = key_values(*binding.declared, key);
       if (!key_parts) continue;
-      TALLYMESH_TRY(const auto row, row_at(bound, key, mirror_height_));
+      TALLYMESH_TRY(const auto row, row_at(binding, key, mirror_height_));
       TALLYMESH_TRY(auto values, !row ? key_parts
-                                 : bound.declared->retire
-                                     ? fitting_values(*bound.declared, *row)
-                                     : typed_row(*bound.declared, *row));
-      fetched[&bound].push_back({std::move(values), row.has_value()}); // R1.3
+                                 : binding.declared->retire
+                                     ? fitting_values(*binding.declared, *row)
+                                     : typed_row(*binding.declared, *row));
+      fetched[&binding].push_back({std::move(values), row.has_value()}); // R1.3
     }
     const auto write_rows = [&]() -> result<void> {
       TALLYMESH_CHECK(local_.run("delete from " + local_.sql().inbox + " where row_key in "
                                  + local_.key_list(part)));
-      for (const auto& [bound, rows] : fetched) {
-        TALLYMESH_CHECK(write_mirror(local_, *bound, rows, false));
+      for (const auto& [binding, rows] : fetched) {
+        TALLYMESH_CHECK(write_mirror(local_, *binding, rows, false));
       }
       return take_back_side_effects();
     };
@@ -706,22 +712,22 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
                     .confirmed = enum_named<consent>(row[7]).value_or(consent::none),
                     .problem = row[8]};
   if (change.action == change_action::upsert) change.action = change_action::refresh;
-  const auto& bound = *plan_.receiver_of(change.key.table);
+  const auto& binding = *plan_.receiver_of(change.key.table);
   std::istringstream names(row[3]);
   for (std::string name; names >> name;) {
-    const auto* field = bound.declared->find_renamed(name);
+    const auto* field = binding.declared->find_renamed(name);
     change.fields.insert(field != nullptr ? field->name : name);
   }
-  change.is_new = change.fields.contains(bound.rules.key.front());
+  change.is_new = change.fields.contains(binding.rules.key.front());
   if (const auto key =
-          bound.identities.empty() ? value_map() : key_values(*bound.declared, change.key))
-    change.identities = ids_of(bound.identities, *key);
+          binding.identities.empty() ? value_map() : key_values(*binding.declared, change.key))
+    change.identities = ids_of(binding.identities, *key);
   return change;
 }
 
 /// The other rows of the inbox that these could refer to.
 result<std::vector<row_change>> applier_driver::held_parents(const std::set<row_key>& keys) {
-  std::set<const binding*> children;
+  std::set<const table_binding*> children;
   for (const auto& key : keys)
     children.insert(plan_.receiver_of(key.table));
   std::set<std::string> tables;
@@ -774,42 +780,42 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
 /// Nothing if the node says that there is no such row for this account. A retired row has its
 /// last values (R1.6).
 result<std::optional<json::value>>
-applier_driver::row_at(const binding& bound, const row_key& key, std::uint64_t height) {
-  const auto key_parts = key_values(*bound.declared, key);
+applier_driver::row_at(const table_binding& binding, const row_key& key, std::uint64_t height) {
+  const auto key_parts = key_values(*binding.declared, key);
   if (!key_parts) return std::nullopt;
   const auto response = chain_.node.row_details(
-      key.table, key_texts(*bound.declared, *key_parts), {{"at", height}});
+      key.table, key_texts(*binding.declared, *key_parts), {{"at", height}});
   if (!response && !is_absent_or_forbidden(response.error())) return response.error();
   if (response) return response->row.json;
-  if (!bound.declared->retire) return std::nullopt;
-  TALLYMESH_TRY(auto last, last_change_of(chain_.node, *bound.declared, key, height));
+  if (!binding.declared->retire) return std::nullopt;
+  TALLYMESH_TRY(auto last, last_change_of(chain_.node, *binding.declared, key, height));
   if (last.state != chain_row::presence::retired) return std::nullopt;
   return std::move(last.row);
 }
 
 result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request& request) {
-  const auto& bound = *plan_.receiver_of(request.key.table);
-  TALLYMESH_TRY(const auto present, row_at(bound, request.key, batch_.height));
+  const auto& binding = *plan_.receiver_of(request.key.table);
+  TALLYMESH_TRY(const auto present, row_at(binding, request.key, batch_.height));
   chain_row row;
   if (present) {
-    const auto values = typed_row(*bound.declared, *present);
-    if (values && !bound.has_constants(*values, false)) return row;
-    row = {chain_row::presence::present, values ? bound.project(*values) : value_map()};
-    row.problem = values ? bound.decryption_problem(*values) : values.error().context;
-    row.parents = ids_of(bound.parents, row.values);
+    const auto values = typed_row(*binding.declared, *present);
+    if (values && !binding.has_constants(*values, false)) return row;
+    row = {chain_row::presence::present, values ? binding.project(*values) : value_map()};
+    row.problem = values ? binding.decryption_problem(*values) : values.error().context;
+    row.parents = ids_of(binding.parents, row.values);
   }
   if (!request.with_history) return row;
   // Earlier changes were applied, or a person has decided to keep the row.
-  const auto missed = state_key::missed + bound.settings.local;
+  const auto missed = state_key::missed + binding.settings.local;
   const auto since = loaded_.contains(missed) ? loaded_.number(missed) : batch_.height;
-  TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *bound.declared, request.key,
+  TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, request.key,
                                                 batch_.height, since));
   if (!present && last.state != chain_row::presence::present
       && (last.height > since || request.is_confirmed))
     row.state = last.state;
   for (const auto& earlier : last.past)
-    if (const auto values = typed_row(*bound.declared, earlier))
-      row.past.push_back(bound.project(*values));
+    if (const auto values = typed_row(*binding.declared, earlier))
+      row.past.push_back(binding.project(*values));
   return row;
 }
 

@@ -36,16 +36,16 @@ private:
   using work = std::function<result<void>()>;
 
   result<void> load(const sync_state& state, const progress_report& count);
-  result<void> load_mirror(const binding& bound, std::uint64_t at,
+  result<void> load_mirror(const table_binding& binding, std::uint64_t at,
                            const progress_report& count);
-  result<void> load_retired_rows(const binding& bound, std::uint64_t since, std::uint64_t at,
-                                 const progress_report& count);
-  result<void> advance_mirrors(const std::set<const binding*>& mirrors, std::uint64_t at,
+  result<void> load_retired_rows(const table_binding& binding, std::uint64_t since,
+                                 std::uint64_t at, const progress_report& count);
+  result<void> advance_mirrors(const std::set<const table_binding*>& mirrors, std::uint64_t at,
                                const progress_report& count);
   result<std::string> position_after(std::uint64_t height);
   result<void> load_local_tables(const sync_state& state, const progress_report& count);
-  result<void> insert_missing_rows(const binding& bound, const progress_report& count);
-  result<void> catch_up(const binding& bound, const progress_report& count);
+  result<void> insert_missing_rows(const table_binding& binding, const progress_report& count);
+  result<void> catch_up(const table_binding& binding, const progress_report& count);
 
   result<void> apply_page(std::chrono::milliseconds wait);
   result<void> check_for_new_rights(std::span<const chain_event> events);
@@ -73,7 +73,7 @@ private:
   answer carry_out(const applying::roll_back&);
   answer carry_out(const applying::commit& request);
   result<chain_row> fetch_row(const applying::fetch_rows::request& request);
-  result<std::optional<json::value>> row_at(const binding& bound, const row_key& key,
+  result<std::optional<json::value>> row_at(const table_binding& binding, const row_key& key,
                                             std::uint64_t height);
 
   client::event_filter filter(std::string after) const;

@@ -14,10 +14,10 @@ namespace {
 
 class table_comparer {
 public:
-  table_comparer(const binding& bound, const plan& planned, local_database& local,
+  table_comparer(const table_binding& binding, const plan& planned, local_database& local,
                  chain_view& chain, const comparison_options& options)
-      : bound_(bound), plan_(planned), local_(local), chain_(chain),
-        options_(options), out_{&bound} {}
+      : bound_(binding), plan_(planned), local_(local), chain_(chain),
+        options_(options), out_{&binding} {}
 
   result<comparison> run() {
     TALLYMESH_TRY(out_.height, head_height(chain_.node, true));
@@ -178,7 +178,7 @@ private:
     return {};
   }
 
-  const binding& bound_;
+  const table_binding& bound_;
   const plan& plan_;
   local_database& local_;
   chain_view& chain_;
@@ -194,7 +194,8 @@ private:
 std::vector<std::string> marks_of(const comparison& compared, bool with_others) {
   std::vector<std::string> marks;
   for (const auto& found : compared.differences)
-    if (with_others || compared.bound->receives || !found.on_chain || found.is_of_this_account)
+    if (with_others || compared.binding->receives || !found.on_chain
+        || found.is_of_this_account)
       marks.push_back(
           hash(digest_kind::record, as_bytes(name_of(found.type) + found.row + found.contents))
               .short_hex());
@@ -231,16 +232,17 @@ std::string still_skipped(const comparison& compared, const std::string& earlier
 
 } // namespace
 
-result<comparison> compare(const binding& bound, const plan& planned, local_database& local,
-                           chain_view& chain, const comparison_options& options) {
-  return table_comparer(bound, planned, local, chain, options).run();
+result<comparison> compare(const table_binding& binding, const plan& planned,
+                           local_database& local, chain_view& chain,
+                           const comparison_options& options) {
+  return table_comparer(binding, planned, local, chain, options).run();
 }
 
-result<comparison> compare_and_record(const binding& bound, const plan& planned,
+result<comparison> compare_and_record(const table_binding& binding, const plan& planned,
                                       local_database& local, chain_view& chain,
                                       const comparison_options& options) {
   using namespace state_key;
-  const auto& name = bound.settings.local;
+  const auto& name = binding.settings.local;
 
   TALLYMESH_TRY(const auto state, local.state());
   // A suspicion that arises meanwhile must stay.
@@ -250,7 +252,7 @@ result<comparison> compare_and_record(const binding& bound, const plan& planned,
                        local.state_statement(skipped + name, ""),
                        local.state_statement(suspected + name, "")}));
   }
-  TALLYMESH_TRY(auto compared, compare(bound, planned, local, chain, options));
+  TALLYMESH_TRY(auto compared, compare(binding, planned, local, chain, options));
   const bool is_suspected =
       state.contains(suspected + name) || state.contains(comparing + name);
   const bool has_cause = is_suspected || state.contains(differs + name);
@@ -275,14 +277,14 @@ result<comparison> compare_and_record(const binding& bound, const plan& planned,
   return compared;
 }
 
-std::vector<const binding*> tables_to_compare(const settings& file, const plan& planned,
-                                              const sync_state& state, std::uint64_t retry_ms,
-                                              bool is_stuck) {
+std::vector<const table_binding*> tables_to_compare(const settings& file, const plan& planned,
+                                                    const sync_state& state,
+                                                    std::uint64_t retry_ms, bool is_stuck) {
   constexpr std::uint64_t hour_ms = 3'600'000;
   const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
-  std::vector<const binding*> due;
-  for (const auto& bound : planned.tables) {
-    const auto& name = bound.settings.local;
+  std::vector<const table_binding*> due;
+  for (const auto& binding : planned.tables) {
+    const auto& name = binding.settings.local;
     const auto last_ms = state.number(state_key::compared_ms + name);
     const bool is_time = now_ms >= last_ms + retry_ms;
     const bool has_cause =
@@ -291,7 +293,7 @@ std::vector<const binding*> tables_to_compare(const settings& file, const plan& 
             && (is_time || !is_stuck || !state.contains(state_key::skipped + name)))
         || (state.contains(state_key::differs + name) && is_time);
     if (has_cause || (file.verify_hours > 0 && now_ms >= last_ms + file.verify_hours * hour_ms))
-      due.push_back(&bound);
+      due.push_back(&binding);
   }
   return due;
 }

@@ -2,7 +2,7 @@
 // each local row in memory. Errors are those of the database and the gateway. One thread.
 #pragma once
 
-#include "tools/sync/plan.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -20,7 +20,7 @@ constexpr auto names_of(difference::kind) {
 }
 
 struct comparison {
-  const binding* bound = nullptr;
+  const table_binding* binding = nullptr;
   std::uint64_t height = 0, equal = 0;
   std::set<row_key> skipped{}; ///< because their changes are not final
   std::uint64_t of_others =
@@ -36,18 +36,19 @@ struct comparison_options {
   std::function<bool(std::uint64_t)> report{};
 };
 
-result<comparison> compare(const binding& bound, const plan& planned, local_database& local,
-                           chain_view& chain, const comparison_options& options);
+result<comparison> compare(const table_binding& binding, const plan& planned,
+                           local_database& local, chain_view& chain,
+                           const comparison_options& options);
 
 /// R6.1: the same, and the table then counts as verified, or as different.
-result<comparison> compare_and_record(const binding& bound, const plan& planned,
+result<comparison> compare_and_record(const table_binding& binding, const plan& planned,
                                       local_database& local, chain_view& chain,
                                       const comparison_options& options);
 
 /// The tables that are to be compared now. `retry_ms`: after one has differed, or, if
 /// changes are stuck, has had rows that could not be compared.
-std::vector<const binding*> tables_to_compare(const settings& file, const plan& planned,
-                                              const sync_state& state, std::uint64_t retry_ms,
-                                              bool is_stuck);
+std::vector<const table_binding*> tables_to_compare(const settings& file, const plan& planned,
+                                                    const sync_state& state,
+                                                    std::uint64_t retry_ms, bool is_stuck);
 
 } // namespace tallymesh::tally::sync

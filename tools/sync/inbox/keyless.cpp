@@ -28,24 +28,24 @@ std::uint64_t row_counts::size() const {
   return total;
 }
 
-result<sent_rows> read_sent_rows(const binding& bound, local_database& local,
+result<sent_rows> read_sent_rows(const table_binding& binding, local_database& local,
                                  std::uint64_t head) {
   const auto& sql = local.sql();
-  sent_rows rows{row_counts(bound)};
+  sent_rows rows{row_counts(binding)};
   const auto read = [&]() -> result<void> {
     TALLYMESH_TRY(const auto state, local.state());
-    rows.height = bound.receives ? state.number(state_key::local_height) : head;
+    rows.height = binding.receives ? state.number(state_key::local_height) : head;
     TALLYMESH_CHECK(local.session().execute(
-        "select " + bound.rows_as_json(sql), [&](database::session::row row) {
-          rows.counts.add(bound.read(sql.restored(row[0].value_or(""))).values);
+        "select " + binding.rows_as_json(sql), [&](database::session::row row) {
+          rows.counts.add(binding.read(sql.restored(row[0].value_or(""))).values);
         }));
-    TALLYMESH_CHECK(each_unsent_insert(local, bound, rows.height, [&](const entry& change) {
+    TALLYMESH_CHECK(each_unsent_insert(local, binding, rows.height, [&](const entry& change) {
       rows.counts.take(change.after->values);
       rows.open.insert(change.key);
     }));
     TALLYMESH_TRY(const auto held,
                   local.rows("select row_key from " + sql.inbox
-                             + " where chain_table = " + sql.text(bound.settings.chain)));
+                             + " where chain_table = " + sql.text(binding.settings.chain)));
     for (const auto& row : held)
       rows.open.insert(row_key::from_text(row[0]));
     return {};
@@ -54,21 +54,22 @@ result<sent_rows> read_sent_rows(const binding& bound, local_database& local,
   return rows;
 }
 
-static result<void> match_initial_load(const binding& bound, std::uint64_t height,
+static result<void> match_initial_load(const table_binding& binding, std::uint64_t height,
                                        local_database& local, chain_view& chain) {
-  row_counts on_chain(bound);
-  if (bound.rules.may_read) {
-    TALLYMESH_CHECK(read_snapshot(
-        chain.node, bound.settings.chain, height, [&](const table_page& page) -> result<void> {
-          for (const auto& [key, encoded] : page.rows) {
-            TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-            on_chain.add(row);
-          }
-          return local.run_all({"select 1"}); // the server ends an idle session
-        }));
+  row_counts on_chain(binding);
+  if (binding.rules.may_read) {
+    TALLYMESH_CHECK(read_snapshot(chain.node, binding.settings.chain, height,
+                                  [&](const table_page& page) -> result<void> {
+                                    for (const auto& [key, encoded] : page.rows) {
+                                      TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+                                      on_chain.add(row);
+                                    }
+                                    return local.run_all(
+                                        {"select 1"}); // the server ends an idle session
+                                  }));
   }
   std::vector<std::uint64_t> known;
-  TALLYMESH_CHECK(each_unsent_insert(local, bound, height, [&](const entry& change) {
+  TALLYMESH_CHECK(each_unsent_insert(local, binding, height, [&](const entry& change) {
     if (change.action == entry_action::load && on_chain.take(change.after->values))
       known.push_back(change.number);
   }));
@@ -77,19 +78,19 @@ static result<void> match_initial_load(const binding& bound, std::uint64_t heigh
       return local.run_all(
           {"delete from " + local.sql().outbox + " where number in " + number_list(part)});
     }));
-    return local.set_state(state_key::unmatched + bound.settings.local, "");
+    return local.set_state(state_key::unmatched + binding.settings.local, "");
   });
 }
 
 result<void> match_initial_loads(const plan& planned, local_database& local,
                                  chain_view& chain) {
   TALLYMESH_TRY(const auto state, local.state());
-  for (const auto& bound : planned.tables) {
-    const auto& name = bound.settings.local;
+  for (const auto& binding : planned.tables) {
+    const auto& name = binding.settings.local;
     if (!state.contains(state_key::unmatched + name)) continue;
     // Later rows arrive as changes.
     TALLYMESH_CHECK(match_initial_load(
-        bound, bound.receives ? state.number(state_key::receives + name) : planned.height,
+        binding, binding.receives ? state.number(state_key::receives + name) : planned.height,
         local, chain));
   }
   return {};

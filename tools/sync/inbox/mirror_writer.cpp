@@ -10,25 +10,25 @@ std::string json_or_empty(const json::value& content) {
   return content.is_null() ? "" : json::serialize(content);
 }
 
-result<void> delete_mirrored(local_database& local, const binding& bound,
+result<void> delete_mirrored(local_database& local, const table_binding& binding,
                              std::span<const mirrored_row* const> rows) {
   constexpr std::size_t rows_at_once = 200; // SQLite limits the depth of an expression
   const auto condition = [&](const mirrored_row* row) {
-    return bound.key_condition(local.sql(), row->values);
+    return binding.key_condition(local.sql(), row->values);
   };
   return in_parts(
       rows,
       [&](const auto& part) {
         return local.run_all(
-            {local.sql().for_application("delete from " + bound.table.sql_name + " where "
+            {local.sql().for_application("delete from " + binding.table.sql_name + " where "
                                          + join(part, condition, " or "))});
       },
       rows_at_once);
 }
 
-result<void> note_rejected(local_database& local, const binding& bound, const mirrored_row& row,
-                           const std::string& problem) {
-  TALLYMESH_TRY(const auto key, row_key_of(*bound.declared, row.values));
+result<void> note_rejected(local_database& local, const table_binding& binding,
+                           const mirrored_row& row, const std::string& problem) {
+  TALLYMESH_TRY(const auto key, row_key_of(*binding.declared, row.values));
   TALLYMESH_CHECK(local.run("delete from " + local.sql().inbox
                             + " where row_key = " + local.sql().text(key.to_text())));
   const row_change change{.key = key, .status = inbox_status::rejected, .problem = problem};
@@ -36,42 +36,43 @@ result<void> note_rejected(local_database& local, const binding& bound, const mi
 }
 
 /// Halves the rows until it has found those that the database rejects.
-result<void> store_mirrored(local_database& local, const binding& bound,
+result<void> store_mirrored(local_database& local, const table_binding& binding,
                             std::span<const mirrored_row* const> rows,
                             std::span<const cell_row> cells, bool are_new) {
   if (rows.empty()) return {};
   std::vector<std::string> names;
-  for (const auto* shared : bound.columns())
+  for (const auto* shared : binding.columns())
     names.push_back(shared->column.name);
   const auto store = [&]() -> result<void> {
     TALLYMESH_CHECK(local.run_all(local.sql().words.enter_application));
-    TALLYMESH_CHECK(
-        are_new ? local.sql().load(
-            local.session(), bound.table.sql_name + " (" + join(names, identifier) + ")", cells)
-                : local.upsert(bound.table.sql_name, names, bound.declared->key.size(), cells));
+    TALLYMESH_CHECK(are_new ? local.sql().load(
+                        local.session(),
+                        binding.table.sql_name + " (" + join(names, identifier) + ")", cells)
+                            : local.upsert(binding.table.sql_name, names,
+                                           binding.declared->key.size(), cells));
     return local.run_all(local.sql().words.leave_application);
   };
   TALLYMESH_TRY(const auto problem, local.attempt(store));
   if (!problem) return {};
   if (const auto half = rows.size() / 2; half > 0) {
-    TALLYMESH_CHECK(store_mirrored(local, bound, rows.first(half), cells.first(half), false));
-    return store_mirrored(local, bound, rows.subspan(half), cells.subspan(half), false);
+    TALLYMESH_CHECK(store_mirrored(local, binding, rows.first(half), cells.first(half), false));
+    return store_mirrored(local, binding, rows.subspan(half), cells.subspan(half), false);
   }
-  TALLYMESH_CHECK(delete_mirrored(local, bound, rows));
-  return note_rejected(local, bound, *rows.front(), *problem);
+  TALLYMESH_CHECK(delete_mirrored(local, binding, rows));
+  return note_rejected(local, binding, *rows.front(), *problem);
 }
 
 } // namespace
 
-result<void> write_mirror(local_database& local, const binding& bound,
+result<void> write_mirror(local_database& local, const table_binding& binding,
                           std::span<const mirrored_row> rows, bool is_load) {
-  const auto columns = bound.columns();
+  const auto columns = binding.columns();
   std::vector<const mirrored_row*> stored, deleted;
   std::vector<cell_row> cells;
   for (const auto& row : rows) {
-    const auto problem = row.exists ? bound.decryption_problem(row.values) : "";
+    const auto problem = row.exists ? binding.decryption_problem(row.values) : "";
     if (!problem.empty()) {
-      TALLYMESH_CHECK(note_rejected(local, bound, row, problem));
+      TALLYMESH_CHECK(note_rejected(local, binding, row, problem));
     }
     if (!row.exists || !problem.empty()) { // its old values would look current
       if (!is_load) deleted.push_back(&row);
@@ -83,12 +84,12 @@ result<void> write_mirror(local_database& local, const binding& bound,
     for (const auto* shared : columns)
       line.push_back(cell_for(*shared, row.values));
   }
-  TALLYMESH_CHECK(delete_mirrored(local, bound, deleted));
+  TALLYMESH_CHECK(delete_mirrored(local, binding, deleted));
   // If the table has one of them after all, both halves are written as upserts.
   constexpr std::size_t min_copied_rows = 20;
   const bool are_new =
       stored.size() >= min_copied_rows && std::ranges::all_of(stored, &mirrored_row::is_new);
-  return store_mirrored(local, bound, stored, cells, is_load || are_new);
+  return store_mirrored(local, binding, stored, cells, is_load || are_new);
 }
 
 result<void> write_history(local_database& local, const plan& planned,
@@ -99,11 +100,11 @@ result<void> write_history(local_database& local, const plan& planned,
     return sql.insert(local.session(), sql.history, std::exchange(rows, {}));
   };
   for (const auto& event : events) {
-    const auto* bound = planned.receiver_of(event.table);
-    if (bound == nullptr || !bound->settings.keeps_history) continue;
+    const auto* binding = planned.receiver_of(event.table);
+    if (binding == nullptr || !binding->settings.keeps_history) continue;
     const auto key = json_or_empty(event.key.json);
     const auto row_id =
-        hash(digest_kind::record, as_bytes(bound->settings.chain + key)).hex().substr(0, 32);
+        hash(digest_kind::record, as_bytes(binding->settings.chain + key)).hex().substr(0, 32);
     if (event.kind == "erase") {
       TALLYMESH_CHECK(flush());
       TALLYMESH_CHECK(local.run("update " + sql.history
@@ -111,7 +112,7 @@ result<void> write_history(local_database& local, const plan& planned,
                                 + row_id + "'"));
     }
     rows.push_back({number_cell(height_of(event)), number_cell(place_in_block(event.id)),
-                    text_or_null(bound->settings.chain), text_or_null(key),
+                    text_or_null(binding->settings.chain), text_or_null(key),
                     text_or_null(row_id),
                     number_cell(static_cast<std::uint64_t>(event.time_ms)),
                     text_or_null(event.author), text_or_null(event.operation),

@@ -2,7 +2,7 @@
 // that cannot be decrypted, is noted in tally_inbox, and the others go on. One thread.
 #pragma once
 
-#include "tools/sync/plan.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -13,7 +13,7 @@ struct mirrored_row {
 };
 
 /// The rows have different keys. `is_load`: none of them is in the table yet.
-result<void> write_mirror(local_database& local, const binding& bound,
+result<void> write_mirror(local_database& local, const table_binding& binding,
                           std::span<const mirrored_row> rows, bool is_load);
 
 /// Adds the changes of tables that keep a history, and removes the values of erased rows.

@@ -7,20 +7,20 @@ namespace tallymesh::tally::sync {
 namespace {
 
 /// R1.2: a row that only the database has stays, unless the chain has deleted it.
-result<void> add_from_chain(repair& out, const binding& bound, const difference& found,
+result<void> add_from_chain(repair& out, const table_binding& binding, const difference& found,
                             chain_view& chain) {
   if (found.type == difference::kind::only_local) {
-    TALLYMESH_TRY(const auto last, last_change_of(chain.node, *bound.declared, found.key));
-    if (bound.settings.sends() && last.state < chain_row::presence::deleted) return {};
+    TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding.declared, found.key));
+    if (binding.settings.sends() && last.state < chain_row::presence::deleted) return {};
     ++out.deletes;
   }
-  out.inbox.push_back({found.key, change_action::repair, bound.shared_fields()});
+  out.inbox.push_back({found.key, change_action::repair, binding.shared_fields()});
   return {};
 }
 
 /// An entry as an application would write it. It neither brings an erased row back, nor deletes
 /// the row of another account.
-result<void> add_from_local(repair& out, const binding& bound, const difference& found,
+result<void> add_from_local(repair& out, const table_binding& binding, const difference& found,
                             const plan& planned, local_database& local, chain_view& chain,
                             const std::set<row_key>& being_erased) {
   using presence = applying::local_row::presence;
@@ -29,28 +29,30 @@ result<void> add_from_local(repair& out, const binding& bound, const difference&
   TALLYMESH_TRY(const bool is_behind, local.has(local.sql().inbox + " where row_key = "
                                                 + local.sql().text(found.key.to_text())));
   if (is_behind) return {};
-  auto row = read_local_row(local, bound, found.key, "");
+  auto row = read_local_row(local, binding, found.key, "");
   if (!row && row.error().code != errc::refused) return row.error();
   const bool is_delete = !row || row->state == presence::absent;
-  const bool has_other_source = std::ranges::any_of(planned.tables, [&](const binding& other) {
-    return &other != &bound && other.settings.sends()
-           && other.settings.chain == bound.settings.chain;
-  });
+  const bool has_other_source =
+      std::ranges::any_of(planned.tables, [&](const table_binding& other) {
+        return &other != &binding && other.settings.sends()
+               && other.settings.chain == binding.settings.chain;
+      });
   if (is_delete ? !found.is_of_this_account || has_other_source
-                : row->values.size() < bound.fields.size())
+                : row->values.size() < binding.fields.size())
     return {};
   if (!found.on_chain) {
-    TALLYMESH_TRY(const auto last, last_change_of(chain.node, *bound.declared, found.key));
+    TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding.declared, found.key));
     if (last.state == chain_row::presence::erased || being_erased.contains(found.key))
       return {};
   }
-  TALLYMESH_TRY(auto values, is_delete ? key_values(*bound.declared, found.key) : row->values);
-  const auto opaque = opaque_fields(*bound.declared, bound.account, values);
+  TALLYMESH_TRY(auto values,
+                is_delete ? key_values(*binding.declared, found.key) : row->values);
+  const auto opaque = opaque_fields(*binding.declared, binding.account, values);
   std::erase_if(values, [&](const auto& field) {
-    return bound.receives && field.second.is_null() && opaque.contains(field.first);
+    return binding.receives && field.second.is_null() && opaque.contains(field.first);
   });
   out.outbox.push_back(
-      {text_or_null(bound.settings.chain),
+      {text_or_null(binding.settings.chain),
        text_or_null(name_of(is_delete ? entry_action::remove : entry_action::store)),
        text_or_null(json_text(values)),
        text_or_null(found.on_chain ? json_text(*found.on_chain) : "absent"),
@@ -63,27 +65,28 @@ result<void> add_from_local(repair& out, const binding& bound, const difference&
 
 result<repair> plan_repair(const comparison& compared, side source, const plan& planned,
                            local_database& local, chain_view& chain) {
-  const auto& bound = *compared.bound;
+  const auto& binding = *compared.binding;
   repair out;
-  if (source == side::chain ? !bound.receives : !bound.settings.sends()) return out;
+  if (source == side::chain ? !binding.receives : !binding.settings.sends()) return out;
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
   for (const auto& found : compared.differences) {
     if (found.key.empty()) continue;
-    TALLYMESH_CHECK(source == side::chain ? add_from_chain(out, bound, found, chain)
-                                          : add_from_local(out, bound, found, planned, local,
+    TALLYMESH_CHECK(source == side::chain ? add_from_chain(out, binding, found, chain)
+                                          : add_from_local(out, binding, found, planned, local,
                                                            chain, being_erased));
   }
   return out;
 }
 
-result<void> start_repair(const binding& bound, const repair& planned, local_database& local) {
+result<void> start_repair(const table_binding& binding, const repair& planned,
+                          local_database& local) {
   if (planned.rows() == 0) return {};
   return local.transaction([&]() -> result<void> {
     TALLYMESH_CHECK(local.append_to_inbox(planned.inbox));
     TALLYMESH_CHECK(local.sql().insert(
         local.session(), local.sql().outbox + " (target, action, arguments, expect, row_key)",
         planned.outbox));
-    return local.suspect(bound.settings.local, "it is being repaired");
+    return local.suspect(binding.settings.local, "it is being repaired");
   });
 }
 

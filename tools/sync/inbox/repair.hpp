@@ -21,6 +21,7 @@ struct repair {
 /// Changes nothing. `source`: the side that is right.
 result<repair> plan_repair(const comparison& compared, side source, const plan& planned,
                            local_database& local, chain_view& chain);
-result<void> start_repair(const binding& bound, const repair& planned, local_database& local);
+result<void> start_repair(const table_binding& binding, const repair& planned,
+                          local_database& local);
 
 } // namespace tallymesh::tally::sync

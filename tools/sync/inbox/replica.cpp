@@ -109,7 +109,7 @@ result<void> replica::begin() {
   has_fresh_keys_ = false;
   skips_foreign_keys_ = plan_.acts_as_replica;
   is_capturing_ = std::ranges::any_of(
-      plan_.tables, [](const binding& bound) { return bound.settings.sends(); });
+      plan_.tables, [](const table_binding& binding) { return binding.settings.sends(); });
   if (!has_triggers_) {
     TALLYMESH_TRY(const auto switches,
                   local.sql().enable_triggers(local.session(), plan_.enabled_triggers));
@@ -135,9 +135,9 @@ result<const local_table*> replica::describe(const std::string& name) {
   return &fresh_tables_.at(name);
 }
 
-result<void> replica::read_catalog(const std::set<const binding*>& tables) {
-  for (const auto* bound : tables) {
-    TALLYMESH_CHECK(describe(bound->settings.local));
+result<void> replica::read_catalog(const std::set<const table_binding*>& tables) {
+  for (const auto* binding : tables) {
+    TALLYMESH_CHECK(describe(binding->settings.local));
   }
   return tables.empty() || std::exchange(has_fresh_keys_, true) ? result<void>()
                                                                 : refresh_foreign_keys(true);
@@ -152,25 +152,25 @@ result<void> replica::refresh_foreign_keys(bool is_needed) {
   return {};
 }
 
-result<void> replica::check_triggers(const binding& bound) {
-  const auto query = local.sql().triggers_version(bound.table);
+result<void> replica::check_triggers(const table_binding& binding) {
+  const auto query = local.sql().triggers_version(binding.table);
   if (query.empty()) return {};
   TALLYMESH_TRY(auto version, local.rows(query));
-  if (triggers_versions_.contains(&bound) && triggers_versions_.at(&bound) == version)
+  if (triggers_versions_.contains(&binding) && triggers_versions_.at(&binding) == version)
     return {};
-  TALLYMESH_TRY(const auto table, local.describe(bound.settings.local));
-  if (table.application_triggers != bound.table.application_triggers)
+  TALLYMESH_TRY(const auto table, local.describe(binding.settings.local));
+  if (table.application_triggers != binding.table.application_triggers)
     return make_error(errc::expired,
-                      "the triggers of " + bound.settings.local + " have changed");
-  triggers_versions_[&bound] = std::move(version);
+                      "the triggers of " + binding.settings.local + " have changed");
+  triggers_versions_[&binding] = std::move(version);
   return {};
 }
 
-const local_table& replica::table_of(const binding& bound) const {
-  const auto fresh = fresh_tables_.find(bound.settings.local);
-  return fresh != fresh_tables_.end() && fresh->second.sql_name == bound.table.sql_name
+const local_table& replica::table_of(const table_binding& binding) const {
+  const auto fresh = fresh_tables_.find(binding.settings.local);
+  return fresh != fresh_tables_.end() && fresh->second.sql_name == binding.table.sql_name
              ? fresh->second
-             : bound.table;
+             : binding.table;
 }
 
 result<void> replica::skip_foreign_keys() {

@@ -44,16 +44,16 @@ public:
 
   result<void> begin();
   /// The plan can be some seconds old, and a delete must know all columns and foreign keys.
-  result<void> read_catalog(const std::set<const binding*>& tables);
+  result<void> read_catalog(const std::set<const table_binding*>& tables);
   /// A table that is not shared.
   result<const local_table*> describe(const std::string& name);
-  const local_table& table_of(const binding& bound) const;
+  const local_table& table_of(const table_binding& binding) const;
   const std::vector<foreign_key>& foreign_keys() const { return keys_; }
   /// Reads them again if they have changed. `is_needed`: also where the database cannot tell
   /// quickly.
   result<void> refresh_foreign_keys(bool is_needed);
   /// R2.1. Errors: also expired, if the table's triggers are no longer those of the plan.
-  result<void> check_triggers(const binding& bound);
+  result<void> check_triggers(const table_binding& binding);
 
   /// Whether the database leaves foreign keys to us.
   bool skips_foreign_keys() const { return skips_foreign_keys_; }
@@ -109,7 +109,7 @@ private:
   std::vector<foreign_key> keys_ = plan_.foreign_keys;
   std::vector<text_row> keys_version_;
   bool has_fresh_keys_ = false;
-  std::map<const binding*, std::vector<text_row>> triggers_versions_;
+  std::map<const table_binding*, std::vector<text_row>> triggers_versions_;
 };
 
 /// Tries each item, and those that fail again as long as others succeed, because a constraint

@@ -19,10 +19,10 @@ constexpr int max_cascade_depth = 16;
 error rejected(std::string why) { return make_error(errc::refused, std::move(why)); }
 
 /// The columns of these fields.
-exact_row cells_for(const binding& bound, const value_map& values) {
+exact_row cells_for(const table_binding& binding, const value_map& values) {
   exact_row cells;
   for (const auto& [name, content] : values)
-    if (const auto* shared = bound.column_of(name))
+    if (const auto* shared = binding.column_of(name))
       cells[shared->column.name] = cell_for(*shared, values);
   return cells;
 }
@@ -53,14 +53,14 @@ class row_writer {
 public:
   row_writer(replica& transaction, const plan& planned, std::uint64_t height)
       : replica_(transaction), local_(transaction.local), plan_(planned), height_(height),
-        fires_triggers_(std::ranges::any_of(planned.tables, &binding::fires_triggers)) {}
+        fires_triggers_(std::ranges::any_of(planned.tables, &table_binding::fires_triggers)) {}
 
   result<applying::rows_written> run(std::span<const row_write> writes) {
-    std::set<const binding*> deleting;
+    std::set<const table_binding*> deleting;
     for (const auto& write : writes) {
       TALLYMESH_CHECK(add_goal(write));
       if (write.action != row_write::kind::insert && write.action != row_write::kind::update)
-        deleting.insert(goals_.back().bound);
+        deleting.insert(goals_.back().binding);
     }
     TALLYMESH_CHECK(replica_.read_catalog(deleting));
     for (const auto stage :
@@ -87,7 +87,7 @@ public:
 private:
   /// What a row must be at the end.
   struct goal {
-    const binding* bound = nullptr;
+    const table_binding* binding = nullptr;
     row_key key;
     std::string condition;
     std::optional<value_map> values;  ///< none: it must not exist
@@ -102,7 +102,7 @@ private:
     bool meets_constraints = false; ///< known without a query of its own
   };
 
-  const local_table& table_of(const goal& row) const { return replica_.table_of(*row.bound); }
+  const local_table& table_of(const goal& row) const { return replica_.table_of(*row.binding); }
   static bool is(const goal& row, row_write::kind action) {
     return row.write != nullptr && row.write->action == action;
   }
@@ -111,10 +111,11 @@ private:
                                                  std::move(problem)});
   }
 
-  result<goal*> new_goal(const binding& bound, const row_key& key) {
-    TALLYMESH_TRY(const auto values, key_values(*bound.declared, key));
-    places_[{&bound.rules, key}] = goals_.size();
-    return &goals_.emplace_back(goal{&bound, key, bound.key_condition(local_.sql(), values)});
+  result<goal*> new_goal(const table_binding& binding, const row_key& key) {
+    TALLYMESH_TRY(const auto values, key_values(*binding.declared, key));
+    places_[{&binding.rules, key}] = goals_.size();
+    return &goals_.emplace_back(
+        goal{&binding, key, binding.key_condition(local_.sql(), values)});
   }
 
   result<void> add_goal(const row_write& write) {
@@ -129,20 +130,21 @@ private:
       row->values = write.values;
     for (const auto& [name, content] : write.values)
       row->outdated.insert(name);
-    if (!row->exists && local_.sql().words.passes_keys && row->bound->rules.may_store)
+    if (!row->exists && local_.sql().words.passes_keys && row->binding->rules.may_store)
       for (const auto& [shared, key] : serial_keys(*row))
         if (is_reserved(shared->column, key))
           blame(*row, "its key " + std::to_string(key) + " would use up the keys that "
-                          + row->bound->settings.local
+                          + row->binding->settings.local
                           + " generates; delete it on the chain, or widen the column");
     return {};
   }
 
   // --- Serial keys (R7.4)
 
-  static std::vector<std::pair<const bound_field*, std::int64_t>> serial_keys(const goal& row) {
-    std::vector<std::pair<const bound_field*, std::int64_t>> keys;
-    for (const auto& shared : row.bound->fields)
+  static std::vector<std::pair<const field_binding*, std::int64_t>>
+  serial_keys(const goal& row) {
+    std::vector<std::pair<const field_binding*, std::int64_t>> keys;
+    for (const auto& shared : row.binding->fields)
       if (const auto* content = shared.column.is_serial && row.write
                                     ? find(row.write->values, shared.field->name)
                                     : nullptr;
@@ -166,10 +168,10 @@ private:
   }
 
   result<void> pass_keys() {
-    std::map<const bound_field*, std::int64_t> greatest;
+    std::map<const field_binding*, std::int64_t> greatest;
     for (const auto& row : goals_)
       for (const auto& [shared, key] : serial_keys(row))
-        if (row.bound->range && row.bound->range->contains(key) && key > greatest[shared]
+        if (row.binding->range && row.binding->range->contains(key) && key > greatest[shared]
             && !is_reserved(shared->column, key))
           greatest[shared] = key;
     for (const auto& [shared, key] : greatest)
@@ -198,9 +200,9 @@ private:
   std::vector<const foreign_key*> keys_into(const goal& row) const {
     std::vector<const foreign_key*> keys;
     if (row.write == nullptr || is(row, row_write::kind::insert)) return keys;
-    const auto written = cells_for(*row.bound, row.write->values);
+    const auto written = cells_for(*row.binding, row.write->values);
     for (const auto& key : replica_.foreign_keys())
-      if (key.parent_table == row.bound->table.sql_name
+      if (key.parent_table == row.binding->table.sql_name
           && (!is(row, row_write::kind::update)
               || std::ranges::any_of(
                   key.parts, [&](const auto& part) { return written.contains(part.parent); })))
@@ -221,7 +223,7 @@ private:
     if (found.size() != 1) return rejected("the row cannot be read");
     row.old_row = std::move(found.front());
     if (row.write->cascades) {
-      TALLYMESH_CHECK(cascade(row, table_of(row), row.bound->table.sql_name, row.old_row, 0));
+      TALLYMESH_CHECK(cascade(row, table_of(row), row.binding->table.sql_name, row.old_row, 0));
     }
     row.referrers.clear();
     for (const auto* key : keys_into(row)) {
@@ -230,12 +232,12 @@ private:
     }
     if (!is_copied) return {};
     std::vector<std::string> id, copied;
-    for (const auto* shared : row.bound->columns()) {
+    for (const auto* shared : row.binding->columns()) {
       if (shared->column.is_key) id.push_back(shared->column.name);
       if (row.write->copied.contains(shared->field->name))
         copied.push_back(shared->column.name);
     }
-    return replica_.keep({row.bound->settings.local,
+    return replica_.keep({row.binding->settings.local,
                           row.values ? undo_copy::kind::update : undo_copy::kind::remove,
                           part_of(row.old_row, id),
                           row.values ? part_of(row.old_row, copied) : row.old_row, row.key,
@@ -248,9 +250,10 @@ private:
     for (const auto& key : replica_.foreign_keys()) {
       if (key.parent_table != whole_table) continue;
       TALLYMESH_TRY(const auto children, replica_.referrers_of(key, parent, row));
-      const bool is_shared = std::ranges::any_of(plan_.tables, [&](const binding& bound) {
-        return bound.table.sql_name == key.child_table;
-      });
+      const bool is_shared =
+          std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
+            return binding.table.sql_name == key.child_table;
+          });
       if (children.count == 0 || (is_shared && depth == 0))
         continue; // the chain may delete them too
       TALLYMESH_TRY(const auto* described, replica_.describe(key.child_name));
@@ -309,7 +312,7 @@ private:
     }
     // A trigger may insert a row that arrives too, and would fail if that were there first.
     std::stable_partition(left.begin(), left.end(), [&](auto i) {
-      return goals_[i].bound->fires_triggers && !goals_[i].exists;
+      return goals_[i].binding->fires_triggers && !goals_[i].exists;
     });
     if (!fires_triggers_) { // most batches need no second look
       const auto before = goals_;
@@ -342,7 +345,8 @@ private:
   result<void> write(goal& row) {
     auto exists = row.exists;
     if (fires_triggers_) { // one of them may have been faster
-      TALLYMESH_TRY(exists, local_.has(row.bound->table.sql_name + " where " + row.condition));
+      TALLYMESH_TRY(exists,
+                    local_.has(row.binding->table.sql_name + " where " + row.condition));
     }
     if (exists && !replica_.skips_foreign_keys()) {
       TALLYMESH_TRY(const auto dependents, dependents_of(row, true));
@@ -351,7 +355,7 @@ private:
     const bool is_unconfirmed_delete =
         exists && !row.values && !(row.write && row.write->cascades);
     // What triggers do needs the foreign keys.
-    const bool counts_deletes = is_unconfirmed_delete && row.bound->fires_triggers,
+    const bool counts_deletes = is_unconfirmed_delete && row.binding->fires_triggers,
                deletes_alone = is_unconfirmed_delete && !counts_deletes;
     if (deletes_alone) {
       TALLYMESH_CHECK(replica_.probe_removal(table_of(row), row.condition));
@@ -359,7 +363,7 @@ private:
     TALLYMESH_TRY(const auto deleted_before, counts_deletes ? deleted_rows() : 0);
     if (row.values && exists) {
       exact_row cells;
-      for (const auto* shared : row.bound->columns())
+      for (const auto* shared : row.binding->columns())
         if (!shared->column.is_key && row.outdated.contains(shared->field->name))
           cells[shared->column.name] = cell_for(*shared, *row.values);
       TALLYMESH_CHECK(replica_.update(table_of(row), cells, row.condition));
@@ -383,9 +387,9 @@ private:
 
   /// For an insert. A row that was taken out gets its other columns back.
   exact_row whole_row(const goal& row) const {
-    auto cells = cells_for(*row.bound, *row.values);
+    auto cells = cells_for(*row.binding, *row.values);
     if (is(row, row_write::kind::update)) cells.insert(row.old_row.begin(), row.old_row.end());
-    for (const auto* shared : row.bound->columns())
+    for (const auto* shared : row.binding->columns())
       cells.try_emplace(shared->column.name);
     return cells;
   }
@@ -441,7 +445,7 @@ private:
       const auto acts = [](const foreign_key* key) {
         return key->on_delete != foreign_key::action::none;
       };
-      if (row.bound->fires_triggers
+      if (row.binding->fires_triggers
           || (!replica_.skips_foreign_keys() && std::ranges::any_of(keys, acts)))
         return {};
       TALLYMESH_TRY(const auto reason, local_.attempt([&] {
@@ -454,7 +458,7 @@ private:
     row.values.emplace();
     cleared_.insert(row.key);
     std::vector<std::string> kept;
-    for (const auto* shared : row.bound->columns()) {
+    for (const auto* shared : row.binding->columns()) {
       if (shared->column.is_key || shared->column.is_generated) continue;
       TALLYMESH_TRY(const bool is_cleared, is_referenced(row, shared->column.name)
                                                ? false
@@ -470,7 +474,7 @@ private:
       const auto& row = goals_[i];
       if (!row.exists || !row.values) continue;
       for (const auto& name : row.outdated) {
-        const auto* shared = row.bound->column_of(name);
+        const auto* shared = row.binding->column_of(name);
         if (shared == nullptr || !shared->column.is_unique || shared->column.is_key
             || (!replica_.skips_foreign_keys() && is_referenced(row, shared->column.name)))
           continue;
@@ -491,7 +495,7 @@ private:
       for (const auto& key : replica_.foreign_keys())
         for (const auto& part : key.parts)
           if (const auto* column = table_of(row).find(part.child);
-              key.child_table == row.bound->table.sql_name && column != nullptr
+              key.child_table == row.binding->table.sql_name && column != nullptr
               && column->is_nullable && (!row.values || cells.contains(part.child)))
             cells[part.child] = {};
       TALLYMESH_TRY(const auto reason, local_.attempt([&] {
@@ -509,16 +513,16 @@ private:
     for (const auto i : left) {
       auto& row = goals_[i];
       const bool is_parent =
-          std::ranges::count(replica_.foreign_keys(), row.bound->table.sql_name,
+          std::ranges::count(replica_.foreign_keys(), row.binding->table.sql_name,
                              &foreign_key::parent_table)
           > 0;
       const auto is_unique = [&](const auto& name) {
-        return row.bound->column_of(name) && row.bound->column_of(name)->column.is_unique;
+        return row.binding->column_of(name) && row.binding->column_of(name)->column.is_unique;
       };
       if (!is(row, row_write::kind::update) || std::ranges::none_of(row.outdated, is_unique)
-          || row.bound->fires_triggers || (is_parent && !replica_.skips_foreign_keys()))
+          || row.binding->fires_triggers || (is_parent && !replica_.skips_foreign_keys()))
         continue;
-      TALLYMESH_CHECK(replica_.read_catalog({row.bound}));
+      TALLYMESH_CHECK(replica_.read_catalog({row.binding}));
       const auto read_and_remove = [&]() -> result<void> {
         TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
         if (found.size() != 1) return rejected("the row cannot be read");
@@ -548,9 +552,10 @@ private:
       const auto known = places_.find({change.table, change.key});
       auto* row = known == places_.end() ? nullptr : &goals_[known->second];
       if (row == nullptr) {
-        const auto bound = std::ranges::find(plan_.tables, change.table,
-                                             [](const binding& table) { return &table.rules; });
-        TALLYMESH_TRY(row, new_goal(*bound, change.key));
+        const auto binding =
+            std::ranges::find(plan_.tables, change.table,
+                              [](const table_binding& table) { return &table.rules; });
+        TALLYMESH_TRY(row, new_goal(*binding, change.key));
         row->cause = cause;
         if (change.before) row->values.emplace();
       }
@@ -559,7 +564,7 @@ private:
           || (change.is_delete() && row->values && !std::exchange(row->is_taken_out, false)))
         violations_.try_emplace(
             cause, violation{deleted_.contains(cause), "a trigger would remove a row of "
-                                                           + row->bound->settings.local
+                                                           + row->binding->settings.local
                                                            + " that the chain has"});
       if (!row->values || !change.before || change.is_delete()) continue;
       for (const auto& [name, old] : change.before->values)
@@ -570,9 +575,9 @@ private:
 
   /// Empty if the row is as it must be. Sets `outdated`.
   result<std::string> deviation(goal& row) {
-    if (row.bound->rules.is_keyless) return std::string(); // see check_appended
-    const auto& table = row.bound->settings.local;
-    TALLYMESH_TRY(const auto now, read_local_row(local_, *row.bound, row.key, ""));
+    if (row.binding->rules.is_keyless) return std::string(); // see check_appended
+    const auto& table = row.binding->settings.local;
+    TALLYMESH_TRY(const auto now, read_local_row(local_, *row.binding, row.key, ""));
     const bool exists = now.state == local_row::presence::present;
     if (!row.values) return exists ? "the database keeps a row of " + table : std::string();
     if (!exists) return std::string("the database changes the key of the row");
@@ -582,7 +587,7 @@ private:
           written == nullptr || *written != content)
         row.outdated.insert(name);
     if (row.outdated.empty()) return std::string();
-    const auto& column = row.bound->column_of(*row.outdated.begin())->column;
+    const auto& column = row.binding->column_of(*row.outdated.begin())->column;
     return "the column " + column.name + " (" + column.type + ") of " + table
            + " would have another value than the chain"
            + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns" : "");
@@ -612,11 +617,11 @@ private:
   /// R2.4, R2.5
   result<void> check(goal& row) {
     if (row.write == nullptr || is(row, row_write::kind::clear)) return {};
-    if (row.bound->rules.is_keyless) {
+    if (row.binding->rules.is_keyless) {
       TALLYMESH_TRY(auto problem, replica_.missing_parent(table_of(row), whole_row(row)));
       if (!problem.empty()) blame(row, std::move(problem));
     } else if (row.values && !row.meets_constraints) {
-      const auto changed = cells_for(*row.bound, row.write->values);
+      const auto changed = cells_for(*row.binding, row.write->values);
       TALLYMESH_TRY(auto problem, replica_.violated_constraint(
                                       table_of(row), row.condition,
                                       is(row, row_write::kind::update) ? &changed : nullptr));
@@ -630,11 +635,12 @@ private:
   }
 
   /// New rows are checked together. Only a group with a fault is checked row by row.
-  result<void> check_inserts(const binding& bound) {
+  result<void> check_inserts(const table_binding& binding) {
     constexpr std::size_t rows_at_once = 100;
     std::vector<goal*> inserted;
     for (auto& row : goals_)
-      if (row.bound == &bound && is(row, row_write::kind::insert) && !bound.rules.is_keyless)
+      if (row.binding == &binding && is(row, row_write::kind::insert)
+          && !binding.rules.is_keyless)
         inserted.push_back(&row);
     const auto check_part = [&](const auto& part) -> result<void> {
       const auto any = "("
@@ -643,7 +649,7 @@ private:
                        + ")";
       TALLYMESH_TRY(const auto failure, local_.attempt([&]() -> result<void> {
         TALLYMESH_TRY(const auto problem,
-                      replica_.violated_constraint(replica_.table_of(bound), any, nullptr));
+                      replica_.violated_constraint(replica_.table_of(binding), any, nullptr));
         return problem.empty() ? result<void>() : rejected(problem);
       }));
       for (auto* row : part)
@@ -656,14 +662,14 @@ private:
   result<void> check_all() {
     if (goals_.empty()) return {};
     // Our writes now keep others from adding a key or a trigger to these tables.
-    std::set<const binding*> written;
+    std::set<const table_binding*> written;
     for (const auto& row : goals_)
-      if (row.write != nullptr && written.insert(row.bound).second) {
-        TALLYMESH_CHECK(replica_.check_triggers(*row.bound));
+      if (row.write != nullptr && written.insert(row.binding).second) {
+        TALLYMESH_CHECK(replica_.check_triggers(*row.binding));
       }
     TALLYMESH_CHECK(replica_.refresh_foreign_keys(false));
-    for (const auto* bound : written) {
-      TALLYMESH_CHECK(check_inserts(*bound));
+    for (const auto* binding : written) {
+      TALLYMESH_CHECK(check_inserts(*binding));
     }
     TALLYMESH_CHECK(for_each_goal(std::bind_front(&row_writer::check, this)));
     if (!violations_.empty()) return {};
@@ -672,7 +678,7 @@ private:
       return local_.run_all(local_.sql().words.check_constraints);
     }));
     for (const auto& row : goals_)
-      if (reason && (row.bound->fires_triggers || !fires_triggers_)) blame(row, *reason);
+      if (reason && (row.binding->fires_triggers || !fires_triggers_)) blame(row, *reason);
     if (reason && violations_.empty()) return rejected(*reason);
     return fires_triggers_ && violations_.empty() ? correct_all() : result<void>();
   }
@@ -680,20 +686,20 @@ private:
   /// R2.3, R7.5: only the triggers show what has become of a row without a key. In SQLite they
   /// can be off.
   result<void> check_appended() {
-    for (const auto& bound : plan_.tables) {
-      if (!appended_.contains(&bound.rules)) continue;
-      const auto& table = bound.settings.local;
-      row_counts captured(bound);
-      for (const auto& values : appended_.at(&bound.rules))
+    for (const auto& binding : plan_.tables) {
+      if (!appended_.contains(&binding.rules)) continue;
+      const auto& table = binding.settings.local;
+      row_counts captured(binding);
+      for (const auto& values : appended_.at(&binding.rules))
         captured.add(values);
       for (const auto& row : goals_)
-        if (row.bound == &bound && !captured.take(*row.values))
+        if (row.binding == &binding && !captured.take(*row.values))
           blame(row, "a column of " + table + " would have another value than the chain");
       if (!violations_.empty() || captured.size() == 0) continue;
       const violation found{false, "a trigger would change " + table
                                        + ", which has no key, so that cannot be taken back"};
       for (const auto& row : goals_)
-        if (row.bound->fires_triggers) violations_.try_emplace(row.cause, found);
+        if (row.binding->fires_triggers) violations_.try_emplace(row.cause, found);
       if (violations_.empty())
         violations_.try_emplace(goals_.empty() ? row_key() : goals_.front().cause, found);
     }
@@ -722,30 +728,30 @@ result<std::map<row_key, local_row>> lock_together(local_database& local, const 
   constexpr std::size_t keys_at_once = 100;
   std::map<row_key, local_row> rows;
   if (local.session().kind() != database::product::postgresql) return rows;
-  const auto is_exact = [](const bound_field& shared) {
+  const auto is_exact = [](const field_binding& shared) {
     return !shared.column.is_key
            || (shared.field->kind == contracts::field_kind::int64
                && shared.column.kind == column_kind::number);
   };
-  std::map<const binding*, std::vector<std::string>> conditions;
+  std::map<const table_binding*, std::vector<std::string>> conditions;
   for (const auto& key : request.keys) {
-    const auto* bound = planned.receiver_of(key.table);
-    const auto values = key_values(*bound->declared, key);
-    if (!values || request.deleted.contains(key) || !bound->settings.map.empty()
-        || !std::ranges::all_of(bound->fields, is_exact))
+    const auto* binding = planned.receiver_of(key.table);
+    const auto values = key_values(*binding->declared, key);
+    if (!values || request.deleted.contains(key) || !binding->settings.map.empty()
+        || !std::ranges::all_of(binding->fields, is_exact))
       continue;
     rows[key] = {};
-    if (!bound->rules.is_keyless)
-      conditions[bound].push_back(bound->key_condition(local.sql(), *values));
+    if (!binding->rules.is_keyless)
+      conditions[binding].push_back(binding->key_condition(local.sql(), *values));
   }
   for (const auto& [table, all] : conditions) {
-    const auto lock_part = [&, bound = table](const auto& part) -> result<void> {
+    const auto lock_part = [&, binding = table](const auto& part) -> result<void> {
       TALLYMESH_TRY(const auto found,
-                    local.rows("select " + bound->rows_as_json(local.sql()) + " where "
+                    local.rows("select " + binding->rows_as_json(local.sql()) + " where "
                                + join(part, std::identity(), " or ")
                                + local.sql().words.lock_for_update));
       for (const auto& text : found) {
-        auto image = bound->read(text[0]);
+        auto image = binding->read(text[0]);
         const auto row = rows.find(image.key);
         if (row == rows.end() || row->second.state != local_row::presence::absent)
           return rejected("a key is ambiguous");
@@ -760,15 +766,15 @@ result<std::map<row_key, local_row>> lock_together(local_database& local, const 
 
 } // namespace
 
-result<local_row> read_local_row(local_database& local, const binding& bound,
+result<local_row> read_local_row(local_database& local, const table_binding& binding,
                                  const row_key& key, const std::string& lock) {
-  const auto values = key_values(*bound.declared, key);
+  const auto values = key_values(*binding.declared, key);
   if (!values) return rejected(values.error().context);
   TALLYMESH_TRY(const auto found,
-                local.rows("select " + bound.rows_as_json(local.sql()) + " where "
-                           + bound.key_condition(local.sql(), *values) + " limit 2" + lock));
+                local.rows("select " + binding.rows_as_json(local.sql()) + " where "
+                           + binding.key_condition(local.sql(), *values) + " limit 2" + lock));
   if (found.empty()) return local_row();
-  auto image = bound.read(found[0][0]);
+  auto image = binding.read(found[0][0]);
   if (found.size() > 1 || image.key != key) return local_row{local_row::presence::ambiguous};
   return local_row{local_row::presence::present, std::move(image.values)};
 }

@@ -32,11 +32,11 @@ public:
       }
     TALLYMESH_CHECK(local_.run_all(local_.sql().words.check_constraints));
     TALLYMESH_CHECK(replica_.take_captured());
-    for (const auto& bound : plan_.tables)
-      if (out.restored > 0 && bound.settings.sends()
-          && (tables_.contains(bound.settings.local)
-              || std::ranges::any_of(plan_.tables, &binding::fires_triggers))) {
-        TALLYMESH_CHECK(local_.note_kept_rows(bound.settings.local));
+    for (const auto& binding : plan_.tables)
+      if (out.restored > 0 && binding.settings.sends()
+          && (tables_.contains(binding.settings.local)
+              || std::ranges::any_of(plan_.tables, &table_binding::fires_triggers))) {
+        TALLYMESH_CHECK(local_.note_kept_rows(binding.settings.local));
       }
     TALLYMESH_CHECK(local_.run("commit"));
     return out;
@@ -62,9 +62,9 @@ private:
                                                     : refusal("the row is gone");
     auto values = copy.values;
     if (copy.action == undo_copy::kind::remove) {
-      const auto* bound = plan_.of_local(copy.table);
-      if (bound == nullptr) return refusal("another row has its key");
-      for (const auto* shared : bound->columns())
+      const auto* binding = plan_.of_local(copy.table);
+      if (binding == nullptr) return refusal("another row has its key");
+      for (const auto* shared : binding->columns())
         values.erase(shared->column.name);
       for (const auto& column : table.key) // others may refer to the new one
         values.erase(column);

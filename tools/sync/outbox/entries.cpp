@@ -98,15 +98,17 @@ result<void> decode_written(entry& written, const outbox_row& stored,
   return {};
 }
 
-result<void> decode_captured(entry& change, const outbox_row& stored, const binding* bound) {
-  if (bound == nullptr || !bound->settings.sends() || bound->settings.chain != stored.target)
+result<void> decode_captured(entry& change, const outbox_row& stored,
+                             const table_binding* binding) {
+  if (binding == nullptr || !binding->settings.sends()
+      || binding->settings.chain != stored.target)
     return unreadable_entry(stored.local_table + " is no longer captured for " + stored.target);
   if (stored.arguments.empty() && stored.expect.empty())
     return unreadable_entry(
         "the trigger could not read this change; discard it, and run `tally sync verify`");
-  if (!stored.expect.empty()) change.before = bound->read(stored.expect);
-  if (!stored.arguments.empty()) change.after = bound->read(stored.arguments);
-  bound->complete(change);
+  if (!stored.expect.empty()) change.before = binding->read(stored.expect);
+  if (!stored.arguments.empty()) change.after = binding->read(stored.arguments);
+  binding->complete(change);
   return {};
 }
 
@@ -230,11 +232,11 @@ result<void> each_entry(local_database& local, const plan& planned,
             enum_named<entry_action>(row[2].value_or("")).value_or(entry_action::store)};
         change.key = row_key::from_text(row[3].value_or(""));
         change.old_key = row_key::from_text(row[4].value_or(""));
-        if (const auto* bound = planned.of_local(row[1].value_or(""));
-            bound != nullptr && !row[3]) {
-          change.table = &bound->rules;
-          if (row[5]) change.after = bound->read(local.sql().restored(*row[5]));
-          if (row[6]) change.before = bound->read(local.sql().restored(*row[6]));
+        if (const auto* binding = planned.of_local(row[1].value_or(""));
+            binding != nullptr && !row[3]) {
+          change.table = &binding->rules;
+          if (row[5]) change.after = binding->read(local.sql().restored(*row[5]));
+          if (row[6]) change.before = binding->read(local.sql().restored(*row[6]));
           change.derive_keys();
         }
         visit(change);
@@ -261,7 +263,7 @@ outbox_row outbox_row::from(const dialect& sql, database::session::row values) {
   return row;
 }
 
-entry decode_entry(const outbox_row& stored, const binding* bound,
+entry decode_entry(const outbox_row& stored, const table_binding* binding,
                    const contracts::contract* contract) {
   entry change{.number = number_in(stored.number),
                .action = enum_named<entry_action>(stored.action).value_or(entry_action::store),
@@ -276,7 +278,7 @@ entry decode_entry(const outbox_row& stored, const binding* bound,
                .size_bytes = stored.arguments.size() + stored.expect.size()};
   if (change.is_captured && stored.transaction.starts_with('~'))
     change.change_counter = number_in(stored.transaction.substr(1));
-  const auto decoded = change.is_captured ? decode_captured(change, stored, bound)
+  const auto decoded = change.is_captured ? decode_captured(change, stored, binding)
                                           : decode_written(change, stored, contract);
   if (!decoded) change.problem = decoded.error();
   if (change.operation.empty()) return change;
@@ -343,8 +345,8 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
   const auto look_up = [&](const auto& part) -> result<void> {
     std::set<std::string> tables;
     for (const auto& key : part)
-      if (const auto* bound = planned.receiver_of(key.table); !bound->rules.is_keyless)
-        tables.insert(bound->settings.local);
+      if (const auto* binding = planned.receiver_of(key.table); !binding->rules.is_keyless)
+        tables.insert(binding->settings.local);
     if (tables.empty()) return {};
     const auto list = local.key_list(part);
     std::size_t count = 0;
@@ -370,17 +372,18 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
   return unsent;
 }
 
-result<void> each_unsent_insert(local_database& local, const binding& bound, std::uint64_t at,
+result<void> each_unsent_insert(local_database& local, const table_binding& binding,
+                                std::uint64_t at,
                                 const std::function<void(const entry&)>& visit) {
   const auto& sql = local.sql();
   TALLYMESH_CHECK(local.session().execute(
       "select " + outbox_row::columns(sql) + " from " + sql.outbox
-          + " where local_table = " + sql.text(bound.settings.local) + " and "
+          + " where local_table = " + sql.text(binding.settings.local) + " and "
           + is_in("action", entry_action::load, entry_action::insert) + " and ("
           + is_unfinished() + " or " + status_in(entry_status::done) + " and height > "
           + std::to_string(at) + ")",
       [&](database::session::row values) {
-        if (const auto change = decode_entry(outbox_row::from(sql, values), &bound, nullptr);
+        if (const auto change = decode_entry(outbox_row::from(sql, values), &binding, nullptr);
             change.after)
           visit(change);
       }));

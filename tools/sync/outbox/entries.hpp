@@ -3,7 +3,7 @@
 #pragma once
 
 #include "tools/sync/machines/applier.hpp"
-#include "tools/sync/plan.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -17,9 +17,9 @@ struct outbox_row {
   static outbox_row from(const dialect& sql, database::session::row values);
 };
 
-/// What cannot be read is in entry::problem. `bound`: that of its local table, or null.
+/// What cannot be read is in entry::problem. `binding`: that of its local table, or null.
 /// `contract`: that of its target, or null.
-entry decode_entry(const outbox_row& stored, const binding* bound,
+entry decode_entry(const outbox_row& stored, const table_binding* binding,
                    const contracts::contract* contract);
 
 /// For the column row_key. "-" if it has none, so that nobody reads the entry again to find
@@ -46,7 +46,8 @@ using unsent_rows = std::map<row_key, applying::local_row::outbox>;
 result<unsent_rows> unsent_among(local_database& local, const plan& planned, std::uint64_t at,
                                  const std::set<row_key>& keys);
 /// Calls `visit` with those of these changes that have added a row to the table.
-result<void> each_unsent_insert(local_database& local, const binding& bound, std::uint64_t at,
+result<void> each_unsent_insert(local_database& local, const table_binding& binding,
+                                std::uint64_t at,
                                 const std::function<void(const entry&)>& visit);
 
 /// All such rows, and those with a repair in the outbox.

@@ -45,10 +45,10 @@ result<void> give_up_and_purge(local_database& local, const plan& planned,
   std::vector<row_change> requests;
   std::set<std::string> tables;
   const auto give_up = [&](const entry& change) {
-    for (const auto& bound : planned.tables) {
-      if (!bound.settings.sends() || bound.settings.chain != change.key.table) continue;
-      tables.insert(bound.settings.local);
-      if (bound.receives && !change.old_key.empty())
+    for (const auto& binding : planned.tables) {
+      if (!binding.settings.sends() || binding.settings.chain != change.key.table) continue;
+      tables.insert(binding.settings.local);
+      if (binding.receives && !change.old_key.empty())
         requests.push_back({change.key, change_action::keep});
     }
   };
@@ -95,8 +95,8 @@ result<void> purge_while_paused(local_database& local, const plan& planned,
   });
 }
 
-std::string fingerprint_text(const binding& bound) {
-  return bound.fingerprint() + (bound.table.is_empty ? empty_mark : "");
+std::string fingerprint_text(const table_binding& binding) {
+  return binding.fingerprint() + (binding.table.is_empty ? empty_mark : "");
 }
 
 /// Returns the number up to which the first rows of this SELECT are old.
@@ -214,9 +214,9 @@ result<bool> notice_recovery(local_database& local, chain_view& chain, const pla
          || name.starts_with(state_key::missed) || name.starts_with(state_key::first_load))
         && number_in(content) > base)
       work.push_back(local.state_statement(name, std::to_string(base)));
-  for (const auto& bound : planned.tables)
-    if (bound.settings.sends())
-      work.push_back(local.state_statement(state_key::suspected + bound.settings.local,
+  for (const auto& binding : planned.tables)
+    if (binding.settings.sends())
+      work.push_back(local.state_statement(state_key::suspected + binding.settings.local,
                                            "the mesh was recovered"));
   TALLYMESH_CHECK(local.transaction([&] { return local.run_all(work); }));
   return true;
@@ -226,14 +226,15 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
                             std::uint64_t keep_days) {
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto now_ms, local.number("select " + local.sql().words.now_ms));
-  for (const auto& bound : planned.tables) {
-    if (bound.settings.way != direction::capture) continue; // the others get their changes back
-    const auto page = chain.node.changes(bound.settings.chain,
+  for (const auto& binding : planned.tables) {
+    if (binding.settings.way != direction::capture)
+      continue; // the others get their changes back
+    const auto page = chain.node.changes(binding.settings.chain,
                                          {{"author", chain.self.account}, {"limit", 1}});
     if (!page && !is_absent_or_forbidden(page.error())) return page.error();
     if (!page || page->changes.empty()) continue;
     const auto& newest = page->changes.front();
-    const auto id = newest.operation, noticed = state_key::restored + bound.settings.local;
+    const auto id = newest.operation, noticed = state_key::restored + binding.settings.local;
     const auto created_ms = created_ms_of(id, state.text(state_key::instance));
     if (!created_ms || *created_ms + keep_days * day_ms <= now_ms || id == state.text(noticed))
       continue;
@@ -243,7 +244,7 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
                             + " or height = " + std::to_string(newest.height) + ")"));
     if (is_known) continue;
     TALLYMESH_CHECK(
-        local.suspect(bound.settings.local, "the database was restored from an older copy"));
+        local.suspect(binding.settings.local, "the database was restored from an older copy"));
     TALLYMESH_CHECK(local.set_state(noticed, id));
   }
   return {};
@@ -251,11 +252,11 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
 
 std::vector<std::string> bypassed_tables(const sync_state& state, const plan& planned) {
   std::vector<std::string> names;
-  for (const auto& bound : planned.tables) {
-    const auto known = state.text(state_key::fingerprint + bound.settings.local),
-               now = fingerprint_text(bound);
-    if (bound.settings.sends() && !known.empty() && known != now && known != now + empty_mark)
-      names.push_back(bound.settings.local);
+  for (const auto& binding : planned.tables) {
+    const auto known = state.text(state_key::fingerprint + binding.settings.local),
+               now = fingerprint_text(binding);
+    if (binding.settings.sends() && !known.empty() && known != now && known != now + empty_mark)
+      names.push_back(binding.settings.local);
   }
   return names;
 }
@@ -265,10 +266,10 @@ result<void> note_fingerprints(local_database& local, const plan& planned) {
   for (const auto& name : bypassed_tables(state, planned)) {
     TALLYMESH_CHECK(local.suspect(name, bypass_cause));
   }
-  for (const auto& bound : planned.tables)
-    if (const auto name = state_key::fingerprint + bound.settings.local;
-        bound.settings.sends() && state.text(name) != fingerprint_text(bound)) {
-      TALLYMESH_CHECK(local.set_state(name, fingerprint_text(bound)));
+  for (const auto& binding : planned.tables)
+    if (const auto name = state_key::fingerprint + binding.settings.local;
+        binding.settings.sends() && state.text(name) != fingerprint_text(binding)) {
+      TALLYMESH_CHECK(local.set_state(name, fingerprint_text(binding)));
     }
   return {};
 }
@@ -289,7 +290,7 @@ result<void> remove_old_entries(local_database& local, const plan& planned,
   };
   TALLYMESH_TRY(const auto state, local.state());
   // The applier knows its own changes by their entries.
-  const auto is_applied = std::ranges::none_of(planned.tables, &binding::receives)
+  const auto is_applied = std::ranges::none_of(planned.tables, &table_binding::receives)
                               ? ""
                               : " and coalesce(height, 0) <= "
                                     + std::to_string(state.number(state_key::local_height));

@@ -2,7 +2,7 @@
 // Errors are those of the database and the gateway. The sender's thread, between two rounds.
 #pragma once
 
-#include "tools/sync/plan.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 

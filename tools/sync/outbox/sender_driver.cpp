@@ -171,10 +171,10 @@ result<void> sender_driver::look_at_deletes(sending::window_read& window) {
                                 + is_unconfirmed_delete() + " and number > "
                                 + std::to_string(window.entries.back().number)));
   }
-  for (const auto& bound : plan_.tables) {
-    if (deletes[&bound.rules] < min_emptying_deletes) continue;
-    TALLYMESH_TRY(const bool has_rows, local_.has(bound.table.sql_name));
-    if (!has_rows) window.empty_tables.insert(&bound.rules);
+  for (const auto& binding : plan_.tables) {
+    if (deletes[&binding.rules] < min_emptying_deletes) continue;
+    TALLYMESH_TRY(const bool has_rows, local_.has(binding.table.sql_name));
+    if (!has_rows) window.empty_tables.insert(&binding.rules);
   }
   return {};
 }
@@ -421,9 +421,10 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
                      + std::to_string(height) + " where " + local_.sql().has_number(numbers)));
     }
     TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
-    for (const auto& bound : plan_.tables) // the applier notices this for the others
-      if ((!bound.receives || bound.rules.is_keyless) && discarded.contains(&bound.rules)) {
-        TALLYMESH_CHECK(local_.suspect(bound.settings.local, "changes of it were discarded"));
+    for (const auto& binding : plan_.tables) // the applier notices this for the others
+      if ((!binding.receives || binding.rules.is_keyless)
+          && discarded.contains(&binding.rules)) {
+        TALLYMESH_CHECK(local_.suspect(binding.settings.local, "changes of it were discarded"));
       }
     if (request.deletes) {
       TALLYMESH_CHECK(local_.set_meter(state_key::deletes_sent, *request.deletes));

@@ -24,7 +24,7 @@ struct loaded_set {
 };
 
 /// Leaves only the stores of rows that the chain never had.
-result<void> keep_new_rows(client::connection& node, const binding& bound,
+result<void> keep_new_rows(client::connection& node, const table_binding& binding,
                            std::vector<loaded_row>& rows) {
   std::string lines;
   std::vector<loaded_row*> tried;
@@ -33,7 +33,7 @@ result<void> keep_new_rows(client::connection& node, const binding& bound,
     auto store =
         *row.store; // an earlier attempt has not sent the fields that were shared since
     std::erase_if(*store.arguments.as<value_map>(),
-                  [&](const auto& field) { return bound.backfills.contains(field.first); });
+                  [&](const auto& field) { return binding.backfills.contains(field.first); });
     lines += operation_text(client::new_operation_id(), {&store});
     tried.push_back(&row);
   }
@@ -51,9 +51,9 @@ result<void> keep_new_rows(client::connection& node, const binding& bound,
 
 /// With its condition, the set does no harm if it is executed after the outbox has got its
 /// rows.
-loaded_set send_set(client::connection& node, const binding& bound,
+loaded_set send_set(client::connection& node, const table_binding& binding,
                     std::vector<loaded_row> rows, bool needs_dry_run) {
-  if (needs_dry_run && !keep_new_rows(node, bound, rows)) return {std::move(rows), true};
+  if (needs_dry_run && !keep_new_rows(node, binding, rows)) return {std::move(rows), true};
   std::vector<const step*> steps;
   for (auto& row : rows) {
     if (!row.store) continue;
@@ -77,7 +77,8 @@ class original_rows {
 public:
   using visitor = std::function<result<void>(std::string row_json, row_image image)>;
 
-  original_rows(const binding& bound, local_database& local) : bound_(bound), local_(local) {}
+  original_rows(const table_binding& binding, local_database& local)
+      : bound_(binding), local_(local) {}
 
   /// Within a transaction.
   result<void> read(const visitor& visit) {
@@ -127,7 +128,7 @@ private:
     }
   }
 
-  const binding& bound_;
+  const table_binding& bound_;
   local_database& local_;
   /// For each key that has changed: how many rows had it at first.
   std::map<std::string, std::int64_t> copies_;
@@ -136,8 +137,8 @@ private:
 /// Gives each row to the chain, or else to the outbox.
 class load_writer {
 public:
-  load_writer(const settings& file, const binding& bound, local_database& local)
-      : file_(file), bound_(bound), local_(local) {}
+  load_writer(const settings& file, const table_binding& binding, local_database& local)
+      : file_(file), bound_(binding), local_(local) {}
 
   result<void> start(const plan& planned, const sync_state& state) {
     const auto& sql = local_.sql();
@@ -236,7 +237,7 @@ private:
   }
 
   const settings& file_;
-  const binding& bound_;
+  const table_binding& bound_;
   local_database& local_;
   reserved_entries numbers_; ///< `first` is the next one
   std::set<std::uint64_t> taken_;
@@ -249,12 +250,12 @@ private:
 };
 
 /// All queries of the application would wait behind an ALTER TABLE that waits for the load.
-result<void> yield_to_locks(const binding& bound, local_database& local) {
+result<void> yield_to_locks(const table_binding& binding, local_database& local) {
   TALLYMESH_TRY(const bool is_in_the_way,
                 local.has("pg_locks where case when not granted and locktype = 'relation' then "
                           "pg_backend_pid() = any(pg_blocking_pids(pid)) end"));
   if (!is_in_the_way) return {};
-  return make_error(errc::expired, "a statement needs a lock on " + bound.settings.local
+  return make_error(errc::expired, "a statement needs a lock on " + binding.settings.local
                                        + "; the load continues after it");
 }
 
@@ -267,26 +268,27 @@ reserved_entries reserved_entries::from_text(const std::string& text) {
 }
 
 result<std::uint64_t> load_from_snapshot(const settings& file, const plan& planned,
-                                         const binding& bound, local_database& local,
+                                         const table_binding& binding, local_database& local,
                                          const std::function<bool(std::uint64_t)>& report) {
-  load_writer writer(file, bound, local);
+  load_writer writer(file, binding, local);
   std::uint64_t read = 0, stored = 0;
   const auto write = [&](std::string row_json, row_image image) -> result<void> {
     if (!report(++read)) return make_error(errc::expired, "the load was stopped");
     if (read % max_set_entries == 0) {
-      TALLYMESH_CHECK(yield_to_locks(bound, local));
+      TALLYMESH_CHECK(yield_to_locks(binding, local));
     }
     return writer.add(std::move(row_json), std::move(image));
   };
   const auto load = [&]() -> result<void> {
     // Before the snapshot, which would see no rows after a TRUNCATE or a rewrite of the table.
-    TALLYMESH_CHECK(local.run("lock table " + bound.table.sql_name + " in access share mode"));
+    TALLYMESH_CHECK(
+        local.run("lock table " + binding.table.sql_name + " in access share mode"));
     TALLYMESH_TRY(const auto state, local.state());
-    const auto unread = state_key::unread + bound.settings.local;
+    const auto unread = state_key::unread + binding.settings.local;
     if (!state.contains(unread)) return {};
     TALLYMESH_CHECK(local.set_state(unread, "")); // a second process would wait here
     TALLYMESH_CHECK(writer.start(planned, state));
-    TALLYMESH_CHECK(original_rows(bound, local).read(write));
+    TALLYMESH_CHECK(original_rows(binding, local).read(write));
     TALLYMESH_TRY(stored, writer.finish());
     return {};
   };

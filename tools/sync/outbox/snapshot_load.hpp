@@ -2,7 +2,7 @@
 // does not take at once go to the outbox. One thread, which starts others for its requests.
 #pragma once
 
-#include "tools/sync/plan.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -20,7 +20,7 @@ struct reserved_entries {
 /// Errors: those of the database; expired, if it was stopped or holds up the application. It
 /// can then be repeated.
 result<std::uint64_t> load_from_snapshot(const settings& file, const plan& planned,
-                                         const binding& bound, local_database& local,
+                                         const table_binding& binding, local_database& local,
                                          const std::function<bool(std::uint64_t)>& report);
 
 } // namespace tallymesh::tally::sync

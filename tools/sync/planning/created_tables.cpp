@@ -1,4 +1,4 @@
-#include "tools/sync/created_tables.hpp"
+#include "tools/sync/planning/created_tables.hpp"
 
 #include "messages/base/ascii.hpp"
 
@@ -22,10 +22,11 @@ std::string label_text(const contracts::table& declared, std::string_view subjec
 }
 
 /// An application can write to a table that is no mirror, so it gets defaults and serial keys.
-std::string definition_of(const dialect& sql, const binding& bound, const bound_field& shared) {
+std::string definition_of(const dialect& sql, const table_binding& binding,
+                          const field_binding& shared) {
   const auto& [field, rule, column, former] = shared;
-  if (!bound.settings.sends()) return sql.definition(column);
-  if (field->name == bound.declared->sql.serial && column.is_key)
+  if (!binding.settings.sends()) return sql.definition(column);
+  if (field->name == binding.declared->sql.serial && column.is_key)
     return sql.serial_definition(column);
   if (field->default_value.is_null()) return sql.definition(column);
   return sql.definition(column) + " default ("
@@ -33,17 +34,18 @@ std::string definition_of(const dialect& sql, const binding& bound, const bound_
 }
 
 /// By name, the lists of their columns.
-std::map<std::string, std::string> indexes_of(const dialect& sql, const binding& bound) {
+std::map<std::string, std::string> indexes_of(const dialect& sql,
+                                              const table_binding& binding) {
   std::map<std::string, std::string> all;
-  for (const auto& index : bound.declared->indexes) {
+  for (const auto& index : binding.declared->indexes) {
     std::vector<local_column> parts;
     for (const auto number : index)
-      if (const auto* part = bound.column_of(bound.declared->fields[number].name))
+      if (const auto* part = binding.column_of(binding.declared->fields[number].name))
         parts.push_back(part->column);
     if (parts.size() != index.size()) continue;
     parts.resize(std::min(parts.size(), contracts::max_key_fields));
     const auto types = join(parts, [](const auto& part) { return part.name + part.type; });
-    all[derived_name(bound.settings.local + types)] =
+    all[derived_name(binding.settings.local + types)] =
         join(parts, [&](const auto& part) { return sql.index_part(part); });
   }
   return all;
@@ -114,8 +116,8 @@ result<statements> create_service_tables(local_database& local) {
   return all;
 }
 
-bound_field with_new_column(const dialect& sql, const contracts::table& declared,
-                            const contracts::field& field) {
+field_binding with_new_column(const dialect& sql, const contracts::table& declared,
+                              const contracts::field& field) {
   auto column = sql.column_for(declared, field);
   column.name = usable_name(field.name, declared.fields);
   column.comment = label_text(declared, field.name);
@@ -127,8 +129,8 @@ bound_field with_new_column(const dialect& sql, const contracts::table& declared
   return {&field, {.field = field.name, .column = column.name, .zone = zone}, column};
 }
 
-bound_field with_adopted_column(const dialect& sql, const contracts::table& declared,
-                                const contracts::field& field) {
+field_binding with_adopted_column(const dialect& sql, const contracts::table& declared,
+                                  const contracts::field& field) {
   auto added = with_new_column(sql, declared, field);
   added.rule.column = added.column.name = column_name_of(declared, field);
   // Applications of SQLite compute with decimals. Its floats keep 15 digits exactly.
@@ -144,63 +146,63 @@ std::string add_column(const dialect& sql, const local_table& table,
   return "alter table " + table.sql_name + " add column " + sql.definition(column);
 }
 
-std::vector<std::string> key_columns(const binding& bound) {
+std::vector<std::string> key_columns(const table_binding& binding) {
   std::vector<std::string> names;
-  for (const auto number : bound.declared->key)
-    if (const auto* part = bound.column_of(bound.declared->fields[number].name))
+  for (const auto number : binding.declared->key)
+    if (const auto* part = binding.column_of(binding.declared->fields[number].name))
       names.push_back(part->column.name);
   return names;
 }
 
-set_up_step create_table(const dialect& sql, binding& bound) {
-  auto& table = bound.table = {bound.settings.local,
-                               sql.table(bound.settings.local),
-                               {},
-                               key_columns(bound),
-                               {key_columns(bound)}};
-  for (const auto* field : in_declared_order(bound.declared->fields))
-    if (const auto* shared = bound.column_of(field->name))
+set_up_step create_table(const dialect& sql, table_binding& binding) {
+  auto& table = binding.table = {binding.settings.local,
+                                 sql.table(binding.settings.local),
+                                 {},
+                                 key_columns(binding),
+                                 {key_columns(binding)}};
+  for (const auto* field : in_declared_order(binding.declared->fields))
+    if (const auto* shared = binding.column_of(field->name))
       table.columns.push_back(shared->column);
   std::vector<std::string> parts;
-  for (const auto* field : in_declared_order(bound.declared->fields))
-    if (const auto* shared = bound.column_of(field->name))
-      parts.push_back(definition_of(sql, bound, *shared));
+  for (const auto* field : in_declared_order(binding.declared->fields))
+    if (const auto* shared = binding.column_of(field->name))
+      parts.push_back(definition_of(sql, binding, *shared));
   if (!table.key.empty()) parts.push_back("primary key (" + join(table.key, identifier) + ")");
-  if (const auto* serial = bound.column_of(bound.declared->sql.serial);
-      bound.settings.sends() && serial && serial->column.is_key && table.key.size() > 1)
+  if (const auto* serial = binding.column_of(binding.declared->sql.serial);
+      binding.settings.sends() && serial && serial->column.is_key && table.key.size() > 1)
     parts.push_back("unique (" + identifier(serial->column.name)
                     + ")"); // the key also has the owner
-  if (!bound.settings.sends())
+  if (!binding.settings.sends())
     parts.push_back("constraint " + derived_name(table.name) + " check ("
                     + identifier(table.key.front()) + " is not null)");
   statements all{"create table " + table.sql_name + " (\n  "
                  + join(parts, std::identity(), ",\n  ") + ")" + sql.words.table_options};
   append(all, sql.take_table(table.sql_name, false));
-  if (const auto label = label_text(*bound.declared, ""); !label.empty())
+  if (const auto label = label_text(*binding.declared, ""); !label.empty())
     append(all, sql.comment_table(table, label));
   for (const auto& column : table.columns)
     if (!column.comment.empty()) append(all, sql.comment(table, column));
-  return {"create " + table.name + " for " + bound.settings.chain, all};
+  return {"create " + table.name + " for " + binding.settings.chain, all};
 }
 
-void plan_indexes(const dialect& sql, const binding& bound, plan& planned) {
-  const auto& table = bound.table;
-  for (const auto& [name, columns] : indexes_of(sql, bound))
+void plan_indexes(const dialect& sql, const table_binding& binding, plan& planned) {
+  const auto& table = binding.table;
+  for (const auto& [name, columns] : indexes_of(sql, binding))
     if (std::ranges::count(table.indexes, name) == 0)
       planned.after_load.push_back(
           {"index " + table.name + " by " + columns,
            {"create index " + name + " on " + table.sql_name + " (" + columns + ")"}});
 }
 
-void plan_mirror_columns(const dialect& sql, binding& bound, plan& planned) {
-  auto& table = bound.table;
+void plan_mirror_columns(const dialect& sql, table_binding& binding, plan& planned) {
+  auto& table = binding.table;
   const auto alter = "alter table " + table.sql_name;
-  const auto indexes = indexes_of(sql, bound);
+  const auto indexes = indexes_of(sql, binding);
   statements all;
   for (const auto& index : table.indexes)
     if (is_derived_name(index) && !indexes.contains(index))
       all.push_back(sql.drop_index(table, index));
-  const auto needed = bound.capture().columns;
+  const auto needed = binding.capture().columns;
   for (const auto& column : table.columns) {
     const auto same = std::ranges::find(needed, column.name, &local_column::name);
     if (same == needed.end() && column.is_in_view)
@@ -224,8 +226,8 @@ void plan_mirror_columns(const dialect& sql, binding& bound, plan& planned) {
   table.columns.insert(table.columns.end(), needed.begin(), needed.end());
   if (!all.empty())
     planned.with_load.push_back({"change " + table.name + " to version "
-                                     + std::to_string(bound.contract->version) + " of "
-                                     + bound.contract->name,
+                                     + std::to_string(binding.contract->version) + " of "
+                                     + binding.contract->name,
                                  all});
 }
 

@@ -16,7 +16,7 @@ struct set_up_step {
 };
 
 struct plan {
-  std::vector<binding> tables; ///< without those that have a failed precondition
+  std::vector<table_binding> tables; ///< without those that have a failed precondition
   std::vector<std::string> failed_preconditions; ///< those of a mirror stop only that mirror
   bool can_send = true;
   std::vector<std::string> inventory; ///< what each table shares
@@ -48,8 +48,8 @@ struct plan {
   /// Changes whenever anything in `tables` or `failed_preconditions` does.
   std::string version;
 
-  const binding* of_local(std::string_view local) const;
-  const binding* receiver_of(std::string_view chain) const;
+  const table_binding* of_local(std::string_view local) const;
+  const table_binding* receiver_of(std::string_view chain) const;
   /// Whether set-up and loads are complete.
   bool is_loaded(const sync_state& state) const;
   /// Why the synchronisation cannot run in full. Empty if it can.
@@ -60,17 +60,17 @@ struct plan {
 /// another mesh or format.
 result<plan> make_plan(const settings& file, local_database& local, chain_view& chain);
 
-bool refers_to(const binding& child, const binding& parent);
+bool refers_to(const table_binding& child, const table_binding& parent);
 
 /// Whether the rows need no entries once the chain has them, and no order among themselves.
-bool can_load_from_snapshot(const binding& bound);
+bool can_load_from_snapshot(const table_binding& binding);
 
-/// Follows binding::rows_as_json. Nodes store ascending keys faster. A table that refers to
-/// itself keeps its order, in which parents usually come first.
-std::string load_order(const dialect& sql, const binding& bound);
+/// Follows table_binding::rows_as_json. Nodes store ascending keys faster. A table that refers
+/// to itself keeps its order, in which parents usually come first.
+std::string load_order(const dialect& sql, const table_binding& binding);
 
 /// Tables that refer to each other come one after the other.
-std::vector<const binding*> parents_first(std::vector<const binding*> tables);
+std::vector<const table_binding*> parents_first(std::vector<const table_binding*> tables);
 
 /// Sets `columns` and `local_columns` by the names of the fields, for a new file.
 result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain);

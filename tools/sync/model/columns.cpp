@@ -1,4 +1,4 @@
-#include "tools/sync/columns.hpp"
+#include "tools/sync/model/columns.hpp"
 
 #include "messages/base/ascii.hpp"
 

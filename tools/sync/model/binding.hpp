@@ -3,13 +3,13 @@
 #pragma once
 
 #include "configs/mapping/field_rule.hpp"
-#include "tools/sync/columns.hpp"
+#include "tools/sync/model/columns.hpp"
 
 namespace tallymesh::tally::sync {
 
 using contract_ptr = std::shared_ptr<const contracts::contract>;
 
-struct bound_field {
+struct field_binding {
   const contracts::field* field = nullptr;
   configs::field_rule rule;
   local_column column;                       ///< without a name for a constant
@@ -27,14 +27,14 @@ struct link {
 /// Leaves out links whose values are missing.
 link_ids ids_of(const std::vector<link>& links, const value_map& row);
 
-struct binding {
+struct table_binding {
   table_settings settings;
   contract_ptr contract;
   const contracts::table* declared = nullptr;
-  local_table table;               ///< as it is after the set-up
-  std::vector<bound_field> fields; ///< ascending by name; all of the key are among them
-  bool receives = false;           ///< false also if the account may not read the table
-  bool fires_triggers = false;     ///< of the application, when changes are applied
+  local_table table;                 ///< as it is after the set-up
+  std::vector<field_binding> fields; ///< ascending by name; all of the key are among them
+  bool receives = false;             ///< false also if the account may not read the table
+  bool fires_triggers = false;       ///< of the application, when changes are applied
   contracts::principal account{};
   captured_table rules{};
   std::vector<link> identities{}; ///< by which other shared rows refer to its rows
@@ -60,9 +60,9 @@ struct binding {
   bool has_constants(const value_map& row, bool only_key) const;
 
   /// Null if the field has no column.
-  const bound_field* column_of(std::string_view field) const;
+  const field_binding* column_of(std::string_view field) const;
   /// Those with a column, the key first.
-  std::vector<const bound_field*> columns() const;
+  std::vector<const field_binding*> columns() const;
   field_names shared_fields() const;
   sync::capture capture() const;
   /// The rest of a SELECT for the rows as JSON.
@@ -75,9 +75,9 @@ struct binding {
 };
 
 /// What the column gets for the field of this row.
-database::cell cell_for(const bound_field& bound, const value_map& row);
+database::cell cell_for(const field_binding& binding, const value_map& row);
 /// R3.2: why the column could not get its old value back from the field. Empty if it can.
-std::string irreversibility(const bound_field& bound);
+std::string irreversibility(const field_binding& binding);
 
 /// The fields that are hidden from the account in the row with this key, or encrypted for other
 /// nodes.

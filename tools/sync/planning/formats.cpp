@@ -1,4 +1,4 @@
-#include "tools/sync/formats.hpp"
+#include "tools/sync/planning/formats.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -1,4 +1,4 @@
-#include "tools/sync/binding.hpp"
+#include "tools/sync/model/binding.hpp"
 
 #include "contracts/rows/canonical.hpp"
 #include "contracts/rows/row.hpp"
@@ -18,16 +18,16 @@ using contracts::field_kind;
 using database::cell_type;
 
 /// In SQLite's JSON, only floats and bytes have a mark.
-database::cell dynamic_cell(const bound_field& bound, const json::value& input) {
+database::cell dynamic_cell(const field_binding& binding, const json::value& input) {
   if (member(input, "hex")) return {cell_type::bytes, to_lower(text_at(input, "hex"))};
-  if (member(input, "float") && bound.field->is_float()) {
+  if (member(input, "float") && binding.field->is_float()) {
     auto text = text_at(input, "float");
     if (text.ends_with("e+999")) text = text.starts_with('-') ? "-Inf" : "Inf";
     return database::text_cell(text);
   }
   if (member(input, "float")) return database::float_cell(text_at(input, "float"), true);
   const auto text = shown(input);
-  const auto kind = bound.field->kind;
+  const auto kind = binding.field->kind;
   if (kind == field_kind::int64 || kind == field_kind::decimal || kind == field_kind::boolean)
     if (auto number = database::decimal_cell(text); number.type == cell_type::number)
       return number;
@@ -35,8 +35,8 @@ database::cell dynamic_cell(const bound_field& bound, const json::value& input) 
 }
 
 /// Whether the field takes the database's own text, also for NaN, infinity and 0000-00-00.
-bool is_verbatim(const bound_field& bound) {
-  const auto& [field, rule, column, former] = bound;
+bool is_verbatim(const field_binding& binding) {
+  const auto& [field, rule, column, former] = binding;
   if (rule.as > configs::reading_as::text || rule.values) return false;
   if (column.kind == column_kind::float4 || column.kind == column_kind::float8)
     return field->is_float();
@@ -62,18 +62,18 @@ database::cell float_literal(const std::string& text, bool is_single, bool is_sq
                        .ptr}};
 }
 
-database::cell captured_cell(const bound_field& bound, const json::value& input) {
+database::cell captured_cell(const field_binding& binding, const json::value& input) {
   if (input.is_null()) return {};
   const auto whole = shown(input);
   std::string_view text = whole;
-  if (is_verbatim(bound)
-      && bound.column.kind == column_kind::float4) // MySQL writes it as a double
+  if (is_verbatim(binding)
+      && binding.column.kind == column_kind::float4) // MySQL writes it as a double
     return database::text_cell(
         contracts::canonical_text({.kind = field_kind::float32}, text).value_or(whole));
-  if (is_verbatim(bound)) return database::text_cell(text);
-  switch (bound.column.kind) {
+  if (is_verbatim(binding)) return database::text_cell(text);
+  switch (binding.column.kind) {
   case column_kind::dynamic:
-    return dynamic_cell(bound, input);
+    return dynamic_cell(binding, input);
   case column_kind::boolean:
     return {cell_type::boolean, text == "t" ? "true" : "false"};
   case column_kind::padded_text:
@@ -82,7 +82,7 @@ database::cell captured_cell(const bound_field& bound, const json::value& input)
     return database::decimal_cell(text);
   case column_kind::float4:
   case column_kind::float8:
-    return database::float_cell(text, bound.column.kind == column_kind::float8);
+    return database::float_cell(text, binding.column.kind == column_kind::float8);
   case column_kind::bytes:
     return {cell_type::bytes, to_lower(text.substr(text.starts_with("\\x") ? 2 : 0))};
   case column_kind::date:
@@ -97,12 +97,12 @@ database::cell captured_cell(const bound_field& bound, const json::value& input)
   }
 }
 
-result<value> read_field(const bound_field& bound, const database::cell& local) {
+result<value> read_field(const field_binding& binding, const database::cell& local) {
   text::text_row row;
   row.cells = {local.text};
   row.types = {local.type};
-  TALLYMESH_TRY(const auto text, read_cell({bound.rule, 0}, bound.field->kind, row));
-  return text ? typed_value(*bound.field, *text) : value();
+  TALLYMESH_TRY(const auto text, read_cell({binding.rule, 0}, binding.field->kind, row));
+  return text ? typed_value(*binding.field, *text) : value();
 }
 
 /// Reverses the translation and the implied decimals of a rule.
@@ -126,15 +126,16 @@ std::string row_id_of(const entry& change, const std::string& instance) {
   return id;
 }
 
-void add_differences(const binding& bound, entry& change) {
+void add_differences(const table_binding& binding, entry& change) {
   if (!change.before || !change.after || change.before->key != change.after->key) return;
-  for (const auto& name : bound.rules.counters) {
+  for (const auto& name : binding.rules.counters) {
     const auto *old = find(change.before->values, name),
                *now = find(change.after->values, name);
     if (!old || !now || old->is_null() || now->is_null() || *old == *now
         || change.after->opaque.contains(name) || change.after->unchecked.contains(name))
       continue;
-    if (auto difference = contracts::sum_of(*bound.declared->find_field(name), *now, *old, -1))
+    if (auto difference =
+            contracts::sum_of(*binding.declared->find_field(name), *now, *old, -1))
       change.differences.emplace_back(name, std::move(*difference));
   }
 }
@@ -151,31 +152,31 @@ std::string wall_time(const std::string& utc, const std::string& zone) {
 
 } // namespace
 
-database::cell cell_for(const bound_field& bound, const value_map& row) {
-  const auto* content = find(row, bound.field->name);
+database::cell cell_for(const field_binding& binding, const value_map& row) {
+  const auto* content = find(row, binding.field->name);
   if (content == nullptr || content->is_null() || !unreadable_cause(*content).empty())
     return {};
-  const auto column = bound.column.kind;
-  const auto kind = bound.rule.values ? field_kind::text : bound.field->kind;
-  auto text = local_text(bound.rule, *content);
+  const auto column = binding.column.kind;
+  const auto kind = binding.rule.values ? field_kind::text : binding.field->kind;
+  auto text = local_text(binding.rule, *content);
   const bool is_dynamic = column == column_kind::dynamic;
   // A row can be of a newer version than the field, and bytes are not escaped.
-  if (content->as<bytes>() != nullptr && !bound.rule.values
+  if (content->as<bytes>() != nullptr && !binding.rule.values
       && (is_dynamic || column == column_kind::bytes))
     return {cell_type::bytes, std::move(text)};
   if (kind == field_kind::boolean && (is_dynamic || column == column_kind::number))
     return number_cell(text == "true" ? 1 : 0);
-  if (bound.field->is_float() && !bound.rule.values
+  if (binding.field->is_float() && !binding.rule.values
       && (is_dynamic || column == column_kind::float4))
-    return float_literal(text, bound.field->kind == field_kind::float32 && !is_dynamic,
+    return float_literal(text, binding.field->kind == field_kind::float32 && !is_dynamic,
                          is_dynamic);
   if (kind == field_kind::local_datetime && column == column_kind::local_datetime)
     std::ranges::replace(text, 'T', ' ');
   if (kind == field_kind::datetime && column == column_kind::datetime)
     return {cell_type::text, wall_time(text, "")};
   if (kind == field_kind::datetime
-      && (column == column_kind::local_datetime || (is_dynamic && !bound.rule.zone.empty())))
-    return {cell_type::text, wall_time(text, bound.rule.zone)};
+      && (column == column_kind::local_datetime || (is_dynamic && !binding.rule.zone.empty())))
+    return {cell_type::text, wall_time(text, binding.rule.zone)};
   // MySQL would compare a number and a text as floats.
   if (column == column_kind::number || (is_dynamic && kind == field_kind::int64))
     if (auto number = database::decimal_cell(text); number.type == cell_type::number)
@@ -183,9 +184,9 @@ database::cell cell_for(const bound_field& bound, const value_map& row) {
   return {cell_type::text, std::move(text)};
 }
 
-std::string irreversibility(const bound_field& bound) {
+std::string irreversibility(const field_binding& binding) {
   using configs::reading_as;
-  const auto& rule = bound.rule;
+  const auto& rule = binding.rule;
   std::set<std::string> meanings;
   if (rule.values)
     for (const auto& [code, meaning] : *rule.values)
@@ -193,7 +194,7 @@ std::string irreversibility(const bound_field& bound) {
         return "several of its values mean " + configs::in_quotes(meaning);
   if (rule.trim) return "`trim` loses whitespace";
   if (rule.blank == configs::blank_as::missing) return "`blank` takes an empty text for NULL";
-  const auto& column = bound.column;
+  const auto& column = binding.column;
   const auto is_declared = [&](std::string_view word) {
     return column.type.find(word) != column.type.npos;
   };
@@ -218,23 +219,24 @@ field_names opaque_fields(const contracts::table& declared, const contracts::pri
   return opaque;
 }
 
-row_image binding::read(std::string_view row_json) const {
+row_image table_binding::read(std::string_view row_json) const {
   row_image image;
   const auto local = parse_exactly(row_json);
   if (!local) return {.problem = local.error().context};
-  for (const auto& bound : fields) {
-    const auto* content = member(*local, bound.column.name);
-    for (const auto& former : bound.former_columns)
+  for (const auto& binding : fields) {
+    const auto* content = member(*local, binding.column.name);
+    for (const auto& former : binding.former_columns)
       if (content == nullptr) content = member(*local, former);
-    if (content == nullptr && !bound.column.name.empty()) continue;
-    auto typed = read_field(bound, content ? captured_cell(bound, *content) : database::cell());
+    if (content == nullptr && !binding.column.name.empty()) continue;
+    auto typed =
+        read_field(binding, content ? captured_cell(binding, *content) : database::cell());
     if (typed) {
-      image.values.emplace_back(bound.field->name, std::move(*typed));
+      image.values.emplace_back(binding.field->name, std::move(*typed));
       continue;
     }
-    image.unreadable.insert(bound.field->name);
+    image.unreadable.insert(binding.field->name);
     if (image.problem.empty())
-      image.problem = "column " + bound.column.name + ": " + typed.error().context;
+      image.problem = "column " + binding.column.name + ": " + typed.error().context;
   }
   if (rules.is_keyless) return image;
   if (auto key = row_key_of(*declared, image.values)) {
@@ -263,7 +265,7 @@ link_ids ids_of(const std::vector<link>& links, const value_map& row) {
   return ids;
 }
 
-void binding::complete(entry& change) const {
+void table_binding::complete(entry& change) const {
   change.table = &rules;
   if (rules.is_keyless && change.before) {
     change.problem = make_error(
@@ -291,11 +293,11 @@ void binding::complete(entry& change) const {
   change.derive_keys();
 }
 
-value_map binding::project(const value_map& row) const {
+value_map table_binding::project(const value_map& row) const {
   const auto opaque = opaque_fields(*declared, account, row);
   value_map shared;
-  for (const auto& bound : fields) {
-    const auto& name = bound.field->name;
+  for (const auto& binding : fields) {
+    const auto& name = binding.field->name;
     const auto* content = find(row, name);
     const bool has_value = content != nullptr && !content->is_null();
     if (has_value ? unreadable_cause(*content).empty() : !opaque.contains(name))
@@ -304,12 +306,13 @@ value_map binding::project(const value_map& row) const {
   return shared;
 }
 
-std::string binding::decryption_problem(const value_map& row) const {
-  for (const auto& bound : fields) {
-    const auto* content = bound.field->is_encrypted ? find(row, bound.field->name) : nullptr;
+std::string table_binding::decryption_problem(const value_map& row) const {
+  for (const auto& binding : fields) {
+    const auto* content =
+        binding.field->is_encrypted ? find(row, binding.field->name) : nullptr;
     const auto why = content ? unreadable_cause(*content) : std::string_view();
     if (why.empty() || why == contracts::encryption::not_a_reader) continue;
-    return "the field " + bound.field->name + " cannot be decrypted: "
+    return "the field " + binding.field->name + " cannot be decrypted: "
            + (why == contracts::encryption::no_key
                   ? "the node lacks its key; another reader can run `tally encryption share`"
                   : "its author has stored an invalid value, and must store it again");
@@ -317,54 +320,54 @@ std::string binding::decryption_problem(const value_map& row) const {
   return {};
 }
 
-bool binding::has_constants(const value_map& row, bool only_key) const {
-  return std::ranges::all_of(fields, [&](const bound_field& bound) {
-    if (!bound.column.name.empty() || (only_key && !bound.column.is_key)) return true;
-    const auto constant = read_field(bound, {});
-    const auto* content = find(row, bound.field->name);
+bool table_binding::has_constants(const value_map& row, bool only_key) const {
+  return std::ranges::all_of(fields, [&](const field_binding& binding) {
+    if (!binding.column.name.empty() || (only_key && !binding.column.is_key)) return true;
+    const auto constant = read_field(binding, {});
+    const auto* content = find(row, binding.field->name);
     return constant && content != nullptr
            && (*content == *constant || !unreadable_cause(*content).empty());
   });
 }
 
-const bound_field* binding::column_of(std::string_view field) const {
+const field_binding* table_binding::column_of(std::string_view field) const {
   const auto found = std::ranges::find(
-      fields, field, [](const bound_field& bound) -> auto& { return bound.field->name; });
+      fields, field, [](const field_binding& binding) -> auto& { return binding.field->name; });
   return found == fields.end() || found->column.name.empty() ? nullptr : &*found;
 }
 
-field_names binding::shared_fields() const {
+field_names table_binding::shared_fields() const {
   field_names names;
-  for (const auto& bound : fields)
-    names.insert(bound.field->name);
+  for (const auto& binding : fields)
+    names.insert(binding.field->name);
   return names;
 }
 
-std::vector<const bound_field*> binding::columns() const {
-  std::vector<const bound_field*> all;
-  for (const auto& bound : fields)
-    if (!bound.column.name.empty()) all.push_back(&bound);
+std::vector<const field_binding*> table_binding::columns() const {
+  std::vector<const field_binding*> all;
+  for (const auto& binding : fields)
+    if (!binding.column.name.empty()) all.push_back(&binding);
   std::stable_partition(all.begin(), all.end(),
-                        [](const auto* bound) { return bound->column.is_key; });
+                        [](const auto* binding) { return binding->column.is_key; });
   return all;
 }
 
-capture binding::capture() const {
+capture table_binding::capture() const {
   sync::capture source{table,
                        settings.chain,
                        {},
                        true,
                        rules.is_keyless || fields.size() == declared->fields.size()};
-  for (const auto* bound : columns())
-    source.columns.push_back(bound->column);
+  for (const auto* binding : columns())
+    source.columns.push_back(binding->column);
   return source;
 }
 
-std::string binding::rows_as_json(const dialect& sql) const {
+std::string table_binding::rows_as_json(const dialect& sql) const {
   return sql.row_json(capture(), "tally_row") + " from " + table.sql_name + " tally_row";
 }
 
-std::string binding::fingerprint() const {
+std::string table_binding::fingerprint() const {
   auto described = table.fingerprint;
   for (const auto& [field, rule, column, former] : fields) {
     described += joined({field->name, column.name, column.type, column.position, rule.constant,
@@ -376,13 +379,13 @@ std::string binding::fingerprint() const {
   return derived_name(described);
 }
 
-std::string binding::key_condition(const dialect& sql, const value_map& key) const {
+std::string table_binding::key_condition(const dialect& sql, const value_map& key) const {
   if (rules.is_keyless) return "false";
   std::string all;
-  for (const auto& bound : fields)
-    if (bound.column.is_key && !bound.column.name.empty())
-      all += (all.empty() ? "" : " and ") + identifier(bound.column.name) + " "
-             + bound.column.equals + " " + sql.literal(cell_for(bound, key));
+  for (const auto& binding : fields)
+    if (binding.column.is_key && !binding.column.name.empty())
+      all += (all.empty() ? "" : " and ") + identifier(binding.column.name) + " "
+             + binding.column.equals + " " + sql.literal(cell_for(binding, key));
   return all.empty() ? "true" : all;
 }
 

@@ -1,4 +1,4 @@
-#include "tools/sync/settings.hpp"
+#include "tools/sync/model/settings.hpp"
 
 #include "configs/mapping/field_rule.hpp"
 #include "messages/base/ascii.hpp"

@@ -2,7 +2,7 @@
 // tables that go both ways. It returns statements, and runs none. One thread.
 #pragma once
 
-#include "tools/sync/plan.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -13,25 +13,25 @@ inline const std::vector<std::string> service_tables{
 result<statements> create_service_tables(local_database& local);
 
 /// With a column that holds each value of the field.
-bound_field with_new_column(const dialect& sql, const contracts::table& declared,
-                            const contracts::field& field);
+field_binding with_new_column(const dialect& sql, const contracts::table& declared,
+                              const contracts::field& field);
 /// For a table of the application, which gets the name that the column has elsewhere.
-bound_field with_adopted_column(const dialect& sql, const contracts::table& declared,
-                                const contracts::field& field);
+field_binding with_adopted_column(const dialect& sql, const contracts::table& declared,
+                                  const contracts::field& field);
 
 /// "alter table …"
 std::string add_column(const dialect& sql, const local_table& table,
                        const local_column& column);
 
 /// In the order of the chain's key.
-std::vector<std::string> key_columns(const binding& bound);
+std::vector<std::string> key_columns(const table_binding& binding);
 
-/// For the fields of `bound`. Also makes `bound.table` what it will be.
-set_up_step create_table(const dialect& sql, binding& bound);
+/// For the fields of `binding`. Also makes `binding.table` what it will be.
+set_up_step create_table(const dialect& sql, table_binding& binding);
 /// Adds the steps for the contract's indexes that the table lacks.
-void plan_indexes(const dialect& sql, const binding& bound, plan& planned);
-/// Adds the steps that give a mirror the columns of `bound`. A column whose type has changed is
-/// made anew, and the load fills it.
-void plan_mirror_columns(const dialect& sql, binding& bound, plan& planned);
+void plan_indexes(const dialect& sql, const table_binding& binding, plan& planned);
+/// Adds the steps that give a mirror the columns of `binding`. A column whose type has changed
+/// is made anew, and the load fills it.
+void plan_mirror_columns(const dialect& sql, table_binding& binding, plan& planned);
 
 } // namespace tallymesh::tally::sync
