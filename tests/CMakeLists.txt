@@ -65,4 +65,6 @@ endforeach()
 
 add_test(NAME layers COMMAND ${CMAKE_COMMAND} -D SOURCE_DIR=${CMAKE_SOURCE_DIR}
   -P ${CMAKE_CURRENT_SOURCE_DIR}/layers.cmake)
+add_test(NAME sync_sql COMMAND ${CMAKE_COMMAND} -D SOURCE_DIR=${CMAKE_SOURCE_DIR}
+  -P ${CMAKE_CURRENT_SOURCE_DIR}/sync_sql.cmake)
 add_test(NAME libraries COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/libraries $<TARGET_FILE_DIR:tally>)

@@ -1,20 +1,53 @@
 add_subdirectory(machines)
 
-add_library(tallymesh_sync_dialects STATIC
-  dialects/cascades.cpp dialects/dialect.cpp dialects/field_types.cpp dialects/mysql.cpp dialects/postgresql.cpp dialects/sqlite.cpp)
-tallymesh_target(tallymesh_sync_dialects)
-target_link_libraries(tallymesh_sync_dialects PUBLIC tallymesh_contracts tallymesh_database tallymesh_sync_machines)
+file(GLOB_RECURSE sql_files RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/sql CONFIGURE_DEPENDS sql/*.sql)
+list(TRANSFORM sql_files PREPEND sql/ OUTPUT_VARIABLE sql_paths)
+add_custom_command(OUTPUT sql_files.cpp
+  COMMAND ${CMAKE_COMMAND} -D FOLDER=${CMAKE_CURRENT_SOURCE_DIR}/sql -D "FILES=${sql_files}"
+    -P ${CMAKE_CURRENT_SOURCE_DIR}/dialects/embed_sql.cmake
+  DEPENDS dialects/embed_sql.cmake ${sql_paths} VERBATIM)
+add_library(tallymesh_sync_sql STATIC ${CMAKE_CURRENT_BINARY_DIR}/sql_files.cpp)
+tallymesh_target(tallymesh_sync_sql)
 
-# Plans, and carries out the effects of the machines.
+add_library(tallymesh_sync_dialects STATIC
+  dialects/cascades.cpp
+  dialects/dialect.cpp
+  dialects/field_types.cpp
+  dialects/mysql.cpp
+  dialects/postgresql.cpp
+  dialects/results.cpp
+  dialects/sql_library.cpp
+  dialects/sqlite.cpp
+)
+tallymesh_target(tallymesh_sync_dialects)
+target_link_libraries(tallymesh_sync_dialects
+  PUBLIC tallymesh_contracts tallymesh_database tallymesh_sync_machines PRIVATE tallymesh_sync_sql)
+
+# The state of tables, and the planner.
+add_library(tallymesh_sync_planning STATIC
+  model/binding.cpp
+  model/columns.cpp
+  model/settings.cpp
+  model/state.cpp
+  model/table_state.cpp
+  planning/column_plans.cpp
+  planning/created_tables.cpp
+  planning/formats.cpp
+  planning/plan.cpp
+  planning/plan_builder.cpp
+  planning/planner.cpp
+  planning/table_plans.cpp
+)
+tallymesh_target(tallymesh_sync_planning)
+tallymesh_replaceable(planning/formats.cpp)
+target_link_libraries(tallymesh_sync_planning PUBLIC tallymesh_tables tallymesh_sync_dialects)
+
+# Carries out plans, and the effects of the machines.
 add_library(tallymesh_sync STATIC
   adoption/contract_text.cpp
   adoption/next_version.cpp
   adoption/table_drafts.cpp
-  binding.cpp
   chain.cpp
-  columns.cpp
-  created_tables.cpp
-  formats.cpp
   inbox/applier_driver.cpp
   inbox/comparison.cpp
   inbox/keyless.cpp
@@ -29,12 +62,10 @@ add_library(tallymesh_sync STATIC
   outbox/maintenance.cpp
   outbox/sender_driver.cpp
   outbox/snapshot_load.cpp
-  plan.cpp
-  settings.cpp
+  survey.cpp
 )
 tallymesh_target(tallymesh_sync)
-tallymesh_replaceable(formats.cpp)
-target_link_libraries(tallymesh_sync PUBLIC tallymesh_tables tallymesh_sync_dialects)
+target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_planning)
 
 # The target of files.
 add_library(tallymesh_sync_files STATIC

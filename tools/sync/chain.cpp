@@ -46,11 +46,6 @@ bool chain_view::is_frozen(const std::string& target) const {
 
 void chain_view::note_frozen(const std::string& target) { frozen_.insert(contract_in(target)); }
 
-std::string chain_view::identity() const {
-  return joined({self.chain, std::to_string(self.recoveries.size()), self.account, self.tier,
-                 self.admin ? "admin" : "", joined(self.roles)});
-}
-
 result<std::vector<api::result_line>> submit_lines(client::connection& node, std::string lines,
                                                    std::size_t count,
                                                    const client::parameters& query) {

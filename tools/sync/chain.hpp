@@ -2,7 +2,7 @@
 // those of client::connection. One thread.
 #pragma once
 
-#include "tools/sync/model/binding.hpp"
+#include "tools/sync/planning/planner.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -25,8 +25,6 @@ public:
   bool is_frozen(const std::string& target) const;
   /// Until the next `refresh`.
   void note_frozen(const std::string& target);
-  /// Changes with everything of the account that decides its rights.
-  std::string identity() const;
 
 private:
   std::map<std::string, std::string> digests_;

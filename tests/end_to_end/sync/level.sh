@@ -274,7 +274,7 @@ a_mirror_that_somebody_has_changed_is_reported() {
   put items '{"id":1}'
   init 0 --mirror trade.items=items
   once
-  db "delete from items; update tally_state set value = '1' where name = 'compared_ms:items'" # a day later
+  db "delete from items; update tally_tables set compared_ms = 1" # a day later
   once 1
   out_satisfies '.unverified | has("items")'
   on 1 verify --repair-from chain

@@ -23,7 +23,8 @@ result<column_match> match_with_renames(const table_settings& table, const local
                                         const sync_state& state,
                                         const schema_choices& choices) {
   const auto renames = renames_in(choices, table.local);
-  auto match = match_columns(table, present, declared, account, state, renames);
+  auto match =
+      match_columns(table, present, declared, account, state.table(table.local), renames);
   for (const auto& [old, now] : renames)
     if (!match.renamed.contains(old) && std::ranges::count(table.columns, now) == 0)
       return make_error(errc::bad_config, "--rename: " + table.local
@@ -73,7 +74,7 @@ struct version_drafter {
                   match_with_renames(listed, present, declared, account, state, choices));
     std::erase_if(match.unlisted,
                   [&](const auto& column) { return choices.except.has(listed.local, column); });
-    const auto recorded = catalog_in(state, listed.local);
+    const auto recorded = state.table(listed.local).catalog();
     auto table = draft_of(declared);
     bool has_changed = !match.unlisted.empty();
     for (const auto& [column, field] : match.shared) {
@@ -128,7 +129,7 @@ struct file_follower {
     TALLYMESH_TRY(auto match,
                   match_with_renames(table, present, declared, account, state, choices));
     const bool is_created =
-        (is_new && present.columns.empty()) || state.contains(state_key::created + table.local);
+        (is_new && present.columns.empty()) || state.table(table.local).is_created;
     const auto tell = [&](const std::string& text) {
       if (!is_new) update.changes.push_back(table.local + ": " + text);
     };
@@ -145,8 +146,8 @@ struct file_follower {
     for (const auto& [old, now] : match.renamed) {
       std::ranges::replace(table.columns, old, now);
       if (match.shared.contains(now))
-        update.renames.push_back(local.state_statement(
-            state_key::column + table.local + ":" + now, match.shared.at(now)));
+        update.renames.emplace_back(table.local,
+                                    table_events::column_shared{now, match.shared.at(now)});
       tell("call the column " + old + " " + now);
     }
     for (const auto& [column, field] : match.shared) {
@@ -176,12 +177,12 @@ struct file_follower {
           && (choices.except.has(table.local, column) || is_created))
         share(column, true);
     // Until `run` replaces them, the triggers find a renamed column by its old record.
-    auto former = catalog_in(state, table.local);
+    auto former = state.table(table.local).catalog();
     std::erase_if(former, [&](const auto& column) {
       return column.second.identity.empty() || present.find(column.first) != nullptr;
     });
-    update.forgotten.push_back(local.state_statement(
-        state_key::catalog + table.local, former.empty() ? "" : catalog_text(former)));
+    update.forgotten.emplace_back(table.local,
+                                  table_events::catalog_recorded{std::move(former)});
     return {};
   }
 };

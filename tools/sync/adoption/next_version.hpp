@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/sync/adoption/table_drafts.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -19,9 +20,9 @@ draft_changes(const settings& file, const contracts::contract& contract,
 
 struct file_update {
   std::vector<std::string> changes; ///< for people
-  /// For tally_state: the fields of renamed columns, before the file is written; and afterwards
-  /// the old catalog.
-  statements renames, forgotten;
+  /// By table: the fields of renamed columns, before the file is written; and afterwards the
+  /// old catalog.
+  std::vector<std::pair<std::string, table_event>> renames, forgotten;
 };
 
 /// Gives the file all columns of the contract that `choices` does not keep local. Also its

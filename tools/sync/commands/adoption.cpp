@@ -81,14 +81,15 @@ struct consents {
               && std::exchange(*listed, unlisted->at(table.local)) != *listed)
             has_changed = true;
     }
-    for (const auto& text : planned.failed_preconditions) {
-      const auto advice = std::min(text.find("add this to its [[table]]: "), text.size());
-      found.decisions.push_back(
-          text.substr(0, advice)
-          + (advice == text.size()                             ? ""
-             : text.find("functions = [", advice) != text.npos ? "add --allow-functions"
-                                                               : "add --allow-triggers")
-          + (text.ends_with("local_columns") ? ", with --except TABLE.COLUMN" : ""));
+    for (auto obstacle : planned.problems) {
+      using enum problem::kind;
+      obstacle.consent.clear(); // there is no file yet
+      found.decisions.push_back(obstacle.text()
+                                + (obstacle.type == unlisted_functions ? "add --allow-functions"
+                                   : obstacle.type == unlisted_triggers ? "add --allow-triggers"
+                                   : obstacle.type == overwritten_column
+                                       ? ", with --except TABLE.COLUMN"
+                                       : ""));
     }
     return {};
   }
@@ -300,10 +301,10 @@ result<void> check_rows(const table_binding& binding, local_database& local,
   auto& rows = found.rows[table];
   std::uint64_t refused = 0, large = 0;
   progress bar("reading " + table, 0);
-  TALLYMESH_CHECK(local.session().execute(
-      "select " + binding.rows_as_json(local.sql()), [&](database::session::row values) {
+  TALLYMESH_CHECK(local.each_row(
+      "read_rows", binding.arguments(local.sql()), [&](database::session::row values) {
         bar.update(++rows);
-        const auto row = binding.read(local.sql().restored(values[0].value_or("")));
+        const auto row = binding.read(local.sql().restored(values["row_json"].value_or("")));
         const auto why = misfit_of(binding, row);
         if (why.empty())
           large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
@@ -466,8 +467,9 @@ result<void> check_table(const table_binding& binding, local_database& local, na
                             + field->column.type + ") may reject or alter values of "
                             + field->field->type_text() + "; such rows would wait");
   }
-  TALLYMESH_TRY(const bool has_rows,
-                binding.table.read_grant.empty() ? local.has(binding.table.sql_name) : false);
+  TALLYMESH_TRY(const bool has_rows, binding.table.read_grant.empty() ? local.exists(
+                                         "has_rows", binding.arguments(local.sql()))
+                                                                      : false);
   if (has_rows) filled.push_back(name);
   return {};
 }
@@ -529,8 +531,9 @@ outcome join_contract(join_options options, const invocation& args) {
     add_run_steps(file, planned, found);
     if (!created.empty() && planned.grants.empty()) {
       for (const auto& step : planned.set_up)
-        if (const auto done =
-                step.creates_tables ? both.local.run_all(step.sql) : result<void>();
+        if (const auto done = step.action == set_up_step::kind::create_tables
+                                  ? both.local.run_all(step.sql)
+                                  : result<void>();
             !done)
           return make_error(
               done.error().code,
@@ -679,12 +682,17 @@ outcome accept(settings file, const accept_options& options, const invocation& a
     found.written = {file.path};
     return {};
   };
-  TALLYMESH_CHECK(both.local.run_all(state.is_set_up() ? update.renames : statements()));
+  const auto record = [&](const auto& events) -> result<void> {
+    for (const auto& [table, event] : events)
+      if (state.is_set_up()) {
+        TALLYMESH_CHECK(both.local.change_table(table, event));
+      }
+    return {};
+  };
+  TALLYMESH_CHECK(record(update.renames));
   TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
   TALLYMESH_CHECK(found.decisions.empty() ? write() : result<void>());
-  TALLYMESH_CHECK(found.decisions.empty() && state.is_set_up()
-                      ? both.local.run_all(update.forgotten)
-                      : result<void>());
+  TALLYMESH_CHECK(found.decisions.empty() ? record(update.forgotten) : result<void>());
   TALLYMESH_CHECK(both.make_plan(file));
   auto planned = both.planned;
   planned.tables.clear(); // only what is new

@@ -8,7 +8,6 @@
 #include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/planning/created_tables.hpp"
 
 #include <iostream>
 
@@ -54,11 +53,10 @@ outcome check(const settings& file, const invocation& args, bool as_sql) {
   const auto& planned = both.planned;
   if (!as_sql) {
     print_plan(file, planned, args);
-    return planned.problem(file.path).empty() ? exit_code::ok : exit_code::differs;
+    return planned.why_incomplete(file.path).empty() ? exit_code::ok : exit_code::differs;
   }
-  if (!planned.failed_preconditions.empty())
-    return make_error(errc::bad_config,
-                      join(planned.failed_preconditions, std::identity(), "; "));
+  if (!planned.problems.empty())
+    return make_error(errc::bad_config, join(planned.problems, &problem::text, "; "));
   TALLYMESH_TRY(const auto script, script_of(both.local.sql(), planned));
   std::cout << script;
   return exit_code::ok;
@@ -135,13 +133,12 @@ outcome init(init_options options, const invocation& args) {
   const auto& planned = ready.planned;
   print_plan(written, planned, args);
   if (!args.json())
-    std::cout << (!planned.failed_preconditions.empty()
-                      ? "\ncorrect this, then: tally sync check "
+    std::cout << (!planned.problems.empty() ? "\ncorrect this, then: tally sync check "
                   : planned.grants.empty()
                       ? "\nnext: tally sync run "
                       : "\nnext, for an administrator of the database: tally sync check --sql ")
               << printable(file.path) << '\n';
-  return planned.failed_preconditions.empty() ? exit_code::ok : exit_code::differs;
+  return planned.problems.empty() ? exit_code::ok : exit_code::differs;
 }
 
 void add_init(command& parent) {
@@ -235,7 +232,7 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
         now->unverified.try_emplace(binding.settings.local,
                                     "`tally sync run` has not yet set up and loaded all that "
                                     "the file and the contracts ask for");
-    if (const auto problem = both.planned.problem(file.path); !problem.empty())
+    if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
       view = {process_state::failing, problem, view.head};
   }
   for (auto& stuck : now->stuck_rows)
@@ -361,7 +358,7 @@ outcome undo(const settings& file, const undo_options& options, const invocation
   }
   TALLYMESH_TRY(auto both, examined::open(file));
   // A failed precondition can be a trigger that has no consent.
-  if (const auto problem = both.planned.problem(file.path); !problem.empty())
+  if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
     return make_error(errc::bad_config, problem);
   TALLYMESH_TRY(const auto copies,
                 read_copies(both.local, {numbers, options.table, SIZE_MAX, !numbers.empty()}));
@@ -465,7 +462,7 @@ outcome promote(const settings& file, bool is_confirmed, const invocation& args)
       is_confirmed, args));
   TALLYMESH_CHECK(check.promote());
   TALLYMESH_TRY(const auto state, both.local.state());
-  for (const auto& [table, chain] : state.below(state_key::captured)) {
+  for (const auto& table : state.tables_with(table_role::application)) {
     TALLYMESH_CHECK(both.local.suspect(table, "the database was promoted"));
   }
   if (args.json())
@@ -496,19 +493,16 @@ result<void> confirm_removal(const settings& file, local_database& local,
                              const remove_options& options, const invocation& args) {
   TALLYMESH_TRY(const auto state, local.state());
   if (options.is_forced || !state.is_set_up()) return {};
-  TALLYMESH_TRY(const bool has_changes,
-                local.has(local.sql().outbox + " where " + is_unfinished()));
-  const auto copies =
-      local.number("select count(*) from " + local.sql().undo); // an earlier format has none
-  const auto copy_count = copies ? *copies : 0;
-  if (has_changes || !state.below(state_key::unread).empty())
+  TALLYMESH_TRY(const bool has_changes, local.exists("has_unfinished_entries"));
+  TALLYMESH_TRY(const auto copy_count, local.number("count_copies"));
+  if (has_changes || state.unread_rows() > 0u)
     return make_error(
         errc::refused,
         "the outbox has changes that are not on the chain; see `tally sync status " + file.path
             + "`, or use --force");
   std::uint64_t mirrored = 0;
-  for (const auto& [name, chain] : state.below(state_key::mirror))
-    if (const auto count = local.number("select count(*) from " + local.sql().table(name));
+  for (const auto& name : state.tables_with(table_role::mirror))
+    if (const auto count = local.number("count_rows", {{"table", local.sql().table(name)}});
         count && options.with_mirrors)
       mirrored += *count;
   if (mirrored + copy_count == 0) return {};
@@ -527,7 +521,9 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   auto node = connect_gateway(file);
   const auto check = node ? origin_check::open(file, local, *node) : node.error();
   const bool has_report = check && check->look();
-  TALLYMESH_TRY(const auto steps, plan_removal(local, options.with_mirrors));
+  TALLYMESH_TRY(const auto state, local.state());
+  TALLYMESH_TRY(const auto catalog, survey_catalog(file, local, state));
+  const auto steps = plan_removal(local.sql(), state, catalog, options.with_mirrors);
   if (steps.empty() && !args.json())
     std::cout << "this database is not set up, so nothing was removed\n";
   json::array done;

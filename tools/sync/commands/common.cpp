@@ -33,7 +33,7 @@ result<examined> examined::open(const settings& file) {
 }
 result<examined> examined::open_ready(const settings& file) {
   TALLYMESH_TRY(auto both, open(file));
-  if (const auto problem = both.planned.problem(file.path); !problem.empty())
+  if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
     return make_error(errc::bad_config, problem);
   TALLYMESH_TRY(const auto state, both.local.state());
   if (!both.planned.is_loaded(state))
@@ -44,11 +44,12 @@ result<examined> examined::open_ready(const settings& file) {
 }
 
 result<void> examined::make_plan(const settings& file) {
-  TALLYMESH_TRY(planned, sync::make_plan(file, local, chain));
+  TALLYMESH_TRY(planned, survey_and_plan(file, local, chain));
   TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
   const auto is_original = check.look();
   if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
-  if (!is_original) planned.failed_preconditions.push_back(is_original.error().context);
+  if (!is_original)
+    planned.problems.push_back({problem::kind::copy, is_original.error().context});
   return {};
 }
 

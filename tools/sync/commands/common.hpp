@@ -1,7 +1,7 @@
 // What the subcommands of `tally sync` share. Main thread.
 #pragma once
 
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 

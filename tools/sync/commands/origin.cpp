@@ -15,11 +15,6 @@ constexpr std::int64_t max_report_age_ms = 15'000;
 /// its report is too old.
 constexpr std::chrono::milliseconds report_poll_interval{200};
 
-constexpr std::pair<const char*, std::string database_identity::*> identity_members[] = {
-    {"name", &database_identity::name},
-    {"lineage", &database_identity::lineage},
-    {"location", &database_identity::location}};
-
 std::string host_name() {
   std::array<char, 256> name{};
   ::gethostname(name.data(), name.size() - 1);
@@ -36,12 +31,9 @@ result<origin_check> origin_check::open(const settings& file, local_database& lo
   // "localhost" is another server on each host.
   check.here_.location =
       derived_name(check.here_.location + " " + file.connection + " " + host_name());
-  if (state.is_set_up()) check.instance_ = "i" + state.text(state_key::instance);
-  check.is_known_copy_ = state.contains(state_key::copy);
-  if (state.below(state_key::identity).empty()) return check;
-  check.recorded_.emplace();
-  for (const auto& [name, part] : identity_members)
-    *check.recorded_.*part = state.text(state_key::identity + name);
+  if (state.is_set_up()) check.instance_ = "i" + state.instance;
+  check.is_known_copy_ = state.is_copy;
+  check.recorded_ = state.identity;
   return check;
 }
 
@@ -77,7 +69,7 @@ error origin_check::copy_error() const {
 }
 
 result<void> origin_check::mark_as_copy() {
-  TALLYMESH_CHECK(local_->set_state(state_key::copy, "yes"));
+  TALLYMESH_CHECK(local_->set_state({{state_key::is_copy, "yes"}}));
   return copy_error();
 }
 
@@ -126,7 +118,7 @@ result<void> origin_check::promote() {
                           + duration_text(std::chrono::milliseconds(last.age_ms))
                           + " ago; stop it first");
   TALLYMESH_CHECK(record());
-  return local_->set_state(state_key::copy, "");
+  return local_->set_state({{state_key::is_copy, ""}});
 }
 
 /// The node first, or the next start would take its last report for that of a rival.
@@ -134,10 +126,11 @@ result<void> origin_check::record() {
   auto report = report_of({}, process_state::stopped, "", 0);
   add_identity(report);
   TALLYMESH_CHECK(node_->report_sync(file_->name, report));
-  statements work;
-  for (const auto& [name, part] : identity_members)
-    work.push_back(local_->state_statement(state_key::identity + name, here_.*part));
-  TALLYMESH_CHECK(local_->transaction([&] { return local_->run_all(work); }));
+  TALLYMESH_CHECK(local_->transaction([&] {
+    return local_->set_state({{state_key::identity_name, here_.name},
+                              {state_key::identity_lineage, here_.lineage},
+                              {state_key::identity_location, here_.location}});
+  }));
   recorded_ = here_;
   return {};
 }

@@ -52,15 +52,16 @@ void log_line(const std::string& text) {
   std::cerr << time_text(wall_clock_ms()) + " " + printable(text) + "\n";
 }
 
-void try_all(local_database& local, const statements& all) {
-  for (const auto& statement : all)
+/// Old servers do not know all of its settings.
+void try_all(local_database& local, std::string_view section) {
+  for (const auto& statement : local.sql().script(section))
     std::ignore = local.run(statement);
 }
 
 /// The server ends the session of a frozen process, which releases its locks.
 result<local_database> open_watched(const settings& file) {
   TALLYMESH_TRY(auto local, local_database::open(file));
-  try_all(local, local.sql().words.limit_idleness);
+  try_all(local, "limit_idleness");
   return local;
 }
 
@@ -98,13 +99,13 @@ public:
     }
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
-    TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_, chain_, plan_));
+    TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_, chain_));
     if (was_recovered)
       log_line("the mesh was recovered: sending lost changes again, and loading all tables");
     TALLYMESH_CHECK(notice_restore(local_, chain_, plan_, file_.keep_days));
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
-    TALLYMESH_CHECK(release_waiting(local_));
+    TALLYMESH_CHECK(local_.execute("release_waiting"));
     TALLYMESH_TRY(const auto state, local_.state());
     sender_.emplace(file_, plan_, local_, chain_, state);
     report_state(process_state::loading);
@@ -195,10 +196,10 @@ private:
 
   result<void> set_up(bool refuses_failed_preconditions, bool is_repeated = false) {
     if (!is_repeated) {
-      TALLYMESH_TRY(plan_, make_plan(file_, local_, chain_));
+      TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     }
     TALLYMESH_TRY(const auto state, local_.state());
-    if (const auto problem = plan_.problem(file_.path);
+    if (const auto problem = plan_.why_incomplete(file_.path);
         !problem.empty()
         && (refuses_failed_preconditions || !state.is_set_up() || !plan_.grants.empty()))
       return make_error(errc::bad_config, problem);
@@ -215,16 +216,16 @@ private:
       if (!done) return done;
     }
     TALLYMESH_CHECK(claim_origin());
-    TALLYMESH_TRY(plan_, make_plan(file_, local_, chain_));
+    TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     // A new table has more to be recorded, and its sequence.
     return is_repeated ? result<void>() : set_up(refuses_failed_preconditions, true);
   }
 
   /// For long work, during which the session that has the lock is idle.
   result<void> in_other_session(const std::function<result<void>()>& work) {
-    try_all(local_, local_.sql().words.allow_idleness);
+    try_all(local_, "allow_idleness");
     const auto done = work();
-    try_all(local_, local_.sql().words.limit_idleness);
+    try_all(local_, "limit_idleness");
     return done;
   }
 
@@ -250,15 +251,15 @@ private:
 
   /// R7.8
   result<void> send_snapshots(const sync_state& state) {
-    const auto unread = state.below(state_key::unread);
-    if (unread.empty() || !plan_.can_send) return {};
+    if (!state.unread_rows() || !plan_.can_send) return {};
     std::vector<const table_binding*> tables;
     for (const auto& binding : plan_.tables)
-      if (unread.contains(binding.settings.local)) tables.push_back(&binding);
+      if (state.table(binding.settings.local).sending == sending_phase::snapshot)
+        tables.push_back(&binding);
     TALLYMESH_TRY(auto reader, open_watched(file_));
     for (const auto* binding : parents_first(tables)) {
       const auto& name = binding->settings.local;
-      const auto total = reserved_entries::from_text(unread.at(name)).rows;
+      const auto total = state.table(name).reserved.rows;
       progress bar("sending " + name, total);
       const auto report = [&](std::uint64_t rows) {
         bar.update(std::min(rows, total));
@@ -275,9 +276,7 @@ private:
   }
 
   result<void> send_initial_load() {
-    TALLYMESH_TRY(const auto total,
-                  local_.number("select count(*) from " + local_.sql().outbox + " where "
-                                + status_in(entry_status::loading)));
+    TALLYMESH_TRY(const auto total, local_.number("count_loading_entries"));
     progress bar("sending rows", total);
     for (bool has_more = total > 0 && plan_.can_send;
          has_more && sender_->machine().is_loading() && !is_stopping;) {
@@ -290,13 +289,11 @@ private:
   }
 
   result<void> send_present_entries() {
-    const auto& outbox = local_.sql().outbox;
-    TALLYMESH_TRY(const auto newest, local_.number("select max(number) from " + outbox));
+    TALLYMESH_TRY(const auto newest, local_.number("newest_entry"));
     for (auto last_change = steady::now(); !is_stopping;) {
       TALLYMESH_TRY(const auto round, sender_->round());
       TALLYMESH_TRY(const bool has_more,
-                    local_.has(outbox + " where " + is_unsent()
-                               + " and number <= " + std::to_string(newest)));
+                    local_.exists("has_unsent_entries", {{"last", newest}}));
       if (!has_more || (!round.has_progress && round.delay.empty())) break;
       if (round.delay.empty()) last_change = steady::now();
       if (steady::now() - last_change > 20s) return make_error(errc::unavailable, round.delay);
@@ -361,7 +358,7 @@ private:
   result<void> maintain_tables() {
     if (changed_file(file_)) return make_error(errc::expired, file_.path + " has changed");
     const auto started = steady::now();
-    TALLYMESH_TRY(newest_plan_, make_plan(file_, local_, chain_));
+    TALLYMESH_TRY(newest_plan_, survey_and_plan(file_, local_, chain_));
     planning_time_ = steady::now() - started;
     if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
       return make_error(errc::expired, "contracts, rights or tables have changed");
@@ -383,7 +380,7 @@ private:
         tables_to_compare(file_, plan_, state, compare_again_ms, last_status_.is_stuck());
     if (due.empty()) return {};
     const auto last_compared = [&](const table_binding* binding) {
-      return state.number(state_key::compared_ms + binding->settings.local);
+      return state.table(binding->settings.local).verified.compared_ms;
     };
     comparing_ = std::async(
         std::launch::async, [this, binding = std::ranges::min(due, {}, last_compared)] {
@@ -434,7 +431,7 @@ private:
     }
     TALLYMESH_CHECK(maintain_tables());
     TALLYMESH_CHECK(start_comparison());
-    const auto failed_preconditions = plan_.problem(file_.path);
+    const auto failed_preconditions = plan_.why_incomplete(file_.path);
     const auto problem =
         failed_preconditions.empty()
             ? delay_
@@ -505,7 +502,7 @@ result<void> write_files(const settings& file, bool is_once, std::function<void(
 result<void> lock_database(local_database& local) {
   result<bool> has_lock = false;
   poll_until(2s, 50ms, [&] {
-    return !(has_lock = local.session().try_lock(local.sql().state)) || *has_lock
+    return !(has_lock = local.session().try_lock(local.sql().table("tally_state"))) || *has_lock
            || is_stopping;
   });
   if (!has_lock) return has_lock.error();

@@ -176,7 +176,9 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
   for (const auto* steps : {&planned.set_up, &planned.with_load, &planned.after_load})
     for (const auto& step : *steps)
       if (!step.description.empty()) descriptions.push_back(step.description);
-  auto failed_preconditions = planned.failed_preconditions, notes = planned.inventory;
+  std::vector<std::string> failed_preconditions, notes = planned.inventory;
+  std::ranges::transform(planned.problems, std::back_inserter(failed_preconditions),
+                         &problem::text);
   append(notes, planned.notes);
   for (const auto& grant : planned.grants)
     failed_preconditions.push_back(

@@ -2,7 +2,6 @@
 
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/outbox/snapshot_load.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -15,12 +14,15 @@ static std::map<std::string, std::string> unverified_tables(const sync_state& st
                                                             const plan* planned) {
   std::map<std::string, std::string> reasons;
   const std::string not_compared = ", and it is not compared yet";
-
-  for (const auto* prefix : {&state_key::comparing, &state_key::suspected})
-    for (const auto& [table, cause] : state.below(*prefix))
-      reasons[table] = cause + not_compared;
-  for (const auto& [table, rows] : state.below(state_key::differs))
-    reasons[table] = grouped(number_in(rows)) + " of its rows differed in the last comparison";
+  for (const auto& [name, table] : state.tables) {
+    const auto& verified = table.verified;
+    const auto& cause = verified.suspicion.empty() ? verified.comparing : verified.suspicion;
+    if (verified.differences > 0)
+      reasons[name] =
+          grouped(verified.differences) + " of its rows differed in the last comparison";
+    else if (!cause.empty())
+      reasons[name] = cause + not_compared;
+  }
   if (planned == nullptr) return reasons;
   for (const auto& table : bypassed_tables(state, *planned))
     reasons[table] = bypass_cause + not_compared;
@@ -28,48 +30,43 @@ static std::map<std::string, std::string> unverified_tables(const sync_state& st
 }
 
 static result<void> read_outbox(local_database& local, bool with_finished, status& now) {
-  const auto& outbox = local.sql().outbox;
-  TALLYMESH_TRY(const auto counts,
-                local.rows("select status, count(*), sum(is_split) from " + outbox
-                           + (with_finished ? "" : " where " + is_unfinished())
-                           + " group by status"));
+  TALLYMESH_TRY(const auto counts, with_finished ? local.select("count_entries")
+                                                 : local.select("count_unfinished_entries"));
   for (const auto& row : counts) {
-    if (const auto state = enum_named<entry_status>(row[0]))
-      now.outbox[*state] = number_in(row[1]);
-    now.split += number_in(row[2]);
+    if (const auto state = enum_named<entry_status>(row["status"]))
+      now.outbox[*state] = row.number("entries");
+    now.split += row.number("split");
   }
+  const auto next =
+      now.count(entry_status::loading) > 0 ? entry_status::loading : entry_status::pending;
   TALLYMESH_TRY(
       now.oldest_pending_ms,
-      local.number("select " + local.sql().words.age_ms() + " from " + outbox + " where "
-                   + oldest_with(now.count(entry_status::loading) > 0 ? entry_status::loading
-                                                                      : entry_status::pending,
-                                 1)));
-  TALLYMESH_TRY(const auto stuck,
-                local.rows("select number, status, reason, detail, target, request, chain_row, "
-                           "attempts, operation_id from "
-                           + outbox + " where " + is_failed()
-                           + " and reason <> 'transaction' order by status, number limit 20"));
+      local.number("age_of_oldest_entry", {{"status", constant(next)}, {"count", "1"}}));
+  TALLYMESH_TRY(const auto stuck, local.select("first_failed_entries"));
   for (const auto& row : stuck)
-    now.stuck.push_back({number_in(row[0]),
-                         enum_named<entry_status>(row[1]).value_or(entry_status::refused),
-                         row[2], row[3], row[4], json_or_null(row[5]), json_or_null(row[6]),
-                         entry_version(row[7], row[8])});
+    now.stuck.push_back(
+        {.number = row.number("number"),
+         .state = enum_named<entry_status>(row["status"]).value_or(entry_status::refused),
+         .reason = row["reason"],
+         .detail = row["detail"],
+         .target = row["target"],
+         .request = json_or_null(row["request"]),
+         .on_chain = json_or_null(row["chain_row"]),
+         .version = entry_version(row["attempts"], row["operation_id"])});
   return {};
 }
 
 static result<void> read_inbox(local_database& local, status& now) {
-  const auto& inbox = local.sql().inbox;
-  TALLYMESH_TRY(const auto counts, local.rows("select status, count(distinct row_key) from "
-                                              + inbox + " group by status"));
+  TALLYMESH_TRY(const auto counts, local.select("count_inbox_rows"));
   for (const auto& row : counts)
-    if (const auto state = enum_named<inbox_status>(row[0]))
-      now.inbox[*state] = number_in(row[1]);
+    if (const auto state = enum_named<inbox_status>(row["status"]))
+      now.inbox[*state] = row.number("row_count");
   for (const auto state : {inbox_status::rejected, inbox_status::referenced}) {
     TALLYMESH_TRY(const auto rows,
-                  local.rows("select row_key, problem from " + inbox + " where "
-                             + status_in(state) + " order by number limit 20"));
+                  local.select("first_inbox_problems", {{"status", constant(state)}}));
     for (const auto& row : rows)
-      now.stuck_rows.push_back({row_key::from_text(row[0]), state, row[1], row[0]});
+      now.stuck_rows.push_back(
+          {row_key::from_text(row["row_key"]), state, row["problem"], row["row_key"]});
   }
   return {};
 }
@@ -78,19 +75,16 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   status now;
   TALLYMESH_TRY(const auto state, local.state());
   if (!state.is_set_up()) return now;
-  if (state.contains(state_key::local_height))
-    now.height = state.number(state_key::local_height);
+  now.height = state.local_height;
   now.unverified = unverified_tables(state, planned);
   if (planned != nullptr) {
     now.schema_changes = planned->schema_changes;
     now.missing_columns = planned->missing_columns;
   }
   TALLYMESH_CHECK(read_outbox(local, with_finished, now));
-  for (const auto& [table, reserved] : state.below(state_key::unread))
-    now.outbox[entry_status::loading] += reserved_entries::from_text(reserved).rows;
+  now.outbox[entry_status::loading] += state.unread_rows().value_or(0);
   TALLYMESH_CHECK(read_inbox(local, now));
-  TALLYMESH_TRY(now.copies,
-                with_finished ? local.number("select count(*) from " + local.sql().undo) : 0);
+  TALLYMESH_TRY(now.copies, with_finished ? local.number("count_copies") : 0);
   return now;
 }
 

@@ -2,7 +2,7 @@
 // Errors are those of the database. One thread.
 #pragma once
 
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 

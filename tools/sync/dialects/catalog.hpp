@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,13 @@ enum class column_kind {
   dynamic, ///< SQLite: each value has a type of its own
 };
 
+/// What generates the keys of a serial column.
+struct key_generator {
+  std::int64_t increment = 1;
+  std::optional<std::int64_t> position{}; ///< one of its keys, if it is known
+  bool may_move = true, may_alter = true;
+};
+
 struct local_column {
   std::string name;
   std::string type{}; ///< as the catalog writes it
@@ -38,9 +46,10 @@ struct local_column {
   std::string base_type{};     ///< `type`, or that of its domain
   std::vector<std::string> choices{}; ///< of an enum
   std::string default_sql{};
-  bool is_serial = false; ///< the database numbers new rows
-  std::string sequence{}; ///< in PostgreSQL: the SQL name of the one that does it
-  std::string identity{}; ///< in PostgreSQL: it stays when the column is renamed
+  bool is_serial = false;    ///< the database numbers new rows
+  std::string sequence{};    ///< in PostgreSQL: the SQL name of the one that does it
+  std::string identity{};    ///< in PostgreSQL: it stays when the column is renamed
+  key_generator generator{}; ///< only read for a plan
 };
 
 struct local_index {
@@ -109,6 +118,7 @@ struct local_table {
 
   std::string comment{};
   std::vector<local_index> all_indexes{};
+  std::string missing_schema{}; ///< quoted; it must be created before the table
 
   const local_column* find(std::string_view column) const;
 };
@@ -134,6 +144,14 @@ struct foreign_key {
   action on_update = action::none; ///< only where such actions fire no trigger
 
   bool acts() const { return on_delete != action::none || acts_on_update; }
+};
+
+/// What the user of the session can do.
+struct session_rights {
+  bool may_act_as_replica = false, is_superuser = false;
+  std::string replica_grant{};       ///< empty if no statement can allow it
+  std::string failed_precondition{}; ///< why it cannot write to the application's tables safely
+  std::string limitation{};          ///< what it cannot see, and how to allow it
 };
 
 } // namespace tallymesh::tally::sync

@@ -41,24 +41,6 @@ foreign_key::action action_named(std::string_view rule) {
                                  : none;
 }
 
-result<std::vector<text_row>> rows_of(database::session& session, const std::string& query) {
-  std::vector<text_row> rows;
-  TALLYMESH_CHECK(session.execute(query, [&](database::session::row row) {
-    auto& texts = rows.emplace_back();
-    for (const auto& content : row)
-      texts.emplace_back(content.value_or(""));
-  }));
-  return rows;
-}
-
-result<std::vector<std::string>> first_column_of(database::session& session,
-                                                 const std::string& query) {
-  std::vector<std::string> texts;
-  TALLYMESH_CHECK(session.execute(
-      query, [&](database::session::row row) { texts.emplace_back(row[0].value_or("")); }));
-  return texts;
-}
-
 const local_column* local_table::find(std::string_view column) const {
   const auto found = std::ranges::find(columns, column, &local_column::name);
   return found == columns.end() ? nullptr : &*found;
@@ -69,6 +51,24 @@ result<std::unique_ptr<dialect>> dialect::open(database::session& session) {
   if (kind == database::product::postgresql) return postgresql_dialect(session);
   if (kind == database::product::sqlite) return sqlite_dialect();
   return mysql_dialect(session);
+}
+
+dialect::dialect(std::string_view folder, database_traits properties)
+    : sql_library(folder), traits(properties) {
+  for (const auto& name : service_tables)
+    define(name, name);
+}
+
+result<std::vector<std::string>> dialect::tables(database::session& session) const {
+  return first_column_of(session, fill("list_tables"));
+}
+
+statements dialect::atomically(const statements& work) const {
+  if (traits.commits_definitions) return work;
+  auto all = script("begin");
+  append(all, work);
+  all.push_back("commit");
+  return all;
 }
 
 std::string dialect::table(std::string_view name) const { return identifier(name); }
@@ -85,9 +85,9 @@ bool dialect::is_safe_in_script(std::string_view name) const {
 }
 
 std::string dialect::for_application(const std::string& statement) const {
-  auto all = words.enter_application;
+  auto all = script("enter_application");
   all.push_back(statement);
-  append(all, words.leave_application);
+  append(all, script("leave_application"));
   return join(all, std::identity(), "; ");
 }
 
@@ -122,26 +122,40 @@ result<void> dialect::load(database::session& session, const std::string& into,
 }
 
 std::string dialect::has_number(std::span<const std::uint64_t> numbers) const {
-  return "number in (" + join(numbers, [](auto number) { return std::to_string(number); })
-         + ")";
+  return fill("has_numbers", {{"numbers", number_list(numbers)}});
 }
 
 result<void> dialect::update_entries(database::session& session,
                                      std::span<const std::string> columns,
                                      std::span<const cell_row> rows) const {
-  return insert(session, outbox + " (" + join(columns, identifier) + ")", rows,
+  return insert(session, table("tally_outbox") + " (" + join(columns, identifier) + ")", rows,
                 on_duplicate(columns.first(1), columns.subspan(1)));
+}
+
+statements dialect::upsert(const std::string& sql_name, std::span<const std::string> columns,
+                           std::size_t key_columns, std::span<const cell_row> rows) const {
+  return inserts(sql_name + " (" + join(columns, identifier) + ")", rows,
+                 on_duplicate(columns.first(key_columns), columns.subspan(key_columns)));
+}
+
+statements dialect::inserts(const std::string& into, std::span<const cell_row> rows,
+                            const std::string& ending) const {
+  constexpr std::size_t usual_statement_bytes = 256 * 1024;
+  statements all;
+  while (!rows.empty()) {
+    auto& sql = all.emplace_back("insert into " + into + " values ");
+    for (; !rows.empty() && sql.size() < usual_statement_bytes; rows = rows.subspan(1))
+      sql += "(" + join(rows.front(), [&](const auto& cell) { return literal(cell); }) + "),";
+    sql.pop_back();
+    sql += ending;
+  }
+  return all;
 }
 
 result<void> dialect::insert(database::session& session, const std::string& into,
                              std::span<const cell_row> rows, const std::string& ending) const {
-  constexpr std::size_t usual_statement_bytes = 256 * 1024;
-  while (!rows.empty()) {
-    auto sql = "insert into " + into + " values ";
-    for (; !rows.empty() && sql.size() < usual_statement_bytes; rows = rows.subspan(1))
-      sql += "(" + join(rows.front(), [&](const auto& each) { return literal(each); }) + "),";
-    sql.pop_back();
-    TALLYMESH_CHECK(session.execute(sql + ending));
+  for (const auto& statement : inserts(into, rows, ending)) {
+    TALLYMESH_CHECK(session.execute(statement));
   }
   return {};
 }

@@ -66,53 +66,31 @@ bool has_word(std::string_view text, std::string_view word) {
   return false;
 }
 
-/// R5.2: a temporary table can take the name of the outbox, but cannot have a trigger. So the
-/// capture first inserts a row that the trigger of the real outbox refuses, with an error of
-/// its own.
-const std::string outbox_guard = "tally_outbox_guard";
-const std::string create_outbox_guard =
-    "create trigger " + outbox_guard
-    + " before insert on tally_outbox for each row\nif new.number = -1 then signal sqlstate "
-      "'45T01'; end if";
-const std::string outbox_probe = // insert_id would choose the number of the entry
-    "  if @@session.insert_id <> 0 then signal sqlstate '45000' set message_text = 'tally sync "
-    "cannot capture with insert_id'; end if;\n  begin\n    declare exit handler for sqlstate "
-    "'45T01' begin end;\n    declare continue handler for 1054 begin end;\n    insert into "
-    "tally_outbox (number, status) values (-1, '');\n    signal sqlstate '45000' set "
-    "message_text = 'tally_outbox is not the table of tally sync';\n  end;\n";
+/// `user`: NAME@HOST.
+std::string quoted_account(const std::string& user) {
+  const auto at = user.rfind('@');
+  return identifier(user.substr(0, at)) + "@" + identifier(user.substr(at + 1));
+}
 
 class mysql_sql final : public dialect {
 public:
-  /// `user`: quoted, and with its host.
-  mysql_sql(bool is_mariadb, std::string user)
-      : is_mariadb_(is_mariadb), user_(std::move(user)),
+  mysql_sql(database::product product, const std::string& user)
+      : dialect("mysql", {.product = product,
+                          .commits_definitions = true,
+                          .captures_cascades = false,
+                          .can_skip_foreign_keys = true}),
+        is_mariadb_(product == database::product::mariadb), user_(quoted_account(user)),
         // Other collations take "a" and "A", or "a" and "a ", for the same key.
-        exact_(is_mariadb ? " character set utf8mb4 collate utf8mb4_nopad_bin"
-                          : " character set utf8mb4 collate utf8mb4_0900_bin") {
-    const std::string repeatable = "set transaction isolation level repeatable read";
-    words = {.serial_key = "bigint auto_increment primary key",
-             .key_text = "varchar(640)",
-             .long_text = "longtext",
-             .created_at = "datetime(3) not null default (utc_timestamp(3))",
-             .table_options = " engine = InnoDB row_format = dynamic" + exact_,
-             .created_ms = "(timestampdiff(microsecond, '1970-01-01', created_at) div 1000)",
-             .now_ms = "(timestampdiff(microsecond, '1970-01-01', utc_timestamp(3)) div 1000)",
-             .begin = "begin",
-             .lock_for_update = " for update nowait",
-             .lock_for_delete = " for update nowait",
-             .lock_parent = " lock in share mode",
-             .begin_snapshot = {repeatable, "start transaction with consistent snapshot"},
-             .begin_load = {repeatable, "begin"},
-             .begin_applying = {"set @tally_applying = 1, foreign_key_checks = 1"},
-             .skip_foreign_keys = {"set foreign_key_checks = 0"},
-             .captured_here = "transaction_id like concat(connection_id(), ' %')",
-             .count_deletes = "show session status like 'Handler_delete'",
-             .limit_idleness = {"set wait_timeout = 60"},
-             .allow_idleness = {"set wait_timeout = default"},
-             .commits_definitions = true,
-             .captures_cascades = false,
-             .script_start = "set names utf8mb4;\nset sql_mode = "
-                             "'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES';\n"};
+        exact_(is_mariadb_ ? "character set utf8mb4 collate utf8mb4_nopad_bin"
+                           : "character set utf8mb4 collate utf8mb4_0900_bin"),
+        innodb_(is_mariadb_ ? "information_schema.innodb_sys_" : "information_schema.innodb_") {
+    define("user", user_);
+    define("exact_collation", exact_);
+    define("innodb", innodb_);
+    define("transaction_number",
+           is_mariadb_ ? fill("mariadb_transaction_number") : fill("mysql_transaction_number"));
+    define("grant_for_transaction_numbers",
+           is_mariadb_ ? "" : fill("grant_for_mysql_transactions"));
   }
 
   std::string row_json(const capture& source, const std::string& row) const override {
@@ -154,111 +132,54 @@ public:
   result<local_table> describe(database::session& session, const std::string& name,
                                lookup) const override {
     local_table found{name, table(name)};
-    const auto in_table = " where table_schema = database() and table_name = " + text(name);
-    TALLYMESH_TRY(
-        const auto columns,
-        rows_of(session,
-                "select column_name, column_type, data_type, column_comment, "
-                "coalesce(generation_expression, '') <> '', is_nullable, extra like '%on "
-                "update%', ordinal_position, character_set_name, column_default, extra like "
-                "'%auto_increment%' from information_schema.columns"
-                    + in_table + " order by ordinal_position"));
-    for (const auto& row : columns)
-      found.columns.push_back(
-          {.name = row[0],
-           .type = row[1] == "bigint(20)" ? "bigint" : row[1],
-           .kind = kind_in_mysql(row[2]),
-           .comment = row[3],
-           .is_generated = row[4] == "1",
-           .is_nullable = row[5] == "YES",
-           .updates_itself = row[6] == "1",
-           .position = row[7],
-           .charset = row[8],
-           .base_type = row[1],
-           .choices =
-               quoted_texts(row[2] == "enum" && row[1].find('\\') == row[1].npos ? row[1] : ""),
-           .default_sql = row[9],
-           .is_serial = row[10] == "1"});
-    TALLYMESH_CHECK(describe_indexes(session, in_table, found));
-    TALLYMESH_CHECK(describe_triggers(session, found));
-    TALLYMESH_TRY(
-        const auto tables,
-        rows_of(
-            session,
-            "select coalesce(engine, '') <> 'InnoDB' or create_options like '%partitioned%', "
-            "create_time, (select count(*) from information_schema.table_constraints"
-                + in_table + " and constraint_name = '" + derived_name(name)
-                + "'), table_comment from information_schema.tables" + in_table));
+    const sql_arguments arguments{{"table_name", text(name)},
+                                  {"table", found.sql_name},
+                                  {"mark", text(derived_name(name))},
+                                  {"innodb_name", innodb_name(name)}};
+    TALLYMESH_CHECK(describe_columns(session, arguments, found));
+    TALLYMESH_CHECK(describe_indexes(session, arguments, found));
+    TALLYMESH_CHECK(describe_triggers(session, arguments, found));
+    TALLYMESH_TRY(const auto tables, rows_of(session, fill("describe_table", arguments)));
     if (tables.empty()) return found;
-    found.has_mark = tables[0][2] == "1";
-    found.comment = tables[0][3];
-    found.is_foreign = tables[0][0] == "1"; // a view could run its creator's code
+    const auto& row = tables.front();
+    found.has_mark = row.is_true("has_mark");
+    found.comment = row["comment"];
+    found.is_foreign = row.is_true("is_unsupported"); // a view could run its creator's code
     if (found.is_foreign)
       found.failed_precondition = "it is not an InnoDB table without partitions";
     if (found.triggers.empty()) return found;
-    // TRUNCATE without foreign_key_checks changes the id, which only some users may see.
-    const auto ids = rows_of(session, "select table_id from " + innodb_catalog("tables")
-                                          + " where name = " + innodb_name(name));
-    found.fingerprint += tables[0][1] + (ids && !ids->empty() ? ids->front()[0] : "");
-    TALLYMESH_TRY(const auto first_row,
-                  rows_of(session, "select 1 from " + found.sql_name + " limit 1"));
+    // Only some users may see the id.
+    const auto ids = first_column_of(session, fill("innodb_table_id", arguments));
+    found.fingerprint += row["created"] + (ids && !ids->empty() ? ids->front() : "");
+    TALLYMESH_TRY(const auto first_row, rows_of(session, fill("has_rows", arguments)));
     found.is_empty = first_row.empty();
     return found;
   }
 
-  result<std::vector<std::string>> tables(database::session& session) const override {
-    return first_column_of(
-        session, "select table_name from information_schema.tables where table_schema = "
-                 "database() and table_type in ('BASE TABLE', 'SYSTEM VERSIONED') order by 1");
+  result<key_generator> generator_of(database::session& session,
+                                     const local_column&) const override {
+    TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_sequence")));
+    return key_generator{std::stoll(rows.at(0)["increment"]),
+                         std::stoll(rows.at(0)["first_value"])};
   }
 
   result<std::vector<foreign_key>> foreign_keys(database::session& session) const override {
-    TALLYMESH_TRY(const auto rules,
-                  rows_of(session,
-                          "select constraint_schema, constraint_name, delete_rule, update_rule "
-                          "from information_schema.referential_constraints"));
-    TALLYMESH_TRY(
-        auto rows,
-        rows_of(session,
-                "select ordinal_position, constraint_name, table_schema, table_name, "
-                "referenced_table_schema, referenced_table_name, column_name, "
-                "referenced_column_name, database() from information_schema.key_column_usage "
-                "where referenced_table_name is not null and database() in (table_schema, "
-                "referenced_table_schema) and table_name not like '%use_delete_not_truncate' "
-                "order by table_schema, table_name, constraint_name, ordinal_position"));
-    std::set<std::pair<std::string, std::string>> visible_tables;
+    TALLYMESH_TRY(const auto rules, rows_of(session, fill("foreign_key_rules")));
+    TALLYMESH_TRY(auto rows, rows_of(session, fill("foreign_keys")));
+    std::set<std::string> visible_tables;
     for (const auto& row : rows)
-      visible_tables.insert({row[2], row[3]});
+      visible_tables.insert(child_in(row));
     TALLYMESH_TRY(auto other_rows, keys_from_other_databases(session));
     for (auto& row : other_rows)
-      if (!visible_tables.contains({row[2], row[3]})) rows.push_back(std::move(row));
+      if (!visible_tables.contains(child_in(row))) rows.push_back(std::move(row));
     std::vector<foreign_key> keys;
     for (const auto& row : rows) {
-      const auto sql_name = [&](const std::string& schema, const std::string& name) {
-        return (schema == row[8] ? "" : identifier(schema) + ".") + identifier(name);
-      };
-      if (row[0] == "1") {
-        const auto child = sql_name(row[2], row[3]), parent = sql_name(row[4], row[5]);
-        const auto rule = std::ranges::find_if(rules, [&](const text_row& known) {
-          return known[0] == row[2] && known[1] == row[1];
-        });
-        // MariaDB shows no rules of tables that the user may only read.
-        const bool is_known = rule != rules.end();
-        keys.push_back({row[1],
-                        child,
-                        parent,
-                        child,
-                        parent,
-                        row[2] == row[8] ? row[3] : "",
-                        {},
-                        is_known ? action_named((*rule)[2]) : foreign_key::action::other,
-                        !is_known || action_named((*rule)[3]) != foreign_key::action::none});
-        keys.back().on_update =
-            is_known ? action_named((*rule)[3]) : foreign_key::action::other;
-        if (!visible_tables.contains({row[2], row[3]}))
-          keys.back().read_child_grant = "grant select on " + child + " to " + user_;
+      if (row.number("place") == 1) {
+        auto& key = keys.emplace_back(key_in(row, rules));
+        if (!visible_tables.contains(key.child))
+          key.read_child_grant = "grant select on " + key.child + " to " + user_;
       }
-      keys.back().parts.push_back({row[6], row[7]});
+      keys.back().parts.push_back({row["child_column"], row["parent_column"]});
     }
     return keys;
   }
@@ -266,7 +187,7 @@ public:
   /// The catalog lists only tables to which the user has a right.
   result<session_rights> rights(database::session& session) const override {
     const auto is_forbidden = [&](const std::string& table) {
-      const auto probe = session.execute("select 1 from " + table + " limit 1");
+      const auto probe = session.execute(fill("has_rows", {{"table", table}}));
       return !probe && probe.error().code == errc::forbidden;
     };
     session_rights found;
@@ -274,25 +195,17 @@ public:
       found.failed_precondition =
           "foreign keys that refer to it could be invisible; grant SELECT on the "
           "whole database";
-    if (is_forbidden(innodb_catalog("foreign")))
+    if (is_forbidden(innodb_ + "foreign"))
       found.limitation = "foreign keys from other databases can be invisible; to check deletes "
                          "against them, run: grant process on *.* to "
                          + user_;
     return found;
   }
 
-  /// A replica has the time at which a trigger was created on its source. A dump has not.
   result<database_identity> identity(database::session& session) const override {
-    TALLYMESH_TRY(
-        const auto rows,
-        rows_of(
-            session,
-            "select database(), coalesce((select min(created) from information_schema.triggers "
-            "where trigger_schema = database() and left(trigger_name, 6) = 'tally_'), (select "
-            "create_time from information_schema.tables where table_schema = database() and "
-            "table_name = 'tally_state')), @@hostname, @@port, @@datadir"));
-    return database_identity{rows[0][0], rows[0][1],
-                             rows[0][2] + " " + rows[0][3] + " " + rows[0][4]};
+    TALLYMESH_TRY(const auto servers, rows_of(session, fill("describe_server")));
+    const auto& server = servers.at(0);
+    return database_identity{server["name"], server["lineage"], server["location"]};
   }
 
   /// An index key can have 3,072 bytes, and a row about 8,000 without its long values.
@@ -352,37 +265,23 @@ public:
   std::string definition(const local_column& column) const override {
     const bool has_collation =
         column.type.starts_with("varchar") || column.type == "mediumtext";
-    return identifier(column.name) + " " + column.type + (has_collation ? exact_ : "")
+    return identifier(column.name) + " " + column.type + (has_collation ? " " + exact_ : "")
            + (column.is_key ? " not null" : "")
            + (column.comment.empty() ? "" : " comment " + text(column.comment));
   }
-  std::string serial_definition(const local_column& column) const override {
-    return definition(column) + " auto_increment";
+
+  serial_plan plan_serial(const local_column& column, serial_range range) const override {
+    if (range.step == 1
+        || (column.generator.increment == range.step
+            && column.generator.position == range.offset))
+      return {};
+    return {"two organisations would get the same keys. Put these settings into the "
+            "server's configuration, and let the application connect again after: "
+            "set global auto_increment_increment = "
+            + std::to_string(range.step)
+            + ", global auto_increment_offset = " + std::to_string(range.offset)};
   }
 
-  /// The server has one range for all tables.
-  result<serial_plan> plan_serial(database::session& session, const local_column&,
-                                  serial_range range) const override {
-    if (range.step == 1) return serial_plan();
-    const text_row needed{std::to_string(range.step), std::to_string(range.offset)};
-    TALLYMESH_TRY(
-        const auto rows,
-        rows_of(session,
-                "select @@global.auto_increment_increment, @@global.auto_increment_offset"));
-    if (rows.at(0) == needed) return serial_plan();
-    return serial_plan{"two organisations would get the same keys. Put these settings into the "
-                       "server's configuration, and let the application connect again after: "
-                       "set global auto_increment_increment = "
-                       + needed[0] + ", global auto_increment_offset = " + needed[1]};
-  }
-
-  statements comment(const local_table& on_table, const local_column& column) const override {
-    return {"alter table " + on_table.sql_name + " modify " + definition(column)};
-  }
-  statements comment_table(const local_table& on_table,
-                           const std::string& label) const override {
-    return {"alter table " + on_table.sql_name + " comment " + text(label)};
-  }
   std::string index_part(const local_column& column) const override {
     constexpr int max_part = 64;
     const bool is_long =
@@ -402,101 +301,65 @@ public:
     return "delimiter //\ncreate definer = " + user_ + statement.substr(create.size())
            + "//\ndelimiter ;\n";
   }
-  statements trigger_grants(const local_table& table) const override {
-    statements all{"grant select, trigger on " + table.sql_name + " to " + user_,
-                   "grant select, insert, update, trigger on tally_outbox to " + user_};
-    if (!is_mariadb_)
-      all.push_back("grant select on performance_schema.events_transactions_current to "
-                    + user_);
-    return all;
-  }
   bool is_safe_in_script(std::string_view name) const override {
     return dialect::is_safe_in_script(name) && name.find('\\') == name.npos;
   }
 
   trigger_set triggers(const capture& source) const override {
-    const auto new_row = row_json(source, "new"), old_row = row_json(source, "old");
-    const auto ignored = ignored_update(source);
-    const std::map<std::string, std::string> cascades{{"insert", ""},
-                                                      {"update", stage_cascades(source, false)},
-                                                      {"delete", stage_cascades(source, true)}};
-    const auto stem = trigger_name(
-        source.table.name, source.target + new_row + transaction_id(source) + outbox_probe
-                               + ignored + cascades.at("update") + cascades.at("delete"));
-    trigger_set all;
-    const auto add = [&](const std::string& action, const std::string& arguments,
-                         const std::string& expect) {
-      const auto insert = [&](const std::string& values) {
-        return "insert into tally_outbox (" + captured_columns + ") values ("
-               + text(source.table.name) + ", " + text(source.target) + ", '" + action + "', "
-               + values + ");\n";
-      };
-      const auto& staging = cascades.at(action);
-      if (!staging.empty())
-        all.create.push_back(
-            "create trigger " + all.names.emplace_back(stem + "_before_" + action) + " before "
-            + action + " on " + source.table.sql_name
-            + " for each row begin\n  declare exit handler for 1054, 1146\n    "
-            + insert("null, null, null, 0") + staging + "end");
-      all.names.push_back(stem + "_" + action);
-      // If a column is gone (1054), the application goes on, and the outbox shows the loss.
-      all.create.push_back(
-          "create trigger " + all.names.back() + " after " + action + " on "
-          + source.table.sql_name
-          + " for each row capture: begin\n  declare new_row, old_row longtext" + exact_
-          + ";\n  declare exit handler for 1054\n    " + insert("null, null, null, 0")
-          + outbox_probe + "  set new_row = " + arguments + ";\n  set old_row = " + expect
-          + ";\n  if not (new_row <=> old_row) then\n" + (action == "update" ? ignored : "")
-          + transaction_id(source) + "    "
-          + insert("new_row, old_row, concat(connection_id(), ' ', @tally_transaction), "
-                   "@tally_split")
-          + "  end if;\n" + (staging.empty() ? "" : release_staged(source)) + "end");
+    const auto new_json = row_json(source, "new"), old_json = row_json(source, "old");
+    struct definition {
+      std::string timing, action, body;
     };
-    add("insert", new_row, "null");
-    add("update", new_row, old_row);
-    add("delete", "null", old_row);
+    std::vector<definition> definitions;
+    for (const std::string action : {"insert", "update", "delete"}) {
+      auto arguments = trigger_arguments(source);
+      arguments.insert(arguments.end(), {{"action", text(action)},
+                                         {"new_json", action == "delete" ? "null" : new_json},
+                                         {"old_json", action == "insert" ? "null" : old_json}});
+      const auto staging =
+          action == "insert" ? "" : staging_body(source, action == "delete", arguments);
+      if (!staging.empty()) definitions.push_back({"before", action, staging});
+      if (staging.empty()) arguments.emplace_back("release_staged", "");
+      arguments.emplace_back("check_ignored_update",
+                             action == "update" ? check_ignored_update(source) : "");
+      definitions.push_back({"after", action, fill("capture_body", arguments)});
+    }
+    const auto stem = trigger_name(source.table.name, join(definitions, &definition::body));
+    trigger_set all;
+    for (const auto& [timing, action, body] : definitions) {
+      all.names.push_back(stem + (timing == "before" ? "_before_" : "_") + action);
+      all.create.push_back(fill("create_capture_trigger", {{"trigger", all.names.back()},
+                                                           {"event", timing + " " + action},
+                                                           {"table", source.table.sql_name},
+                                                           {"body", body}}));
+    }
     return all;
   }
 
-  /// TRUNCATE fires no trigger. An empty table that refers to this one makes it fail.
   statements replace_triggers(const local_table& present,
                               const trigger_set& required) const override {
-    const auto on = table(present.name);
     const auto guard = derived_name(present.name) + "_use_delete_not_truncate";
-    statements all{"drop table if exists " + guard};
-    if (!required.names.empty() && !present.key.empty()) {
-      const auto columns = join(present.key, identifier);
-      all.push_back("create table " + guard + " engine = InnoDB select " + columns + " from "
-                    + on + " where false");
-      all.push_back("alter table " + guard + " add foreign key (" + columns + ") references "
-                    + on + " (" + columns + ")");
-    }
+    const sql_arguments arguments{{"table", table(present.name)},
+                                  {"guard", guard},
+                                  {"columns", join(present.key, identifier)}};
+    statements all{fill("drop_table", {{"table", guard}})};
+    if (!required.names.empty() && !present.key.empty())
+      append(all, script("create_truncate_guard", arguments));
+    const auto drop = [&](const std::string& name) {
+      all.push_back(fill("drop_trigger", {{"trigger", identifier(name)}}));
+    };
     for (const auto& name : present.all_triggers)
-      if (std::ranges::count(present.triggers, name) == 0)
-        all.push_back("drop trigger " + identifier(name));
+      if (std::ranges::count(present.triggers, name) == 0) drop(name);
     if (present.columns.empty()) return all;
-    all.push_back("lock tables " + on + " write"
-                  + (required.names.empty() ? "" : ", tally_outbox write"));
-    if (!required.names.empty())
-      append(all, {"drop trigger if exists " + outbox_guard, create_outbox_guard});
-    for (const auto& name : present.triggers)
-      all.push_back("drop trigger " + identifier(name));
+    append(all, required.names.empty() ? script("lock_for_removal", arguments)
+                                       : script("lock_for_triggers", arguments));
+    std::ranges::for_each(present.triggers, drop);
     append(all, required.create);
-    all.push_back("unlock tables");
+    append(all, script("unlock_tables"));
     return all;
-  }
-
-  std::string triggers_version(const local_table& table) const override {
-    return "select trigger_name, created from information_schema.triggers where "
-           "event_object_schema = database() and event_object_table = "
-           + text(table.name);
   }
 
 private:
-  /// One of InnoDB's own catalogs. They list all databases, and need the right PROCESS.
-  std::string innodb_catalog(const std::string& name) const {
-    return std::string("information_schema.innodb_") + (is_mariadb_ ? "sys_" : "") + name;
-  }
   /// "database/table" as InnoDB writes it. Only MariaDB can encode special characters in SQL.
   std::string innodb_name(const std::string& table) const {
     const auto encoded = [&](const std::string& name) {
@@ -505,7 +368,6 @@ private:
     return "concat(" + encoded("database()") + ", '/', " + encoded(text(table)) + ")";
   }
 
-  /// Foreign keys into this database from others, in the columns that `foreign_keys` reads.
   result<std::vector<text_row>> keys_from_other_databases(database::session& session) const {
     const auto part = [&](const std::string& name, const std::string& place) {
       const auto encoded = "substring_index(" + name + ", '/', " + place + ")";
@@ -513,162 +375,215 @@ private:
                  ? "convert(convert(binary " + encoded + " using filename) using utf8mb4)"
                  : encoded;
     };
-    auto rows =
-        rows_of(session, "select row_number() over (partition by id order by pos), "
-                         "substring_index(id, '/', -1), "
-                             + join(std::array{part("for_name", "1"), part("for_name", "-1"),
-                                               part("ref_name", "1"), part("ref_name", "-1")},
-                                    std::identity())
-                             + ", for_col_name, ref_col_name, database() from "
-                             + innodb_catalog("foreign") + " join "
-                             + innodb_catalog("foreign_cols") + " using (id) where locate("
-                             + innodb_name("") + ", ref_name) = 1 and locate(" + innodb_name("")
-                             + ", for_name) <> 1 order by id, pos");
+    auto rows = rows_of(session, fill("foreign_keys_from_other_databases",
+                                      {{"child_schema", part("for_name", "1")},
+                                       {"child", part("for_name", "-1")},
+                                       {"parent_schema", part("ref_name", "1")},
+                                       {"parent", part("ref_name", "-1")},
+                                       {"innodb_name", innodb_name("")}}));
     if (!rows && rows.error().code == errc::forbidden) return std::vector<text_row>();
     return rows;
   }
 
-  static result<void> describe_indexes(database::session& session, const std::string& in_table,
-                                       local_table& table) {
-    TALLYMESH_TRY(
-        const auto rows,
-        rows_of(session, "select seq_in_index, index_name, non_unique, column_name, index_type "
-                         "from information_schema.statistics"
-                             + in_table + " order by index_name, seq_in_index"));
+  /// `side`: "child" or "parent" of a foreign key.
+  static std::string table_in(const text_row& row, const std::string& side) {
+    const auto& schema = row[side + "_schema"];
+    return (schema == row["own_schema"] ? "" : identifier(schema) + ".")
+           + identifier(row[side]);
+  }
+  static std::string child_in(const text_row& row) { return table_in(row, "child"); }
+
+  /// MariaDB shows no rules of tables that the user may only read.
+  static foreign_key key_in(const text_row& row, const std::vector<text_row>& rules) {
+    const auto rule = std::ranges::find_if(rules, [&](const text_row& known) {
+      return known["child_schema"] == row["child_schema"] && known["name"] == row["name"];
+    });
+    const auto action = [&](std::string_view event) {
+      return rule == rules.end() ? foreign_key::action::other : action_named((*rule)[event]);
+    };
+    return {.name = row["name"],
+            .child = child_in(row),
+            .parent = table_in(row, "parent"),
+            .child_table = child_in(row),
+            .parent_table = table_in(row, "parent"),
+            .child_name = row["child_schema"] == row["own_schema"] ? row["child"] : "",
+            .on_delete = action("on_delete"),
+            .acts_on_update = action("on_update") != foreign_key::action::none,
+            .on_update = action("on_update")};
+  }
+
+  result<void> describe_columns(database::session& session, const sql_arguments& arguments,
+                                local_table& table) const {
+    TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_columns", arguments)));
     for (const auto& row : rows) {
-      const bool is_first = row[0] == "1";
-      if (is_first && row[1].starts_with("tally_")) table.indexes.push_back(row[1]);
-      if (row[1] == "PRIMARY") table.key.push_back(row[3]);
-      if (is_first) table.all_indexes.push_back({row[1], {}, row[2] == "0", row[4] == "BTREE"});
-      table.all_indexes.back().columns.push_back(row[3]);
-      if (row[2] != "0") continue;
-      (is_first ? table.unique_keys.emplace_back() : table.unique_keys.back())
-          .push_back(row[3]);
-      // An expression or a generated column can depend on any other.
-      const auto* part = table.find(row[3]);
-      for (auto& column : table.columns)
-        column.is_unique |= &column == part || part == nullptr || part->is_generated;
+      const auto& type = row["type"];
+      const bool has_plain_choices = row["type_name"] == "enum" && type.find('\\') == type.npos;
+      table.columns.push_back({.name = row["name"],
+                               .type = type == "bigint(20)" ? "bigint" : type,
+                               .kind = kind_in_mysql(row["type_name"]),
+                               .comment = row["comment"],
+                               .is_generated = row.is_true("is_generated"),
+                               .is_nullable = row.is_true("is_nullable"),
+                               .updates_itself = row.is_true("updates_itself"),
+                               .position = row["version"],
+                               .charset = row["charset"],
+                               .base_type = type,
+                               .choices = quoted_texts(has_plain_choices ? type : ""),
+                               .default_sql = row["default_sql"],
+                               .is_serial = row.is_true("is_serial")});
     }
     return {};
   }
 
-  result<void> describe_triggers(database::session& session, local_table& table) const {
-    const auto query = [&](const std::string& condition) {
-      return rows_of(session,
-                     "select trigger_name, created, action_timing = 'BEFORE' and "
-                     "event_manipulation = 'UPDATE', action_statement from "
-                     "information_schema.triggers where event_object_schema = database() and "
-                         + condition + " order by trigger_name");
-    };
-    TALLYMESH_TRY(const auto rows, query("event_object_table = " + text(table.name)));
+  result<void> describe_indexes(database::session& session, const sql_arguments& arguments,
+                                local_table& table) const {
+    TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_indexes", arguments)));
     for (const auto& row : rows) {
-      if (is_derived_name(row[0])) {
-        table.triggers.push_back(row[0]);
-        table.fingerprint += row[0] + row[1];
-        continue;
+      const auto &name = row["name"], &part = row["column_name"];
+      const bool is_first = row.number("place") == 1, is_unique = row.is_true("is_unique");
+      if (is_first && name.starts_with("tally_")) table.indexes.push_back(name);
+      if (name == "PRIMARY") table.key.push_back(part);
+      if (is_first) table.all_indexes.push_back({name, {}, is_unique, row.is_true("is_plain")});
+      table.all_indexes.back().columns.push_back(part);
+      if (!is_unique) continue;
+      (is_first ? table.unique_keys.emplace_back() : table.unique_keys.back()).push_back(part);
+      // An expression or a generated column can depend on any other.
+      const auto* indexed = table.find(part);
+      for (auto& column : table.columns)
+        column.is_unique |= &column == indexed || indexed == nullptr || indexed->is_generated;
+    }
+    return {};
+  }
+
+  result<void> describe_triggers(database::session& session, const sql_arguments& arguments,
+                                 local_table& table) const {
+    TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_triggers", arguments)));
+    for (const auto& row : rows) {
+      if (is_derived_name(row["name"])) {
+        table.triggers.push_back(row["name"]);
+        table.fingerprint += row["name"] + row["created"];
+      } else {
+        TALLYMESH_TRY(table.application_triggers.emplace_back(),
+                      application_trigger_in(session, row, table));
       }
-      auto& trigger = table.application_triggers.emplace_back(application_trigger{row[0]});
-      TALLYMESH_TRY(const auto others,
-                    rows_of(session, "select table_name from information_schema.tables where "
-                                     "table_schema = database() and locate(table_name, "
-                                         + text(row[3]) + ") > 0 and engine <> 'InnoDB'"));
-      for (const auto& other : others)
-        if (has_word(row[3], other[0]))
-          trigger.failed_precondition =
-              "names " + other[0]
-              + ", whose changes cannot be rolled back; convert that table to InnoDB";
-      for (const auto& column : table.columns)
-        if (row[2] == "1" && row[3].find("@tally_applying") == row[3].npos
-            && assigns(row[3], column.name))
-          trigger.overwritten.push_back(column.name);
     }
     table.all_triggers = table.triggers;
     if (table.name.starts_with("tally_")) return {};
-    TALLYMESH_TRY(const auto guards, query("event_object_table = 'tally_outbox'"));
+    TALLYMESH_TRY(
+        const auto guards,
+        rows_of(session, fill("describe_triggers", {{"table_name", text("tally_outbox")}})));
     if (guards.empty()) table.triggers.clear();
     if (!table.all_triggers.empty()) return {};
-    // This query opens all tables.
-    TALLYMESH_TRY(const auto strays,
-                  query("locate('" + derived_name(table.name) + "', trigger_name) = 1"));
-    for (const auto& row : strays)
-      table.all_triggers.push_back(row[0]);
+    TALLYMESH_TRY(table.all_triggers,
+                  first_column_of(session, fill("stray_triggers", arguments)));
     return {};
   }
 
-  /// A variable with the number of the last entry that is staged for a row of this table.
-  static std::string last_staged(const capture& root) {
-    return "@" + derived_name(root.table.name);
+  result<application_trigger> application_trigger_in(database::session& session,
+                                                     const text_row& row,
+                                                     const local_table& table) const {
+    const auto& body = row["body"];
+    application_trigger trigger{row["name"]};
+    TALLYMESH_TRY(
+        const auto others,
+        first_column_of(session, fill("tables_without_transactions", {{"body", text(body)}})));
+    for (const auto& other : others)
+      if (has_word(body, other))
+        trigger.failed_precondition =
+            "names " + other
+            + ", whose changes cannot be rolled back; convert that table to InnoDB";
+    for (const auto& column : table.columns)
+      if (row.is_true("is_before_update") && body.find("@tally_applying") == body.npos
+          && assigns(body, column.name))
+        trigger.overwritten.push_back(column.name);
+    return trigger;
   }
 
-  /// R7.6: the body of a trigger that writes entries for the rows that foreign keys are about
-  /// to change. IGNORE can still skip the row, so they count as discarded until its own trigger
-  /// fires. Meanwhile `height` has the negative number of the one before. Empty if there are
-  /// none.
-  std::string stage_cascades(const capture& root, bool is_delete) const {
+  /// What all parts of a table's triggers need.
+  sql_arguments trigger_arguments(const capture& source) const {
+    sql_arguments arguments{{"table_name", text(source.table.name)},
+                            {"target", text(source.target)},
+                            {"table", source.table.sql_name},
+                            {"last_staged", "@" + derived_name(source.table.name)}};
+    if (!source.is_atomic) arguments.emplace_back("transaction_number", "now(6)");
+    return arguments;
+  }
+
+  /// "tally_row.a = ROW.a and …"
+  static std::string has_key_of(const capture& source, const std::string& row) {
+    return join(
+        key_of(source),
+        [&](const auto& name) { return "tally_row." + name + " = " + row + "." + name; },
+        " and ");
+  }
+  static std::vector<std::string> key_of(const capture& source) {
+    std::vector<std::string> names;
+    for (const auto& column : source.columns)
+      if (column.is_key) names.push_back(identifier(column.name));
+    return names;
+  }
+
+  std::string check_ignored_update(const capture& source) const {
+    if (!is_mariadb_ || key_of(source).empty()) return {};
+    auto arguments = trigger_arguments(source);
+    arguments.insert(arguments.end(), {{"has_old_key", has_key_of(source, "old")},
+                                       {"row", row_json(source, "tally_row")}});
+    return fill("check_ignored_update", arguments);
+  }
+
+  /// R7.6. Empty if no foreign key changes a captured row.
+  std::string staging_body(const capture& root, bool is_delete, sql_arguments arguments) const {
     const auto paths = cascade_paths(root, is_delete);
     if (paths.empty()) return {};
     std::vector<const capture*> tables; // children before their parents
     for (auto path = paths.rbegin(); path != paths.rend(); ++path)
       if (std::ranges::count(tables, path->reached) == 0) tables.push_back(path->reached);
-    std::string body;
+    statements blocks;
     for (const auto* child : tables)
       for (const bool is_incomplete : {false, true}) {
         std::vector<cascade_path> ways;
         std::ranges::copy_if(paths, std::back_inserter(ways), [&](const auto& path) {
           return path.reached == child && path.is_incomplete == is_incomplete;
         });
-        if (!ways.empty())
-          body += stage_rows(root, *child,
-                             is_incomplete ? unreadable_rows(ways) : cascaded_rows(root, ways));
+        if (ways.empty()) continue;
+        blocks.push_back(
+            fill("stage_rows",
+                 {{"query", is_incomplete ? unreadable_rows(ways) : cascaded_rows(root, ways)},
+                  {"table_name", text(child->table.name)},
+                  {"target", text(child->target)},
+                  {"last_staged", "@" + derived_name(root.table.name)}}));
       }
+    arguments.emplace_back("stage_children", join(blocks, std::identity(), "\n    "));
+    arguments.emplace_back("cascades", is_delete ? "true" : changes_referenced_column(root));
+    return fill("staging_body", arguments);
+  }
+
+  static std::string changes_referenced_column(const capture& root) {
     std::vector<std::string> changes;
     for (const auto& key : root.foreign_keys)
       for (const auto& part : key.parts)
         if (key.parent_table == root.table.sql_name && key.acts_on_update)
           changes.push_back("not (binary old." + identifier(part.parent) + " <=> binary new."
                             + identifier(part.parent) + ")");
-    return "  set " + last_staged(root) + " = null;\n  if @@foreign_key_checks"
-           + (is_delete ? "" : " and (" + join(changes, std::identity(), " or ") + ")")
-           + " then\n" + transaction_id(root) + body + "  end if;\n";
+    return join(changes, std::identity(), " or ");
   }
 
-  /// `query`: for the new and the old row.
-  std::string stage_rows(const capture& root, const capture& child,
-                         const std::string& query) const {
-    const auto last = last_staged(root);
-    return "    staging: begin\n      declare tally_new, tally_old longtext" + exact_
-           + ";\n      declare tally_rows cursor for " + query
-           + ";\n      declare exit handler for not found begin end;\n      open tally_rows;\n "
-             "     loop\n        fetch tally_rows into tally_new, tally_old;\n        insert "
-             "into tally_outbox ("
-           + captured_columns + ", status, reason, height)\n        values ("
-           + text(child.table.name) + ", " + text(child.target)
-           + ", if(tally_new is null and tally_old is not null, 'delete', 'update'), "
-             "tally_new, tally_old, concat(connection_id(), ' ', @tally_transaction), "
-             "@tally_split, 'discarded', 'cascade', -"
-           + last + ");\n        set " + last
-           + " = last_insert_id();\n      end loop;\n    end;\n";
+  std::string unreadable_rows(const std::vector<cascade_path>& ways) const {
+    const auto exists = [](const auto& path) { return "exists (select 1" + path.source + ")"; };
+    return fill("unreadable_cascade", {{"condition", join(ways, exists, "\n        or ")}});
   }
 
-  /// One entry without rows, which the sender reports.
-  static std::string unreadable_rows(const std::vector<cascade_path>& ways) {
-    return "select null, null from dual where "
-           + join(
-               ways, [](const auto& path) { return "exists (select 1" + path.source + ")"; },
-               "\n        or ");
-  }
-
-  /// Each row once, with the effects of all ways that reach it.
   std::string cascaded_rows(const capture& root, const std::vector<cascade_path>& ways) const {
     const auto& child = *ways.front().reached;
-    std::vector<std::string> key, selects, effects, deleting{"false"};
-    for (const auto& column : child.columns)
-      if (column.is_key) key.push_back(identifier(column.name));
+    const auto key = key_of(child);
+    std::vector<std::string> selects, effects, deleting{"false"};
     for (const auto& path : ways) {
       const auto number = std::to_string(selects.size());
-      selects.push_back("(select " + number + " as tally_way, "
-                        + join(key, [&](const auto& name) { return path.alias + "." + name; })
-                        + path.source + " lock in share mode)");
+      selects.push_back(
+          fill("cascade_way",
+               {{"way", number},
+                {"key", join(key, [&](const auto& name) { return path.alias + "." + name; })},
+                {"source", path.source}}));
       effects.push_back("max(tally_way = " + number + ") as tally_" + number);
       if (path.deletes) deleting.push_back("tally_hit.tally_" + number);
     }
@@ -681,94 +596,37 @@ private:
                     + exact_text(column, assigned->second) + ", " + content + ")";
       return text(column.name) + ", " + content;
     };
-    const auto has_key_of = [&](const std::string& row) {
-      return join(
-          key, [&](const auto& name) { return "tally_row." + name + " = " + row + "." + name; },
-          " and ");
-    };
-    return "select if(" + join(deleting, std::identity(), " or ") + ", null, json_object("
-           + join(child.columns, new_member) + ")),\n        " + row_json(child, "tally_row")
-           + "\n        from (select " + join(key, std::identity()) + ", "
-           + join(effects, std::identity()) + " from ("
-           + join(selects, std::identity(), "\n          union all ") + ") tally_ways group by "
-           + join(key, std::identity()) + ") tally_hit\n        straight_join "
-           + child.table.sql_name + " tally_row on " + has_key_of("tally_hit")
-           + (child.table.sql_name == root.table.sql_name
-                  ? " where not (" + has_key_of("old") + ")"
-                  : "")
-           + " lock in share mode";
-  }
-
-  static std::string release_staged(const capture& root) {
-    const std::string last = last_staged(root),
-                      is_staged = " where number = tally_number and reason = 'cascade';\n";
-    return "  begin\n    declare tally_number, tally_next bigint default " + last
-           + ";\n    while tally_number is not null do\n      select -max(height) into "
-             "tally_next from tally_outbox"
-           + is_staged
-           + "      update tally_outbox set status = 'pending', reason = null, height = null"
-           + is_staged + "      set tally_number = tally_next;\n    end while;\n  end;\n";
-  }
-
-  /// MariaDB fires the trigger also for a row that UPDATE IGNORE skips. Its entry is given up,
-  /// and not left out, because a temporary table could hide the row from this query.
-  std::string ignored_update(const capture& source) const {
-    if (!is_mariadb_ || std::ranges::none_of(source.columns, &local_column::is_key)) return {};
-    std::vector<std::string> is_old;
-    for (const auto& column : source.columns)
-      if (column.is_key)
-        is_old.push_back("tally_row." + identifier(column.name) + " = old."
-                         + identifier(column.name));
-    return "    if exists (select 1 from " + source.table.sql_name + " tally_row where "
-           + join(is_old, std::identity(), " and ") + "\n        and binary "
-           + row_json(source, "tally_row")
-           + " = binary old_row lock in share mode) then\n      insert into tally_outbox ("
-           + captured_columns + ", decision)\n      values (" + text(source.table.name) + ", "
-           + text(source.target)
-           + ", 'update', new_row, old_row, concat(connection_id(), ' ignored'), 1, "
-             "'discard');\n      leave capture;\n    end if;\n";
-  }
-
-  /// Sets @tally_transaction. MariaDB has no number for a transaction, but counts their ends.
-  /// Reading the counters is slow, so it happens once for each statement. If MySQL does not
-  /// tell the number (1142), the entries are marked as not atomic.
-  std::string transaction_id(const capture& source) const {
-    const std::string number =
-        !source.is_atomic ? "now(6)"
-        : is_mariadb_
-            ? "if(@@in_transaction = 0, now(6), (select sum(variable_value) from "
-              "information_schema.session_status\n          where variable_name in "
-              "('COM_BEGIN', 'COM_COMMIT', 'COM_ROLLBACK', 'COM_XA_START')))"
-            : "(select event_id from performance_schema.events_transactions_current\n          "
-              "where thread_id = ps_current_thread_id() and state = 'ACTIVE')";
-    return "    if not (@tally_statement <=> now(6)) then begin\n      declare continue "
-           "handler for 1142 begin end;\n      set @tally_statement = now(6), @tally_session = "
-           "coalesce(@tally_session, uuid()), @tally_number = null;\n      set @tally_number = "
-           + number
-           + ";\n      set @tally_split = (@tally_number is null),\n        @tally_transaction "
-             "= concat(@tally_session, ' ', coalesce(@tally_number, now(6)));\n    end; end "
-             "if;\n";
+    const bool has_root = child.table.sql_name == root.table.sql_name;
+    return fill("cascaded_rows",
+                {{"is_deleted", join(deleting, std::identity(), " or ")},
+                 {"new_json", "json_object(" + join(child.columns, new_member) + ")"},
+                 {"old_json", row_json(child, "tally_row")},
+                 {"key", join(key, std::identity())},
+                 {"effects", join(effects, std::identity())},
+                 {"ways", join(selects, std::identity(), "\n          union all ")},
+                 {"table", child.table.sql_name},
+                 {"is_hit", has_key_of(child, "tally_hit")},
+                 {"is_root", has_root ? has_key_of(child, "old") : "false"}});
   }
 
   const bool is_mariadb_;
-  const std::string user_;
-  const std::string exact_;
+  const std::string user_; ///< quoted
+  const std::string exact_, innodb_;
 };
 
 } // namespace
 
+std::unique_ptr<dialect> mysql_dialect(database::product product, const std::string& user) {
+  return std::make_unique<mysql_sql>(product, user);
+}
+
 result<std::unique_ptr<dialect>> mysql_dialect(database::session& session) {
-  TALLYMESH_TRY(
-      const auto rows,
-      rows_of(session, "select current_user(), @@log_bin and @@binlog_format = 'STATEMENT'"));
-  if (rows[0][1] == "1") // InnoDB refuses such writes at the isolation level READ COMMITTED
+  TALLYMESH_TRY(const auto users, rows_of(session, sql_library("mysql").fill("describe_user")));
+  // InnoDB refuses such writes at the isolation level READ COMMITTED.
+  if (users.at(0).is_true("logs_statements"))
     return make_error(errc::bad_config,
                       "the server has binlog_format = STATEMENT; set it to ROW or MIXED");
-  const auto& user = rows[0][0];
-  const auto at = user.rfind('@');
-  return std::unique_ptr<dialect>(std::make_unique<mysql_sql>(
-      session.kind() == database::product::mariadb,
-      identifier(user.substr(0, at)) + "@" + identifier(user.substr(at + 1))));
+  return mysql_dialect(session.kind(), users.at(0)["user_name"]);
 }
 
 } // namespace tallymesh::tally::sync

@@ -67,28 +67,9 @@ std::string without_rollback(std::string trigger) {
 
 class sqlite_sql final : public dialect {
 public:
-  sqlite_sql() {
-    words = {.serial_key = "integer primary key autoincrement",
-             .key_text = "text",
-             .long_text = "text",
-             .created_at = "text not null default (strftime('%Y-%m-%d %H:%M:%f', 'now'))",
-             .created_ms =
-                 "cast(round((julianday(created_at) - 2440587.5) * 86400000) as integer)",
-             .now_ms = "cast(round((julianday('now') - 2440587.5) * 86400000) as integer)",
-             .begin = "begin immediate",
-             .begin_snapshot = {"begin"},
-             .begin_load = {"begin immediate"},
-             .captured_here = "true", // nobody else can write
-             .keys_version = "pragma schema_version",
-             .count_deletes = "select '', deletes from temp.tally_counter",
-             // Otherwise each look at the outbox could make a write of the application fail.
-             .prepare = {"pragma journal_mode = wal",
-                         "create table if not exists tally_replaced (local_table, old_row, k0, "
-                         "k1, k2, k3, k4, k5, k6, k7)"},
-             .clean_up = {"drop table if exists tally_replaced"},
-             .forget_values = {"delete from tally_replaced"},
-             .knows_transactions = false};
-    static_assert(contracts::max_key_fields == 8);
+  sqlite_sql()
+      : dialect("sqlite", {.product = database::product::sqlite, .knows_transactions = false}) {
+    static_assert(contracts::max_key_fields == 8); // the columns of tally_replaced
   }
 
   std::string quoted(std::string_view content) const override {
@@ -96,15 +77,11 @@ public:
     return "cast(" + bytes(to_hex(as_bytes(content))) + " as text)";
   }
 
-  /// json_object takes at most 63 columns, no bytes, and only 15 digits of a float.
   std::string row_json(const capture& source, const std::string& row) const override {
     const auto member = [&](const local_column& column) {
-      const auto value = row + "." + identifier(column.name);
-      return text(tallymesh::text::json_quoted(column.name) + ":") + " || case typeof(" + value
-             + ") when 'text' then json_quote(" + value + " || '') when 'integer' then " + value
-             + "\n    when 'real' then '{\"float\":\"' || quote(" + value
-             + ") || '\"}' when 'blob' then '{\"hex\":\"' || hex(" + value
-             + ") || '\"}' else 'null' end";
+      return fill("json_member",
+                  {{"label", text(tallymesh::text::json_quoted(column.name) + ":")},
+                   {"value", row + "." + identifier(column.name)}});
     };
     return "('{' || " + join(source.columns, member, "\n    || ',' || ") + " || '}')";
   }
@@ -113,118 +90,63 @@ public:
     return row + "." + identifier(column.name) + " collate binary";
   }
   std::string tagged_value(const local_column& column) const override {
-    const auto value = identifier(column.name);
-    return "case typeof(" + value + ") when 'text' then 't' || " + value
-           + " when 'blob' then 'x' || hex(" + value
-           + ") when 'null' then null else 'n' || replace(quote(" + value
-           + "), 'Inf', '9e999') end";
+    return fill("tagged_value", {{"value", identifier(column.name)}});
   }
 
   result<local_table> describe(database::session& session, const std::string& name,
                                lookup) const override {
     local_table found{name, table(name)};
-    const auto info = " from pragma_table_xinfo(" + text(name) + ")";
-    TALLYMESH_TRY(
-        const auto columns,
-        rows_of(session, "select c.name, lower(c.type), hidden > 1, exists (select 1 from "
-                         "sqlite_master where type = 'view' and instr(lower(sql), "
-                         "lower(c.name)) and instr(lower(sql), lower("
-                             + text(name) + "))), not \"notnull\", cid, dflt_value" + info
-                             + " c"));
+    const sql_arguments arguments{{"table_name", text(name)},
+                                  {"mark", text(derived_name(name))}};
+    TALLYMESH_TRY(const auto columns, rows_of(session, fill("describe_columns", arguments)));
     for (const auto& row : columns)
-      found.columns.push_back({.name = row[0],
-                               .type = row[1],
+      found.columns.push_back({.name = row["name"],
+                               .type = row["type"],
                                .kind = column_kind::dynamic,
-                               .is_generated = row[2] == "1",
-                               .is_in_view = row[3] == "1",
-                               .is_nullable = row[4] == "1",
-                               .position = row[5],
-                               .base_type = row[1],
-                               .default_sql = row[6]});
-    TALLYMESH_TRY(const auto key,
-                  rows_of(session, "select name" + info + " where pk > 0 order by pk"));
-    for (const auto& row : key)
-      found.key.push_back(row[0]);
-    TALLYMESH_CHECK(describe_unique_keys(session, found));
-    TALLYMESH_TRY(
-        const auto indexes,
-        rows_of(session,
-                "select seqno, i.name, \"unique\", partial, c.name from pragma_index_list("
-                    + text(name) + ") i, pragma_index_info(i.name) c order by i.name, seqno"));
+                               .is_generated = row.is_true("is_generated"),
+                               .is_in_view = row.is_true("is_in_view"),
+                               .is_nullable = row.is_true("is_nullable"),
+                               .position = row["version"],
+                               .base_type = row["type"],
+                               .default_sql = row["default_sql"]});
+    TALLYMESH_TRY(found.key, first_column_of(session, fill("primary_key", arguments)));
+    TALLYMESH_CHECK(describe_unique_keys(session, arguments, found));
+    TALLYMESH_TRY(const auto indexes, rows_of(session, fill("describe_indexes", arguments)));
     for (const auto& row : indexes) {
-      if (row[0] == "0")
-        found.all_indexes.push_back({row[1], {}, row[2] == "1", row[3] != "1"});
-      found.all_indexes.back().columns.push_back(row[4]);
+      if (row.number("place") == 1)
+        found.all_indexes.push_back(
+            {row["name"], {}, row.is_true("is_unique"), row.is_true("is_plain")});
+      found.all_indexes.back().columns.push_back(row["column_name"]);
     }
-    TALLYMESH_TRY(
-        const auto objects,
-        rows_of(session, "select type, name, tbl_name = " + text(name)
-                             + " collate nocase as is_here, sql like 'create virtual%', sql, "
-                               "exists (select 1 from sqlite_master v where v.sql like 'create "
-                               "virtual%' and instr(lower(m.sql), lower(v.name))) from "
-                               "sqlite_master m where is_here or name glob '"
-                             + derived_name(name) + "*' order by rowid"));
-    for (const auto& row : objects) {
-      const auto &type = row[0], &object = row[1];
-      const bool is_ours = is_derived_name(object);
-      if (type == "table") found.sql_name = table(object);
-      if (type == "view" || row[3] == "1")
-        found.failed_precondition =
-            "it is a view or a virtual table; capture the tables themselves";
-      // Only where it is needed, because it also overrides the statements in triggers.
-      if (type == "table" && to_lower(row[4]).find("conflict") != row[4].npos)
-        found.conflict_clause = " or abort";
-      if (type == "table") found.has_mark = row[4].find(derived_name(name)) != row[4].npos;
-      if (type == "index" && object.starts_with("tally_")) found.indexes.push_back(object);
-      if (type != "trigger") continue;
-      if (is_ours) found.all_triggers.push_back(object);
-      if (is_ours && row[2] == "1") found.triggers.push_back(object);
-      if (is_ours) continue;
-      // A full-text index that misses a change is corrupt.
-      found.application_triggers.push_back({object, row[5] == "1", {}, {}, row[4]});
-      // The newest trigger fires first, and ours must see a row before others change it again.
-      found.triggers.clear();
-    }
+    TALLYMESH_TRY(const auto objects, rows_of(session, fill("describe_objects", arguments)));
+    for (const auto& row : objects)
+      describe_object(row, found);
     // Nothing else shows that a trigger was missing for a moment.
-    TALLYMESH_TRY(const auto version, rows_of(session, "pragma schema_version"));
-    found.fingerprint = version[0][0];
+    TALLYMESH_TRY(const auto version, first_column_of(session, fill("keys_version")));
+    found.fingerprint = version.at(0);
     return found;
   }
 
-  result<std::vector<std::string>> tables(database::session& session) const override {
-    return first_column_of(session,
-                           "select name from pragma_table_list where schema = 'main' and type "
-                           "= 'table' and name not glob 'sqlite_*' order by 1");
+  result<key_generator> generator_of(database::session&, const local_column&) const override {
+    return key_generator();
   }
 
   result<std::vector<foreign_key>> foreign_keys(database::session& session) const override {
-    TALLYMESH_TRY(
-        const auto rows,
-        rows_of(
-            session,
-            "select seq, c.name, p.name, (select name from pragma_table_xinfo(c.name) where "
-            "name = \"from\" collate nocase), (select name from pragma_table_xinfo(p.name) "
-            "where name = \"to\" collate nocase or \"to\" is null and pk = seq + 1), "
-            "on_delete, (select upper(type) from pragma_table_xinfo(c.name) where name = "
-            "\"from\" collate nocase) is (select upper(type) from pragma_table_xinfo(p.name) "
-            "where name = \"to\" collate nocase or \"to\" is null and pk = seq + 1) from "
-            "sqlite_master c, pragma_foreign_key_list(c.name) k, sqlite_master p where c.type "
-            "= 'table' and p.type = 'table' and p.name = k.\"table\" collate nocase order by "
-            "c.name, k.id, seq"));
+    TALLYMESH_TRY(const auto rows, rows_of(session, fill("foreign_keys")));
     std::vector<foreign_key> keys;
     for (const auto& row : rows) {
-      const auto child = table(row[1]), parent = table(row[2]);
-      if (row[0] == "0")
-        keys.push_back({row[1] + "." + row[3],
-                        child,
-                        parent,
-                        child,
-                        parent,
-                        row[1],
-                        {},
-                        action_named(row[5])});
+      const auto child = table(row["child"]), parent = table(row["parent"]);
+      if (row.number("place") == 1)
+        keys.push_back({.name = row["child"] + "." + row["child_column"],
+                        .child = child,
+                        .parent = parent,
+                        .child_table = child,
+                        .parent_table = parent,
+                        .child_name = row["child"],
+                        .on_delete = action_named(row["on_delete"])});
       // With the plus sign, the value is converted as for the parent's column.
-      keys.back().parts.push_back({row[3], row[4], row[6] == "1" ? "=" : "= +"});
+      keys.back().parts.push_back({row["child_column"], row["parent_column"],
+                                   row.is_true("has_same_type") ? "=" : "= +"});
     }
     // SQLite takes a reference to a column that does not exist.
     std::erase_if(keys, [](const foreign_key& key) {
@@ -238,12 +160,10 @@ public:
   }
 
   result<database_identity> identity(database::session& session) const override {
-    TALLYMESH_TRY(
-        const auto files,
-        rows_of(session, "select file from pragma_database_list where name = 'main'"));
+    TALLYMESH_TRY(const auto paths, first_column_of(session, fill("database_file")));
     struct stat file {};
-    const bool exists = ::stat(files[0][0].c_str(), &file) == 0;
-    return database_identity{files[0][0], exists ? std::to_string(file.st_ino) : "", {}};
+    const bool exists = ::stat(paths.at(0).c_str(), &file) == 0;
+    return database_identity{paths.at(0), exists ? std::to_string(file.st_ino) : "", {}};
   }
 
   /// A decimal is a text, because SQLite's other numbers are floats.
@@ -262,166 +182,149 @@ public:
     return identifier(column.name) + " " + column.type + (column.is_key ? " not null" : "")
            + (column.comment.empty() ? "" : " /* " + column.comment + " */");
   }
-  /// An integer that is the primary key is the rowid.
-  std::string serial_definition(const local_column& column) const override {
-    return definition(column);
+
+  serial_plan plan_serial(const local_column&, serial_range range) const override {
+    if (range.step == 1) return {};
+    return {"SQLite cannot generate keys in a range, so two organisations would get "
+            "the same ones. Let only one of them write; or, if the application "
+            "chooses keys that no other has, remove `serial` from the contract"};
   }
 
-  result<serial_plan> plan_serial(database::session&, const local_column&,
-                                  serial_range range) const override {
-    if (range.step == 1) return serial_plan();
-    return serial_plan{"SQLite cannot generate keys in a range, so two organisations would get "
-                       "the same ones. Let only one of them write; or, if the application "
-                       "chooses keys that no other has, remove `serial` from the contract"};
-  }
-
-  statements comment(const local_table&, const local_column&) const override { return {}; }
-  statements comment_table(const local_table&, const std::string&) const override { return {}; }
   std::string drop_index(const local_table&, const std::string& name) const override {
     return "drop index " + identifier(name);
   }
 
-  /// REPLACE fires no trigger for the rows that it removes. So tally_replaced gets all that it
-  /// could remove, before each insert and update.
   trigger_set triggers(const capture& source) const override {
-    if (std::ranges::none_of(source.columns, &local_column::is_key))
-      return keyless_triggers(source);
-    const auto &on = source.table.sql_name, name = text(source.table.name);
-    std::vector<std::string> key, noted_key;
-    for (const auto& column : source.columns)
-      if (column.is_key) {
-        noted_key.push_back("k" + std::to_string(key.size()));
-        key.push_back(identifier(column.name));
-      }
-    const auto key_in = [&](const std::string& row) {
-      return join(key, [&](const auto& column) { return row + "." + column; });
-    };
-    const auto is_noted = [&](const std::string& row) {
-      return "(" + key_in(row) + ") is ("
-             + join(noted_key, [](const auto& column) { return "tally_replaced." + column; })
-             + ")";
-    };
-    const auto noted = " from tally_replaced where local_table = " + name,
-               forget = "  delete" + noted + ";\n";
-    const auto note = forget + "  insert into tally_replaced (local_table, old_row, "
-                      + join(noted_key, std::identity()) + ")\n  select " + name + ", "
-                      + row_json(source, "tally_row") + ", " + key_in("tally_row") + " from "
-                      + on + " tally_row\n  where ("
-                      + (source.table.conflicts.empty()
-                             ? "(" + key_in("tally_row") + ") = (" + key_in("new") + ")"
-                             : join(source.table.conflicts, std::identity(), " or "))
-                      + ")";
-    const auto insert = std::bind_front(&sqlite_sql::insert_entries, this, source);
-    const auto is_gone =
-        "not exists (select 1 from " + on + " tally_row where " + is_noted("tally_row") + ")";
-    const auto delete_noted = [&](const std::string& condition) {
-      return insert("'delete'",
-                    "null as new_row, old_row" + noted + " and (" + condition + ")");
-    };
-    const auto new_row = row_json(source, "new") + " as new_row, ",
-               old_row = row_json(source, "old") + " as old_row";
-
-    const auto stem = trigger_name(source.table.name, source.target + note);
+    const bool has_key = std::ranges::any_of(source.columns, &local_column::is_key);
+    const auto definitions = has_key ? triggers_with_key(source) : triggers_without_key(source);
+    const auto stem =
+        trigger_name(source.table.name, join(definitions, &trigger_definition::body));
     trigger_set all;
-    const auto add = [&](const std::string& when, const std::string& action,
-                         const std::string& body) {
-      all.names.push_back(stem + "_" + when + "_" + action);
-      all.create.push_back("create trigger " + all.names.back() + " " + when + " " + action
-                           + " on " + on + " begin\n" + body + "end");
-    };
-    add("before", "insert", note + ";\n");
-    add("after", "insert",
-        delete_noted(is_gone)
-            + insert("case when old_row is null then 'insert' else 'update' end",
-                     new_row + "(select old_row" + noted + " and " + is_noted("new")
-                         + ") as old_row")
-            + forget);
-    add("before", "update",
-        note + " and (" + key_in("tally_row") + ") is not (" + key_in("old") + ");\n");
-    add("after", "update",
-        delete_noted(is_gone + " or " + is_noted("new")) + insert("'update'", new_row + old_row)
-            + forget);
-    add("after", "delete",
-        insert("'delete'", "null as new_row, " + old_row) + "  delete" + noted + " and "
-            + is_noted("old") + ";\n");
+    for (const auto& [timing, action, body] : definitions) {
+      all.names.push_back(stem + "_" + timing + "_" + action);
+      all.create.push_back(fill("create_capture_trigger", {{"trigger", all.names.back()},
+                                                           {"event", timing + " " + action},
+                                                           {"table", source.table.sql_name},
+                                                           {"body", body}}));
+    }
     return all;
   }
 
   statements replace_triggers(const local_table& present,
                               const trigger_set& required) const override {
-    statements all{words.begin};
+    statements all;
     for (const auto& name : present.all_triggers)
-      all.push_back("drop trigger " + identifier(name));
+      all.push_back(fill("drop_trigger", {{"trigger", identifier(name)}}));
     append(all, required.create);
-    all.push_back("commit");
-    return all;
+    return atomically(all);
   }
 
-  /// Temporary triggers fire although the session has switched the others off. Ours must then
-  /// fire too, and others count the rows that are deleted.
   result<statements>
   enable_triggers(database::session& session,
                   const std::vector<application_trigger>& triggers) const override {
     statements all;
     if (triggers.empty()) return all;
-    const auto add = [&](std::string_view definition) {
+    const auto add = [&](const std::string& definition) {
+      constexpr std::string_view start = "create trigger ";
       all.push_back(
-          "create temp trigger if not exists"
-          + std::string(definition.substr(std::string_view("create trigger").size())));
+          fill("create_temporary_trigger", {{"definition", definition.substr(start.size())}}));
     };
     for (const auto& trigger : triggers)
       add(without_rollback(trigger.definition));
-    TALLYMESH_TRY(
-        const auto ours,
-        rows_of(session, "select sql, name from sqlite_master where type = 'trigger'"));
-    for (const auto& row : ours)
-      if (is_derived_name(row[1])) add(row[0]);
-    all.push_back("create temp table if not exists tally_counter as select 0 as deletes");
-    TALLYMESH_TRY(const auto tables,
-                  rows_of(session,
-                          "select name from pragma_table_list where schema = 'main' and type = "
-                          "'table' and name <> 'tally_replaced' and name not glob 'sqlite_*'"));
-    for (const auto& row : tables)
-      add("create trigger " + derived_name(row[0]) + " after delete on " + table(row[0])
-          + " begin update tally_counter set deletes = deletes + 1; end");
+    TALLYMESH_TRY(const auto present, rows_of(session, fill("all_triggers")));
+    for (const auto& row : present)
+      if (is_derived_name(row["name"])) add(row["definition"]);
+    all.push_back(fill("create_delete_counter"));
+    TALLYMESH_TRY(const auto names, tables(session));
+    for (const auto& name : names)
+      if (name != "tally_replaced")
+        all.push_back(fill("count_deletes_of_table",
+                           {{"trigger", derived_name(name)}, {"table", table(name)}}));
     return all;
   }
 
 private:
-  trigger_set keyless_triggers(const capture& source) const {
-    const auto new_row = row_json(source, "new"), old_row = row_json(source, "old");
-    const auto stem = trigger_name(source.table.name, source.target + new_row);
-    trigger_set all;
-    for (const auto& [action, rows] : {std::pair("insert", new_row + " as new_row, null"),
-                                       {"update", new_row + " as new_row, " + old_row},
-                                       {"delete", "null as new_row, " + old_row}})
-      all.create.push_back("create trigger " + all.names.emplace_back(stem + "_after_" + action)
-                           + " after " + action + " on " + source.table.sql_name + " begin\n"
-                           + insert_entries(source, quoted(action), rows + " as old_row")
-                           + "end");
+  struct trigger_definition {
+    std::string timing, action, body;
+  };
+
+  std::vector<trigger_definition> triggers_with_key(const capture& source) const {
+    std::vector<std::string> key, key_columns;
+    for (const auto& column : source.columns)
+      if (column.is_key) {
+        key_columns.push_back("k" + std::to_string(key.size()));
+        key.push_back(identifier(column.name));
+      }
+    const auto in_row = [](const std::string& row, const std::vector<std::string>& names) {
+      return join(names, [&](const auto& name) { return row + "." + name; });
+    };
+    const auto& conflicts = source.table.conflicts;
+    const sql_arguments arguments{
+        {"table_name", text(source.table.name)},
+        {"target", text(source.target)},
+        {"table", source.table.sql_name},
+        {"row", row_json(source, "tally_row")},
+        {"new_json", row_json(source, "new")},
+        {"old_json", row_json(source, "old")},
+        {"key_columns", join(key_columns, std::identity())},
+        {"noted_key", in_row("tally_replaced", key_columns)},
+        {"row_key", in_row("tally_row", key)},
+        {"new_key", in_row("new", key)},
+        {"old_key", in_row("old", key)},
+        {"conflicts", conflicts.empty()
+                          ? "(" + in_row("tally_row", key) + ") = (" + in_row("new", key) + ")"
+                          : join(conflicts, std::identity(), " or ")}};
+    return {{"before", "insert", fill("before_insert", arguments)},
+            {"after", "insert", fill("after_insert", arguments)},
+            {"before", "update", fill("before_update", arguments)},
+            {"after", "update", fill("after_update", arguments)},
+            {"after", "delete", fill("after_delete", arguments)}};
+  }
+
+  std::vector<trigger_definition> triggers_without_key(const capture& source) const {
+    std::vector<trigger_definition> all;
+    for (const std::string action : {"insert", "update", "delete"})
+      all.push_back(
+          {"after", action,
+           fill("capture_change",
+                {{"table_name", text(source.table.name)},
+                 {"target", text(source.target)},
+                 {"new_json", action == "delete" ? "null" : row_json(source, "new")},
+                 {"old_json", action == "insert" ? "null" : row_json(source, "old")}})});
     return all;
   }
 
-  /// `rows`: the rest of a SELECT for new_row and old_row.
-  std::string insert_entries(const capture& source, const std::string& action,
-                             const std::string& rows) const {
-    return "  insert into tally_outbox (" + captured_columns + ")\n  select "
-           + text(source.table.name) + ", " + text(source.target) + ", " + action
-           + ", new_row, old_row, '~' || total_changes(), 0\n  from (select " + rows
-           + ") where new_row is not old_row;\n";
+  void describe_object(const text_row& row, local_table& found) const {
+    const auto &type = row["type"], &name = row["name"], &definition = row["definition"];
+    if (type == "view" || row.is_true("is_virtual"))
+      found.failed_precondition =
+          "it is a view or a virtual table; capture the tables themselves";
+    if (type == "table") {
+      found.sql_name = table(name);
+      found.has_mark = definition.find(derived_name(found.name)) != definition.npos;
+      // Only where it is needed, because it also overrides the statements in triggers.
+      if (to_lower(definition).find("conflict") != definition.npos)
+        found.conflict_clause = " or abort";
+    } else if (type == "index" && name.starts_with("tally_")) {
+      found.indexes.push_back(name);
+    } else if (type == "trigger" && is_derived_name(name)) {
+      found.all_triggers.push_back(name);
+      if (row.is_true("is_here")) found.triggers.push_back(name);
+    } else if (type == "trigger") {
+      // A full-text index that misses a change is corrupt.
+      found.application_triggers.push_back(
+          {name, row.is_true("names_virtual_table"), {}, {}, definition});
+      // The newest trigger fires first, and ours must see a row before others change it again.
+      found.triggers.clear();
+    }
   }
 
-  result<void> describe_unique_keys(database::session& session, local_table& table) const {
-    TALLYMESH_TRY(
-        const auto rows,
-        rows_of(session, "select seqno, c.name, coll, partial, (select sql from sqlite_master "
-                         "where name = i.name), origin from pragma_index_list("
-                             + text(table.name)
-                             + ") i, pragma_index_xinfo(i.name) c where \"unique\" and key "
-                               "order by i.name, seqno"));
-    if (table.key.size() == 1 && std::ranges::none_of(rows, [](const text_row& row) {
-          return row[5] == "pk";
-        })) { // the rowid
+  result<void> describe_unique_keys(database::session& session, const sql_arguments& arguments,
+                                    local_table& table) const {
+    TALLYMESH_TRY(const auto rows,
+                  rows_of(session, fill("describe_unique_indexes", arguments)));
+    const auto is_primary = [](const text_row& row) { return row.is_true("is_primary"); };
+    if (table.key.size() == 1 && std::ranges::none_of(rows, is_primary)) { // the rowid
       table.unique_keys.push_back(table.key);
       std::ranges::find(table.columns, table.key[0], &local_column::name)->is_serial = true;
       table.conflicts.push_back("tally_row." + identifier(table.key[0]) + " = new."
@@ -429,18 +332,19 @@ private:
     }
     index_text index;
     for (const auto& row : rows) {
-      const auto &column = row[1], &collation = row[2]; // an expression has no column
-      if (row[0] == "0") {
-        index = parse_index(row[4]);
+      const auto& column = row["column_name"]; // empty for an expression
+      if (row.number("place") == 1) {
+        index = parse_index(row["definition"]);
         table.unique_keys.emplace_back();
         table.conflicts.push_back("(" + index.predicate + ")");
       }
-      table.unique_keys.back().push_back(row[3] == "1" ? "" : column);
+      table.unique_keys.back().push_back(row.is_true("is_partial") ? "" : column);
       const auto place = table.unique_keys.back().size() - 1;
       const auto part = !column.empty()              ? identifier(column)
                         : place < index.parts.size() ? index.parts[place]
                                                      : "null";
-      table.conflicts.back() += " and (" + part + ") collate " + identifier(collation) + " = "
+      table.conflicts.back() += " and (" + part + ") collate " + identifier(row["collation"])
+                                + " = "
                                 + (column.empty() ? of_new_row(table, part) : "new." + part);
       for (auto& other : table.columns)
         other.is_unique |= other.name == column || column.empty();
@@ -449,9 +353,8 @@ private:
                   [](const auto& columns) { return std::ranges::count(columns, "") > 0; });
     // A trigger with an invalid condition would stop the application.
     std::erase_if(table.conflicts, [&](const std::string& condition) {
-      return !session.execute("select 1 from " + table.sql_name
-                              + " new where 0 < (select count(*) from " + table.sql_name
-                              + " tally_row where " + condition + ") limit 0");
+      return !session.execute(fill("try_conflict_condition",
+                                   {{"table", table.sql_name}, {"condition", condition}}));
     });
     return {};
   }

@@ -113,7 +113,7 @@ private:
   /// The heights also reveal a right that was taken away and given back between two calls.
   result<std::string> rules_version() {
     TALLYMESH_CHECK(chain_.refresh());
-    std::vector parts{chain_.identity()};
+    std::vector parts{account_identity(chain_.self)};
     TALLYMESH_TRY(parts.emplace_back(),
                   last_change_height("mesh.accounts", {chain_.self.home, chain_.self.name}));
     std::set<std::string> seen;

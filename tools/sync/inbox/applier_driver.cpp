@@ -89,9 +89,6 @@ value_map fitting_values(const contracts::table& declared, const json::value& ro
   return typed_row(declared, fitting).value();
 }
 
-const std::string inbox_columns =
-    "number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem";
-
 /// Of the tables that are in tally_history.
 std::string history_version(const plan& planned) {
   std::string versions;
@@ -105,7 +102,7 @@ std::string history_version(const plan& planned) {
 applier_driver::applier_driver(const settings& file, const plan& planned, local_database local,
                                chain_view chain, const sync_state& state)
     : plan_(planned), local_(std::move(local)), chain_(std::move(chain)),
-      machine_(file.max_deletes, state.meter(state_key::deletes_applied)) {}
+      machine_(file.max_deletes, state.deletes_applied) {}
 
 client::event_filter applier_driver::filter(std::string after) const {
   client::event_filter selected{.table = accounts_table,
@@ -124,16 +121,16 @@ result<void> applier_driver::start(const progress_report& report) {
   std::uint64_t rows = 0;
   const auto count = [&](std::uint64_t more) { return report(rows += more); };
   TALLYMESH_TRY(loaded_, local_.state());
-  if (loaded_.text(state_key::loaded_for) != plan_.load_version) {
+  if (loaded_.loaded_for != plan_.load_version) {
     TALLYMESH_CHECK(load(loaded_, count));
     TALLYMESH_TRY(loaded_, local_.state());
   }
   for (const auto& step : plan_.after_load) {
     TALLYMESH_CHECK(local_.run_all(step.sql));
   }
-  mirror_height_ = loaded_.number(state_key::height);
-  local_height_ = loaded_.number(state_key::local_height);
-  next_ = position_ = loaded_.text(state_key::position);
+  mirror_height_ = loaded_.height;
+  local_height_ = loaded_.local_height.value_or(0);
+  next_ = position_ = loaded_.position;
   chain_.node.read_after(mirror_height_);
   return load_local_tables(loaded_, count);
 }
@@ -142,73 +139,70 @@ result<void> applier_driver::start(const progress_report& report) {
 /// because only events say which fields have changed.
 result<void> applier_driver::load(const sync_state& state, const progress_report& count) {
   TALLYMESH_TRY(const auto at, head_height(chain_.node, true));
-  TALLYMESH_CHECK(local_.set_state(state_key::loaded_for, ""));
-  mirror_height_ = state.number(state_key::height);
+  TALLYMESH_CHECK(local_.set_state({{state_key::loaded_for, ""}}));
+  mirror_height_ = state.height;
   auto local_height = at;
-  statements all;
-  auto waiting_tables = plan_.receivers;
-  std::set<const table_binding*> new_mirrors, kept_mirrors;
-  for (const auto& binding : plan_.tables) {
-    if (!binding.receives) continue;
-    const auto& name = binding.settings.local;
-    const bool is_new = state.text(state_key::loaded + name) != binding.load_version;
-    all.push_back(local_.state_statement(state_key::loaded + name, binding.load_version));
-    if (!is_local(&binding)) {
-      (is_new ? new_mirrors : kept_mirrors).insert(&binding);
-      if (is_new) waiting_tables.erase(binding.settings.chain);
-      if (!state.contains(state_key::first_load + name))
-        all.push_back(local_.state_statement(state_key::first_load + name, std::to_string(at)));
-      continue;
+  for (const auto& binding : plan_.tables)
+    if (is_local(&binding)) {
+      const auto first = state.table(binding.settings.local).receives_from.value_or(0);
+      local_height = std::min(local_height, std::max(first, state.local_height.value_or(0)));
     }
-    const auto first = state.number(state_key::receives + name),
-               height = std::max(first, state.number(state_key::local_height));
-    local_height = std::min(local_height, height);
-    if (!is_new) continue;
-    all.push_back(local_.state_statement(state_key::snapshot + name, "pending"));
-    if (state.contains(state_key::local_height)
-        && state.number(state_key::local_height) >= first
-        && !state.contains(state_key::missed + name))
-      all.push_back(local_.state_statement(state_key::missed + name, std::to_string(height)));
-  }
   const auto history = history_version(plan_);
-  const bool keeps_history = !history.empty() && history == state.text(state_key::history_for);
-  if (!keeps_history) all.push_back("delete from " + local_.sql().history);
+  const bool keeps_history = !history.empty() && history == state.history_for;
   TALLYMESH_TRY(const auto position, history.empty() ? position_after(local_height)
-                                     : keeps_history ? state.text(state_key::position)
+                                     : keeps_history ? state.position
                                                      : "0-0");
-  for (const auto& [name, content] : {std::pair(state_key::height, std::to_string(at)),
+  const auto done = [&]() -> result<void> {
+    TALLYMESH_CHECK(load_mirrors(state, at, count));
+    for (const auto& binding : plan_.tables)
+      if (binding.receives) {
+        TALLYMESH_CHECK(local_.change_table(
+            binding.settings.local,
+            table_events::reloaded{binding.load_version, at, state.local_height}));
+      }
+    TALLYMESH_CHECK(keeps_history ? result<void>() : local_.execute("clear_history"));
+    TALLYMESH_CHECK(local_.set_state({{state_key::height, std::to_string(at)},
                                       {state_key::local_height, std::to_string(local_height)},
                                       {state_key::position, position},
                                       {state_key::history_for, history},
-                                      {state_key::loaded_for, plan_.load_version}})
-    all.push_back(local_.state_statement(name, content));
-  waiting_tables.insert("");
-  const auto done = [&]() -> result<void> {
-    TALLYMESH_CHECK(replica_.begin());
-    for (const auto& step : plan_.with_load) {
-      TALLYMESH_CHECK(local_.run_all(step.sql));
-    }
-    if (local_.sql().words.commits_definitions) {
-      TALLYMESH_CHECK(replica_.begin());
-    }
-    TALLYMESH_CHECK(local_.run_all(plan_.emptied));
-    TALLYMESH_CHECK(local_.run("delete from " + local_.sql().inbox
-                               + " where chain_table not in "
-                               + local_.text_list(waiting_tables)));
-    for (const auto* binding : new_mirrors) {
-      TALLYMESH_CHECK(load_mirror(*binding, at, count));
-      if (const auto first = state_key::first_load + binding->settings.local;
-          state.contains(first)) {
-        TALLYMESH_CHECK(load_retired_rows(*binding, state.number(first), at, count));
-      }
-    }
-    TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, count));
-    TALLYMESH_CHECK(take_back_side_effects());
-    all.push_back("commit");
-    return local_.run_all(all);
+                                      {state_key::loaded_for, plan_.load_version}}));
+    return local_.run_all({"commit"});
   }();
   if (!done) std::ignore = local_.run("rollback");
   return done;
+}
+
+/// Begins the transaction of the load.
+result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t at,
+                                          const progress_report& count) {
+  auto waiting_tables = plan_.receivers;
+  std::set<const table_binding*> new_mirrors, kept_mirrors;
+  for (const auto& binding : plan_.tables) {
+    if (!binding.receives || is_local(&binding)) continue;
+    const bool is_new =
+        state.table(binding.settings.local).load_version != binding.load_version;
+    (is_new ? new_mirrors : kept_mirrors).insert(&binding);
+    if (is_new) waiting_tables.erase(binding.settings.chain);
+  }
+  waiting_tables.insert(""); // SQL has no empty list
+  TALLYMESH_CHECK(replica_.begin());
+  for (const auto& step : plan_.with_load) {
+    TALLYMESH_CHECK(local_.run_all(step.sql));
+  }
+  if (local_.sql().traits.commits_definitions) {
+    TALLYMESH_CHECK(replica_.begin());
+  }
+  TALLYMESH_CHECK(local_.run_all(plan_.emptied));
+  TALLYMESH_CHECK(local_.execute("delete_inbox_rows_of_other_tables",
+                                 {{"targets", local_.sql().text_list(waiting_tables)}}));
+  for (const auto* binding : new_mirrors) {
+    TALLYMESH_CHECK(load_mirror(*binding, at, count));
+    if (const auto first = state.table(binding->settings.local).first_load) {
+      TALLYMESH_CHECK(load_retired_rows(*binding, *first, at, count));
+    }
+  }
+  TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, count));
+  return take_back_side_effects();
 }
 
 /// After a recovery, ids have a suffix. Events up to the heights of the tables are skipped, so
@@ -224,8 +218,7 @@ result<std::string> applier_driver::position_after(std::uint64_t height) {
 result<void> applier_driver::load_mirror(const table_binding& binding, std::uint64_t at,
                                          const progress_report& count) {
   constexpr std::size_t rows_at_once = 5000;
-  TALLYMESH_CHECK(
-      local_.run(local_.sql().for_application("delete from " + binding.table.sql_name)));
+  TALLYMESH_CHECK(local_.write_rows("delete_all_rows", {{"table", binding.table.sql_name}}));
   const auto write_page = [&](const table_page& page) {
     return in_parts(
         page.rows,
@@ -265,7 +258,7 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
     std::erase_if(rows,
                   [&](const mirrored_row& row) { return !row_key_of(declared, row.values); });
     TALLYMESH_CHECK(write_mirror(local_, binding, rows, true));
-    TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+    TALLYMESH_CHECK(local_.execute("keep_alive"));
     if (!count(rows.size())) return load_stopped();
   } while (before);
   return {};
@@ -285,7 +278,7 @@ result<void> applier_driver::advance_mirrors(const std::set<const table_binding*
         events.push_back(std::move(event));
     }
     TALLYMESH_CHECK(write_mirrors(events));
-    TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+    TALLYMESH_CHECK(local_.execute("keep_alive"));
     if (!count(events.size())) return load_stopped();
     after = page.next;
     height = page.height;
@@ -297,7 +290,8 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
                                                const progress_report& count) {
   std::vector<const table_binding*> tables;
   for (const auto& binding : plan_.tables)
-    if (is_local(&binding) && state.contains(state_key::snapshot + binding.settings.local))
+    if (is_local(&binding)
+        && state.table(binding.settings.local).receiving == receiving_phase::loading)
       tables.push_back(&binding);
   while (!tables.empty() && local_height_ < mirror_height_) {
     if (const auto done = apply_page(100ms); !done && done.error().code != errc::overloaded)
@@ -310,9 +304,9 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
     return binding->fires_triggers || !binding->identities.empty();
   });
   for (const auto* binding : tables) {
-    const bool may_have_missed = state.contains(state_key::missed + binding->settings.local);
-    bool could_duplicate =
-        false; // R7.5: a local row that differs can be the one that is missing
+    const bool may_have_missed = state.table(binding->settings.local).missed_since.has_value();
+    // R7.5: a local row that differs can be the one that is missing.
+    bool could_duplicate = false;
     if (may_have_missed && binding->rules.is_keyless) {
       TALLYMESH_TRY(const auto compared,
                     compare(*binding, plan_, local_, chain_,
@@ -327,12 +321,8 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
     if (may_have_missed) {
       TALLYMESH_CHECK(catch_up(*binding, count));
     }
-    for (const auto& [field, pending] :
-         state.below(state_key::fill + binding->settings.local + ":")) {
-      TALLYMESH_CHECK(
-          local_.set_state(state_key::fill + binding->settings.local + ":" + field, ""));
-    }
-    TALLYMESH_CHECK(local_.set_state(state_key::snapshot + binding->settings.local, ""));
+    TALLYMESH_CHECK(
+        local_.change_table(binding->settings.local, table_events::missing_rows_inserted{}));
     // Rows that refer to each other can be complete now, and the next tables need them.
     if (const auto done = binding->parents.empty() ? result<void>() : drain_inbox();
         !done && done.error().code != errc::overloaded)
@@ -390,9 +380,11 @@ result<void> applier_driver::catch_up(const table_binding& binding,
                 compare(binding, plan_, local_, chain_,
                         {.report = [&](std::uint64_t) { return count(0); }}));
   if (compared.differences.empty() && compared.skipped.empty())
-    return local_.set_state(state_key::missed + binding.settings.local, "");
+    return local_.change_table(binding.settings.local, table_events::caught_up{});
   std::vector<row_change> requests;
-  const auto new_fields = loaded_.below(state_key::fill + binding.settings.local + ":");
+  field_names new_fields;
+  for (const auto& [name, column] : loaded_.table(binding.settings.local).columns)
+    if (column.awaits_values) new_fields.insert(column.field);
   for (const auto& found : compared.differences) {
     if (found.key.empty() || binding.rules.is_keyless) continue;
     auto& request = requests.emplace_back(row_change{found.key, change_action::catch_up});
@@ -446,18 +438,13 @@ result<void> applier_driver::apply_page(std::chrono::milliseconds wait) {
   const auto local_height = std::max(local_height_, page.height),
              mirror_height = std::max(mirror_height_, page.height);
   const auto move_cursor = [&]() -> result<void> { // E4
-    const auto& sql = local_.sql();
-    TALLYMESH_TRY(const auto stored,
-                  local_.rows("select value from " + sql.state + " where name = "
-                              + sql.text(state_key::position) + sql.words.lock_for_update));
-    if (stored != std::vector<text_row>{{position_}})
+    TALLYMESH_TRY(const auto stored, local_.select("lock_cursor"));
+    if (stored.empty() || stored.front()["value"] != position_)
       return make_error(errc::conflict, "another process has moved the cursor");
-    static const std::string columns[] = {"name", "value"};
-    const cell_row rows[] = {
-        {text_or_null(state_key::position), text_or_null(position)},
-        {text_or_null(state_key::height), text_or_null(std::to_string(mirror_height))},
-        {text_or_null(state_key::local_height), text_or_null(std::to_string(local_height))}};
-    TALLYMESH_CHECK(local_.upsert(sql.state, columns, 1, rows));
+    TALLYMESH_CHECK(
+        local_.set_state({{state_key::position, position},
+                          {state_key::height, std::to_string(mirror_height)},
+                          {state_key::local_height, std::to_string(local_height)}}));
     TALLYMESH_CHECK(write_history(local_, plan_, whole));
     TALLYMESH_CHECK(suspect_keyless(whole));
     return write_mirrors(whole);
@@ -493,10 +480,9 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
       has_changed = true;
       // The next plan compares the tables with a newer version, but not with one in between.
       if (!is_account && height_of(event) > plan_.height) continue;
-      TALLYMESH_CHECK(local_.run_all(
-          {local_.state_statement(state_key::loaded + binding.settings.local, ""),
-           local_.state_statement(state_key::history_for, ""),
-           local_.state_statement(state_key::loaded_for, "")}));
+      TALLYMESH_CHECK(local_.change_table(binding.settings.local, table_events::invalidated{}));
+      TALLYMESH_CHECK(
+          local_.set_state({{state_key::history_for, ""}, {state_key::loaded_for, ""}}));
     }
   }
   return has_changed ? make_error(errc::expired, "a contract or the account has changed")
@@ -526,15 +512,13 @@ applier_driver::own_operations(std::span<const chain_event> events) {
     if (is_local(plan_.receiver_of(event.table)) && event.author == chain_.self.account)
       candidates.insert(event.operation);
   if (candidates.empty()) return found;
-  const auto start = "select operation_id from " + local_.sql().outbox
-                     + " where local_table is not null and operation_id in "
-                     + local_.text_list(candidates);
-  TALLYMESH_TRY(const auto rows,
-                local_.rows(start + " and " + is_unsent() + " union " + start
-                            + " and height between " + std::to_string(height_of(events.front()))
-                            + " and " + std::to_string(height_of(events.back()))));
+  TALLYMESH_TRY(
+      const auto rows,
+      local_.select("own_operations", {{"operations", local_.sql().text_list(candidates)},
+                                       {"first", height_of(events.front())},
+                                       {"last", height_of(events.back())}}));
   for (const auto& row : rows)
-    found.insert(chain_.self.account + " " + row[0]);
+    found.insert(chain_.self.account + " " + row["operation_id"]);
   return found;
 }
 
@@ -546,7 +530,7 @@ applier_driver::local_changes(std::span<const chain_event> events) {
     const auto* binding = plan_.receiver_of(event.table);
     if (!is_local(binding)
         || height_of(event) <= std::max(
-               local_height_, loaded_.number(state_key::receives + binding->settings.local)))
+               local_height_, loaded_.table(binding->settings.local).receives_from.value_or(0)))
       continue;
     auto change = local_change_in(*binding, event);
     if (!change) continue;
@@ -608,29 +592,26 @@ result<void> applier_driver::drain_inbox() {
 
 /// Returns the number of rows written.
 result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
-  const auto& inbox = local_.sql().inbox;
-  const auto is_waiting = " where " + status_in(inbox_status::waiting);
   TALLYMESH_TRY(auto written, apply_untried());
-  TALLYMESH_TRY(const bool has_work, local_.has(inbox + (only_waiting ? is_waiting : "")));
+  TALLYMESH_TRY(const bool has_work,
+                only_waiting ? local_.exists("has_inbox_rows_with_status",
+                                             {{"status", constant(inbox_status::waiting)}})
+                             : local_.exists("has_inbox_rows"));
   if (!has_work) return written;
-  TALLYMESH_TRY(
-      const auto rows,
-      local_.rows("select row_key, transaction_id, action from " + inbox
-                  + (only_waiting
-                         ? is_waiting + " or transaction_id in (select transaction_id from "
-                               + inbox + is_waiting + ")"
-                         : "")
-                  + " order by transaction_id, number"));
+  TALLYMESH_TRY(const auto rows, only_waiting ? local_.select("waiting_inbox_transactions")
+                                              : local_.select("all_inbox_transactions"));
+  const auto continues_transaction = [](auto row) {
+    const auto& transaction = (*row)["transaction_id"];
+    return !transaction.empty() && transaction == (*(row - 1))["transaction_id"];
+  };
   for (auto row = rows.begin(); row != rows.end();) {
     std::set<row_key> keys, erased, mirrored;
-    for (; row != rows.end()
-           && (keys.size() < max_inbox_batch
-               || (!(*row)[1].empty() && (*row)[1] == (*(row - 1))[1]));
+    for (; row != rows.end() && (keys.size() < max_inbox_batch || continues_transaction(row));
          ++row) {
-      const auto key = row_key::from_text((*row)[0]);
+      const auto key = row_key::from_text((*row)["row_key"]);
       if (const auto* binding = plan_.receiver_of(key.table))
         (is_local(binding) ? keys : mirrored).insert(key);
-      if ((*row)[2] == name_of(change_action::erase)) erased.insert(key);
+      if ((*row)["action"] == name_of(change_action::erase)) erased.insert(key);
     }
     TALLYMESH_CHECK(refresh_mirrored(mirrored));
     // The applier would only fetch and lock these in vain.
@@ -670,8 +651,8 @@ result<void> applier_driver::refresh_mirrored(const std::set<row_key>& keys) {
       fetched[&binding].push_back({std::move(values), row.has_value()}); // R1.3
     }
     const auto write_rows = [&]() -> result<void> {
-      TALLYMESH_CHECK(local_.run("delete from " + local_.sql().inbox + " where row_key in "
-                                 + local_.key_list(part)));
+      TALLYMESH_CHECK(
+          local_.execute("delete_inbox_keys", {{"keys", local_.sql().key_list(part)}}));
       for (const auto& [binding, rows] : fetched) {
         TALLYMESH_CHECK(write_mirror(local_, *binding, rows, false));
       }
@@ -702,18 +683,18 @@ result<std::size_t> applier_driver::apply(applying::batch_received batch, std::u
 }
 
 row_change applier_driver::inbox_change_in(const text_row& row) const {
-  row_change change{.key = row_key::from_text(row[1]),
-                    .action =
-                        enum_named<change_action>(row[2]).value_or(change_action::refresh),
-                    .was_erased = row[4] == "1",
-                    .transaction = row[5],
-                    .number = number_in(row[0]),
-                    .status = enum_named<inbox_status>(row[6]).value_or(inbox_status::waiting),
-                    .confirmed = enum_named<consent>(row[7]).value_or(consent::none),
-                    .problem = row[8]};
+  row_change change{
+      .key = row_key::from_text(row["row_key"]),
+      .action = enum_named<change_action>(row["action"]).value_or(change_action::refresh),
+      .was_erased = row.is_true("was_erased"),
+      .transaction = row["transaction_id"],
+      .number = row.number("number"),
+      .status = enum_named<inbox_status>(row["status"]).value_or(inbox_status::waiting),
+      .confirmed = enum_named<consent>(row["confirmed"]).value_or(consent::none),
+      .problem = row["problem"]};
   if (change.action == change_action::upsert) change.action = change_action::refresh;
   const auto& binding = *plan_.receiver_of(change.key.table);
-  std::istringstream names(row[3]);
+  std::istringstream names(row["fields"]);
   for (std::string name; names >> name;) {
     const auto* field = binding.declared->find_renamed(name);
     change.fields.insert(field != nullptr ? field->name : name);
@@ -738,24 +719,23 @@ result<std::vector<row_change>> applier_driver::held_parents(const std::set<row_
       tables.insert(parent.settings.chain);
   std::vector<row_change> parents;
   if (tables.empty()) return parents;
-  TALLYMESH_TRY(const auto rows,
-                local_.rows("select " + inbox_columns + " from " + local_.sql().inbox
-                            + " where chain_table in " + local_.text_list(tables)));
+  TALLYMESH_TRY(const auto rows, local_.select("inbox_rows_of_tables",
+                                               {{"targets", local_.sql().text_list(tables)}}));
   for (const auto& row : rows)
-    if (!keys.contains(row_key::from_text(row[1]))) parents.push_back(inbox_change_in(row));
+    if (!keys.contains(row_key::from_text(row["row_key"])))
+      parents.push_back(inbox_change_in(row));
   return parents;
 }
 
 applier_driver::answer applier_driver::carry_out(const applying::read_inbox& request) {
-  const auto& inbox = local_.sql().inbox;
   applying::inbox_read found;
-  TALLYMESH_TRY(const bool has_rows, local_.has(inbox));
+  TALLYMESH_TRY(const bool has_rows, local_.exists("has_inbox_rows"));
   if (!has_rows) return found;
-  TALLYMESH_TRY(found.has_paused,
-                local_.has(inbox + " where " + status_in(inbox_status::paused)));
+  TALLYMESH_TRY(found.has_paused, local_.exists("has_inbox_rows_with_status",
+                                                {{"status", constant(inbox_status::paused)}}));
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
-    TALLYMESH_TRY(const auto rows, local_.rows("select " + inbox_columns + " from " + inbox
-                                               + " where row_key in " + local_.key_list(part)));
+    TALLYMESH_TRY(const auto rows,
+                  local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
     for (const auto& row : rows)
       found.changes.push_back(inbox_change_in(row));
     return {};
@@ -772,7 +752,7 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
     TALLYMESH_TRY(fetched.rows[row.key], fetch_row(row));
     if (clock::now() - last_sign_of_life < 10s) continue;
     last_sign_of_life = clock::now();
-    TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+    TALLYMESH_CHECK(local_.execute("keep_alive"));
   }
   return fetched;
 }
@@ -806,8 +786,7 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
   }
   if (!request.with_history) return row;
   // Earlier changes were applied, or a person has decided to keep the row.
-  const auto missed = state_key::missed + binding.settings.local;
-  const auto since = loaded_.contains(missed) ? loaded_.number(missed) : batch_.height;
+  const auto since = loaded_.table(binding.settings.local).missed_since.value_or(batch_.height);
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, request.key,
                                                 batch_.height, since));
   if (!present && last.state != chain_row::presence::present
@@ -833,17 +812,16 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   }
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
-                  local_.rows("select number, row_key from " + local_.sql().inbox
-                              + " where row_key in " + local_.key_list(part)));
+                  local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
     for (const auto& row : rows)
-      found.inbox[number_in(row[0])] = row_key::from_text(row[1]);
+      found.inbox[row.number("number")] = row_key::from_text(row["row_key"]);
     return {};
   }));
   for (const auto& [table, deletes] : request.deletes) {
-    TALLYMESH_TRY(found.table_sizes[table],
-                  local_.number("select count(*) from (select 1 as one from "
-                                + plan_.receiver_of(table)->table.sql_name + " limit "
-                                + std::to_string(deletes + 1) + ") first_rows"));
+    TALLYMESH_TRY(
+        found.table_sizes[table],
+        local_.number("count_rows_up_to", {{"table", plan_.receiver_of(table)->table.sql_name},
+                                           {"count", deletes + 1}}));
   }
   return found;
 }
@@ -868,20 +846,19 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
     TALLYMESH_CHECK(batch_.before_commit());
   }
   TALLYMESH_CHECK(in_parts(request.resolved, [&](const auto& part) {
-    return local_.run_all(
-        {"delete from " + sql.inbox + " where number in " + number_list(part)});
+    return local_.execute("delete_inbox_rows", {{"numbers", number_list(part)}});
   }));
   TALLYMESH_CHECK(local_.append_to_inbox(request.held));
   TALLYMESH_CHECK(in_parts(request.erased, [&](const auto& part) {
-    return local_.run_all(
-        {"delete from " + sql.undo + " where row_key in " + local_.key_list(part)});
+    return local_.execute("delete_copies_of_keys", {{"keys", sql.key_list(part)}});
   }));
   for (const auto& table : request.differing) {
     TALLYMESH_CHECK(local_.suspect(plan_.receiver_of(table)->settings.local,
                                    "it has kept rows or values that the chain does not have"));
   }
   if (request.deletes) {
-    TALLYMESH_CHECK(local_.set_meter(state_key::deletes_applied, *request.deletes));
+    TALLYMESH_CHECK(
+        local_.set_state({{state_key::deletes_applied, meter_text(*request.deletes)}}));
   }
   TALLYMESH_CHECK(local_.run("commit"));
   batch_.written = request.written;

@@ -36,6 +36,8 @@ private:
   using work = std::function<result<void>()>;
 
   result<void> load(const sync_state& state, const progress_report& count);
+  result<void> load_mirrors(const sync_state& state, std::uint64_t at,
+                            const progress_report& count);
   result<void> load_mirror(const table_binding& binding, std::uint64_t at,
                            const progress_report& count);
   result<void> load_retired_rows(const table_binding& binding, std::uint64_t since,
@@ -84,7 +86,7 @@ private:
   replica replica_{local_, plan_};
   applying::applier machine_;
 
-  sync_state loaded_; ///< tally_state after the load
+  sync_state loaded_; ///< after the load
   std::uint64_t mirror_height_ = 0, local_height_ = 0;
   std::string position_; ///< of the last event that is applied. It is behind both heights while
                          ///< a history is filled

@@ -16,26 +16,25 @@ class table_comparer {
 public:
   table_comparer(const table_binding& binding, const plan& planned, local_database& local,
                  chain_view& chain, const comparison_options& options)
-      : bound_(binding), plan_(planned), local_(local), chain_(chain),
+      : binding_(binding), plan_(planned), local_(local), chain_(chain),
         options_(options), out_{&binding} {}
 
   result<comparison> run() {
     TALLYMESH_TRY(out_.height, head_height(chain_.node, true));
-    if (bound_.rules.is_keyless) return count_rows();
-    TALLYMESH_CHECK(
-        local_.transaction([&] { return read_local(); }, local_.sql().words.begin_snapshot));
-    TALLYMESH_CHECK(read_snapshot(chain_.node, bound_.settings.chain, out_.height,
+    if (binding_.rules.is_keyless) return count_rows();
+    TALLYMESH_CHECK(local_.transaction([&] { return read_local(); }, "begin_snapshot"));
+    TALLYMESH_CHECK(read_snapshot(chain_.node, binding_.settings.chain, out_.height,
                                   std::bind_front(&table_comparer::compare_page, this),
-                                  bound_.settings.sends()));
+                                  binding_.settings.sends()));
     TALLYMESH_CHECK(skip_retired());
     for (const auto& [hex, content] : digests_) {
-      const row_key key{bound_.settings.chain, hex};
+      const row_key key{binding_.settings.chain, hex};
       out_.differences.push_back(
-          {difference::kind::only_local, key, key_text(*bound_.declared, key)});
+          {difference::kind::only_local, key, key_text(*binding_.declared, key)});
     }
     std::ranges::stable_sort(out_.differences, {}, &difference::key);
     std::erase_if(skipped_,
-                  [&](const row_key& key) { return key.table != bound_.settings.chain; });
+                  [&](const row_key& key) { return key.table != binding_.settings.chain; });
     out_.skipped = std::move(skipped_);
     return std::move(out_);
   }
@@ -43,7 +42,7 @@ public:
 private:
   /// R1.6, for the rows that only the database has. An erased one stays a difference.
   result<void> skip_retired() {
-    const auto& declared = *bound_.declared;
+    const auto& declared = *binding_.declared;
     if (digests_.empty() || !may_retire(declared)) return {};
     TALLYMESH_TRY(const auto floor, floor_at(chain_.node, declared, out_.height));
     std::set<std::string> ordered, erased;
@@ -67,27 +66,27 @@ private:
   }
 
   result<comparison> count_rows() {
-    TALLYMESH_TRY(auto local, read_sent_rows(bound_, local_, out_.height));
+    TALLYMESH_TRY(auto local, read_sent_rows(binding_, local_, out_.height));
     out_.height = local.height;
     const auto count_page = [&](const table_page& page) -> result<void> {
       TALLYMESH_CHECK(report_progress(page.rows.size()));
-      TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+      TALLYMESH_CHECK(local_.execute("keep_alive"));
       for (const auto& [encoded_key, encoded] : page.rows) {
-        const row_key key{bound_.settings.chain, to_hex(encoded_key)};
+        const row_key key{binding_.settings.chain, to_hex(encoded_key)};
         TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
         if (local.open.contains(key)) continue;
         if (local.counts.take(row))
           ++out_.equal;
-        else if (bound_.receives || is_of_this_account(row))
+        else if (binding_.receives || is_of_this_account(row))
           out_.differences.push_back(
-              {difference::kind::only_chain, key, key_text(*bound_.declared, key)});
+              {difference::kind::only_chain, key, key_text(*binding_.declared, key)});
         else
           ++out_.of_others;
       }
       return {};
     };
     TALLYMESH_CHECK(
-        read_snapshot(chain_.node, bound_.settings.chain, out_.height, count_page, true));
+        read_snapshot(chain_.node, binding_.settings.chain, out_.height, count_page, true));
     out_.differences.insert(out_.differences.end(), local.counts.size(),
                             {difference::kind::only_local,
                              {},
@@ -103,23 +102,21 @@ private:
   result<void> read_local() {
     const auto& sql = local_.sql();
     TALLYMESH_TRY(const auto state, local_.state());
-    if (bound_.receives)
-      out_.height =
-          state.number(bound_.settings.sends() ? state_key::local_height : state_key::height);
-    if (bound_.settings.sends()) {
+    if (binding_.receives)
+      out_.height = binding_.settings.sends() ? state.local_height.value_or(0) : state.height;
+    if (binding_.settings.sends()) {
       TALLYMESH_TRY(skipped_, all_unsent(local_, plan_, out_.height));
     }
-    TALLYMESH_TRY(
-        const auto waiting_rows,
-        local_.rows(
-            "select row_key from " + sql.inbox
-            + (options_.with_held ? " where " + status_in(inbox_status::waiting) : "")));
+    TALLYMESH_TRY(const auto waiting_rows,
+                  options_.with_held ? local_.select(
+                      "inbox_keys_with_status", {{"status", constant(inbox_status::waiting)}})
+                                     : local_.select("inbox_keys"));
     for (const auto& row : waiting_rows)
-      skipped_.insert(row_key::from_text(row[0]));
-    TALLYMESH_CHECK(local_.session().execute(
-        "select " + bound_.rows_as_json(sql), [&](database::session::row row) {
+      skipped_.insert(row_key::from_text(row["row_key"]));
+    TALLYMESH_CHECK(
+        local_.each_row("read_rows", binding_.arguments(sql), [&](database::session::row row) {
           if (options_.report(++rows_))
-            add_local(bound_.read(sql.restored(row[0].value_or(""))));
+            add_local(binding_.read(sql.restored(row["row_json"].value_or(""))));
         }));
     return report_progress(0); // after a stop, local rows are missing
   }
@@ -130,7 +127,7 @@ private:
   }
 
   value_map comparable(value_map row) const {
-    const auto opaque = opaque_fields(*bound_.declared, bound_.account, row);
+    const auto opaque = opaque_fields(*binding_.declared, binding_.account, row);
     std::erase_if(row, [&](const auto& field) { return opaque.contains(field.first); });
     return row;
   }
@@ -148,29 +145,29 @@ private:
       out_.differences.push_back(
           {difference::kind::unreadable,
            {},
-           "two rows have the key " + key_text(*bound_.declared, image.key)});
+           "two rows have the key " + key_text(*binding_.declared, image.key)});
   }
 
   result<void> compare_page(const table_page& page) {
     using enum difference::kind;
     TALLYMESH_CHECK(report_progress(page.rows.size()));
-    TALLYMESH_CHECK(local_.number("select 1")); // the server ends an idle session
+    TALLYMESH_CHECK(local_.execute("keep_alive"));
     for (const auto& [encoded_key, encoded] : page.rows) {
-      const row_key key{bound_.settings.chain, to_hex(encoded_key)};
+      const row_key key{binding_.settings.chain, to_hex(encoded_key)};
       TALLYMESH_TRY(const auto whole, decode<value_map>(encoded));
-      if (skipped_.contains(key) || !bound_.has_constants(whole, false)) continue;
-      auto row = comparable(bound_.project(whole));
+      if (skipped_.contains(key) || !binding_.has_constants(whole, false)) continue;
+      auto row = comparable(binding_.project(whole));
       const bool is_ours = is_of_this_account(whole);
       const auto local = digests_.extract(key.hex);
       const auto content = hash(digest_kind::record, encode(row));
       if (local && local.mapped() == content)
         ++out_.equal;
-      else if (local || bound_.receives || is_ours)
+      else if (local || binding_.receives || is_ours)
         out_.differences.push_back(
-            {!bound_.decryption_problem(whole).empty() ? undecryptable
-             : local                                   ? different
-                                                       : only_chain,
-             key, key_text(*bound_.declared, key), std::move(row), is_ours,
+            {!binding_.decryption_problem(whole).empty() ? undecryptable
+             : local                                     ? different
+                                                         : only_chain,
+             key, key_text(*binding_.declared, key), std::move(row), is_ours,
              local ? local.mapped().short_hex() + content.short_hex() : ""});
       else
         ++out_.of_others;
@@ -178,7 +175,7 @@ private:
     return {};
   }
 
-  const table_binding& bound_;
+  const table_binding& binding_;
   const plan& plan_;
   local_database& local_;
   chain_view& chain_;
@@ -202,7 +199,7 @@ std::vector<std::string> marks_of(const comparison& compared, bool with_others) 
   return marks;
 }
 
-/// For state_key::accepted. Very many differences are accepted only as a whole.
+/// For verification::accepted. Very many differences are accepted only as a whole.
 std::string accepted_text(const comparison& compared) {
   constexpr std::size_t max_marks = 2000;
   const auto all = marks_of(compared, true);
@@ -218,7 +215,8 @@ std::uint64_t count_unaccepted(const std::vector<std::string>& marks,
       marks, [&](const std::string& mark) { return accepted.find(mark) == accepted.npos; });
 }
 
-/// For state_key::skipped: the rows that this comparison and the earlier ones have all skipped.
+/// For verification::skipped: the rows that this comparison and the earlier ones have all
+/// skipped.
 std::string still_skipped(const comparison& compared, const std::string& earlier) {
   constexpr std::size_t max_keys = 500;
   const std::string too_many = "*";
@@ -241,39 +239,21 @@ result<comparison> compare(const table_binding& binding, const plan& planned,
 result<comparison> compare_and_record(const table_binding& binding, const plan& planned,
                                       local_database& local, chain_view& chain,
                                       const comparison_options& options) {
-  using namespace state_key;
   const auto& name = binding.settings.local;
-
+  TALLYMESH_CHECK(local.change_table(name, table_events::comparison_began{}));
   TALLYMESH_TRY(const auto state, local.state());
-  // A suspicion that arises meanwhile must stay.
-  if (state.contains(suspected + name)) {
-    TALLYMESH_CHECK(
-        local.run_all({local.state_statement(comparing + name, state.text(suspected + name)),
-                       local.state_statement(skipped + name, ""),
-                       local.state_statement(suspected + name, "")}));
-  }
+  const auto& before = state.table(name).verified;
   TALLYMESH_TRY(auto compared, compare(binding, planned, local, chain, options));
-  const bool is_suspected =
-      state.contains(suspected + name) || state.contains(comparing + name);
-  const bool has_cause = is_suspected || state.contains(differs + name);
-  const auto tolerated = options.accepts || compared.differences.empty()
-                             ? accepted_text(compared)
-                             : state.text(accepted + name);
-  const auto count = count_unaccepted(marks_of(compared, has_cause), tolerated);
-  const bool is_reported = count > 0;
-  const auto left =
-      !is_suspected || options.accepts
-          ? ""
-          : still_skipped(compared,
-                          state.contains(suspected + name) ? "" : state.text(skipped + name));
-  statements work{
-      local.state_statement(accepted + name, tolerated),
-      local.state_statement(differs + name, is_reported ? std::to_string(count) : ""),
-      local.state_statement(skipped + name, left),
-      local.state_statement(compared_ms + name, std::to_string(wall_clock_ms()))};
-  if (left.empty()) work.push_back(local.state_statement(comparing + name, ""));
-  if (left.empty() && !is_reported) work.push_back(local.state_statement(missed + name, ""));
-  TALLYMESH_CHECK(local.transaction([&] { return local.run_all(work); }));
+  const bool is_suspected = !before.comparing.empty();
+  table_events::comparison_ended ended{
+      .accepted = options.accepts || compared.differences.empty() ? accepted_text(compared)
+                                                                  : before.accepted,
+      .skipped =
+          !is_suspected || options.accepts ? "" : still_skipped(compared, before.skipped),
+      .now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
+  ended.differences = count_unaccepted(
+      marks_of(compared, is_suspected || before.differences > 0), ended.accepted);
+  TALLYMESH_CHECK(local.transaction([&] { return local.change_table(name, ended); }));
   return compared;
 }
 
@@ -284,14 +264,13 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
   const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
   std::vector<const table_binding*> due;
   for (const auto& binding : planned.tables) {
-    const auto& name = binding.settings.local;
-    const auto last_ms = state.number(state_key::compared_ms + name);
+    const auto& verified = state.table(binding.settings.local).verified;
+    const auto last_ms = verified.compared_ms;
     const bool is_time = now_ms >= last_ms + retry_ms;
     const bool has_cause =
-        state.contains(state_key::suspected + name)
-        || (state.contains(state_key::comparing + name)
-            && (is_time || !is_stuck || !state.contains(state_key::skipped + name)))
-        || (state.contains(state_key::differs + name) && is_time);
+        !verified.suspicion.empty()
+        || (!verified.comparing.empty() && (is_time || !is_stuck || verified.skipped.empty()))
+        || (verified.differences > 0 && is_time);
     if (has_cause || (file.verify_hours > 0 && now_ms >= last_ms + file.verify_hours * hour_ms))
       due.push_back(&binding);
   }

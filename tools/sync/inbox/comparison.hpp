@@ -2,7 +2,7 @@
 // each local row in memory. Errors are those of the database and the gateway. One thread.
 #pragma once
 
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -6,8 +6,8 @@
 namespace tallymesh::tally::sync {
 
 std::string row_counts::digest_of(const value_map& row) const {
-  auto shared = bound_->project(row);
-  const auto opaque = opaque_fields(*bound_->declared, bound_->account, {});
+  auto shared = binding_->project(row);
+  const auto opaque = opaque_fields(*binding_->declared, binding_->account, {});
   std::erase_if(shared, [&](const auto& field) { return opaque.contains(field.first); });
   constexpr std::size_t short_bytes = 15; // a string holds them without an allocation
   return std::string(
@@ -34,23 +34,24 @@ result<sent_rows> read_sent_rows(const table_binding& binding, local_database& l
   sent_rows rows{row_counts(binding)};
   const auto read = [&]() -> result<void> {
     TALLYMESH_TRY(const auto state, local.state());
-    rows.height = binding.receives ? state.number(state_key::local_height) : head;
-    TALLYMESH_CHECK(local.session().execute(
-        "select " + binding.rows_as_json(sql), [&](database::session::row row) {
-          rows.counts.add(binding.read(sql.restored(row[0].value_or(""))).values);
+    rows.height = binding.receives ? state.local_height.value_or(0) : head;
+    TALLYMESH_CHECK(
+        local.each_row("read_rows", binding.arguments(sql), [&](database::session::row row) {
+          rows.counts.add(binding.read(sql.restored(row["row_json"].value_or(""))).values);
         }));
     TALLYMESH_CHECK(each_unsent_insert(local, binding, rows.height, [&](const entry& change) {
       rows.counts.take(change.after->values);
       rows.open.insert(change.key);
     }));
-    TALLYMESH_TRY(const auto held,
-                  local.rows("select row_key from " + sql.inbox
-                             + " where chain_table = " + sql.text(binding.settings.chain)));
+    TALLYMESH_TRY(
+        const auto held,
+        local.select("inbox_rows_of_tables",
+                     {{"targets", sql.text_list(std::array{binding.settings.chain})}}));
     for (const auto& row : held)
-      rows.open.insert(row_key::from_text(row[0]));
+      rows.open.insert(row_key::from_text(row["row_key"]));
     return {};
   };
-  TALLYMESH_CHECK(local.transaction(read, sql.words.begin_snapshot));
+  TALLYMESH_CHECK(local.transaction(read, "begin_snapshot"));
   return rows;
 }
 
@@ -64,8 +65,7 @@ static result<void> match_initial_load(const table_binding& binding, std::uint64
                                       TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
                                       on_chain.add(row);
                                     }
-                                    return local.run_all(
-                                        {"select 1"}); // the server ends an idle session
+                                    return local.execute("keep_alive");
                                   }));
   }
   std::vector<std::uint64_t> known;
@@ -75,10 +75,9 @@ static result<void> match_initial_load(const table_binding& binding, std::uint64
   }));
   return local.transaction([&]() -> result<void> {
     TALLYMESH_CHECK(in_parts(known, [&](const auto& part) {
-      return local.run_all(
-          {"delete from " + local.sql().outbox + " where number in " + number_list(part)});
+      return local.execute("delete_entries", {{"numbers", number_list(part)}});
     }));
-    return local.set_state(state_key::unmatched + binding.settings.local, "");
+    return local.change_table(binding.settings.local, table_events::load_finished{});
   });
 }
 
@@ -86,12 +85,11 @@ result<void> match_initial_loads(const plan& planned, local_database& local,
                                  chain_view& chain) {
   TALLYMESH_TRY(const auto state, local.state());
   for (const auto& binding : planned.tables) {
-    const auto& name = binding.settings.local;
-    if (!state.contains(state_key::unmatched + name)) continue;
+    const auto& table = state.table(binding.settings.local);
+    if (table.sending != sending_phase::matching) continue;
     // Later rows arrive as changes.
-    TALLYMESH_CHECK(match_initial_load(
-        binding, binding.receives ? state.number(state_key::receives + name) : planned.height,
-        local, chain));
+    TALLYMESH_CHECK(match_initial_load(binding, table.receives_from.value_or(planned.height),
+                                       local, chain));
   }
   return {};
 }

@@ -2,7 +2,7 @@
 // are those of the database and the gateway. One thread.
 #pragma once
 
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 #include <unordered_map>
 
@@ -11,7 +11,7 @@ namespace tallymesh::tally::sync {
 /// How often each row occurs. It keeps a digest of each in memory.
 class row_counts {
 public:
-  explicit row_counts(const table_binding& binding) : bound_(&binding) {}
+  explicit row_counts(const table_binding& binding) : binding_(&binding) {}
 
   /// For rows of both sides.
   void add(const value_map& row) { ++counts_[digest_of(row)]; }
@@ -22,7 +22,7 @@ public:
 private:
   std::string digest_of(const value_map& row) const;
 
-  const table_binding* bound_;
+  const table_binding* binding_;
   std::unordered_map<std::string, std::uint64_t> counts_;
 };
 

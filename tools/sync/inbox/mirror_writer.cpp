@@ -19,9 +19,8 @@ result<void> delete_mirrored(local_database& local, const table_binding& binding
   return in_parts(
       rows,
       [&](const auto& part) {
-        return local.run_all(
-            {local.sql().for_application("delete from " + binding.table.sql_name + " where "
-                                         + join(part, condition, " or "))});
+        return local.write_rows("delete_rows", {{"table", binding.table.sql_name},
+                                                {"condition", join(part, condition, " or ")}});
       },
       rows_at_once);
 }
@@ -29,8 +28,8 @@ result<void> delete_mirrored(local_database& local, const table_binding& binding
 result<void> note_rejected(local_database& local, const table_binding& binding,
                            const mirrored_row& row, const std::string& problem) {
   TALLYMESH_TRY(const auto key, row_key_of(*binding.declared, row.values));
-  TALLYMESH_CHECK(local.run("delete from " + local.sql().inbox
-                            + " where row_key = " + local.sql().text(key.to_text())));
+  TALLYMESH_CHECK(
+      local.execute("delete_inbox_keys", {{"keys", local.sql().key_list(std::array{key})}}));
   const row_change change{.key = key, .status = inbox_status::rejected, .problem = problem};
   return local.append_to_inbox({&change, 1});
 }
@@ -44,13 +43,14 @@ result<void> store_mirrored(local_database& local, const table_binding& binding,
   for (const auto* shared : binding.columns())
     names.push_back(shared->column.name);
   const auto store = [&]() -> result<void> {
-    TALLYMESH_CHECK(local.run_all(local.sql().words.enter_application));
-    TALLYMESH_CHECK(are_new ? local.sql().load(
-                        local.session(),
-                        binding.table.sql_name + " (" + join(names, identifier) + ")", cells)
-                            : local.upsert(binding.table.sql_name, names,
-                                           binding.declared->key.size(), cells));
-    return local.run_all(local.sql().words.leave_application);
+    TALLYMESH_CHECK(local.execute("enter_application"));
+    TALLYMESH_CHECK(
+        are_new ? local.sql().load(
+            local.session(), binding.table.sql_name + " (" + join(names, identifier) + ")",
+            cells)
+                : local.run_all(local.sql().upsert(binding.table.sql_name, names,
+                                                   binding.declared->key.size(), cells)));
+    return local.execute("leave_application");
   };
   TALLYMESH_TRY(const auto problem, local.attempt(store));
   if (!problem) return {};
@@ -97,7 +97,7 @@ result<void> write_history(local_database& local, const plan& planned,
   const auto& sql = local.sql();
   std::vector<cell_row> rows;
   const auto flush = [&] {
-    return sql.insert(local.session(), sql.history, std::exchange(rows, {}));
+    return sql.insert(local.session(), sql.table("tally_history"), std::exchange(rows, {}));
   };
   for (const auto& event : events) {
     const auto* binding = planned.receiver_of(event.table);
@@ -107,9 +107,7 @@ result<void> write_history(local_database& local, const plan& planned,
         hash(digest_kind::record, as_bytes(binding->settings.chain + key)).hex().substr(0, 32);
     if (event.kind == "erase") {
       TALLYMESH_CHECK(flush());
-      TALLYMESH_CHECK(local.run("update " + sql.history
-                                + " set old_row = null, new_row = null where row_id = '"
-                                + row_id + "'"));
+      TALLYMESH_CHECK(local.execute("erase_from_history", {{"row_id", sql.text(row_id)}}));
     }
     rows.push_back({number_cell(height_of(event)), number_cell(place_in_block(event.id)),
                     text_or_null(binding->settings.chain), text_or_null(key),
@@ -128,14 +126,15 @@ result<void> write_history(local_database& local, const plan& planned,
 result<bool> empty_mirrors(local_database& local) {
   const auto& sql = local.sql();
   TALLYMESH_TRY(const auto state, local.state());
-  if (state.text(state_key::loaded_for).empty()) return false;
+  if (state.loaded_for.empty()) return false;
   TALLYMESH_TRY(const auto keys, sql.foreign_keys(local.session()));
   TALLYMESH_TRY(const auto rights, sql.rights(local.session()));
-  statements all{"delete from " + sql.history, local.state_statement(state_key::loaded_for, ""),
-                 local.state_statement(state_key::history_for, "")};
-  for (const auto& [name, version] : state.below(state_key::loaded))
-    all.push_back(local.state_statement(state_key::loaded + name, ""));
-  for (const auto& [name, chain] : state.below(state_key::mirror)) {
+  auto all = sql.script("clear_history");
+  append(all, store_state(sql, {{state_key::loaded_for, ""}, {state_key::history_for, ""}}));
+  for (const auto& [name, table] : state.tables)
+    append(all,
+           store_table_state(sql, name, table, transition(table, table_events::invalidated{})));
+  for (const auto& name : state.tables_with(table_role::mirror)) {
     TALLYMESH_TRY(const auto table, local.describe_ours(name));
     const auto fires = [](const application_trigger& trigger) {
       return trigger.fires_on_replica;
@@ -146,8 +145,8 @@ result<bool> empty_mirrors(local_database& local) {
         || (rights.may_act_as_replica ? std::ranges::any_of(table.application_triggers, fires)
                                       : !table.application_triggers.empty()))
       continue;
-    if (rights.may_act_as_replica) append(all, sql.words.act_as_replica);
-    all.push_back("delete from " + table.sql_name);
+    if (rights.may_act_as_replica) append(all, sql.script("act_as_replica"));
+    all.push_back(sql.fill("delete_all_rows", {{"table", table.sql_name}}));
   }
   TALLYMESH_CHECK(local.transaction([&] { return local.run_all(all); }));
   return true;

@@ -2,7 +2,7 @@
 // that cannot be decrypted, is noted in tally_inbox, and the others go on. One thread.
 #pragma once
 
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -26,8 +26,9 @@ result<void> add_from_local(repair& out, const table_binding& binding, const dif
   using presence = applying::local_row::presence;
   if (found.type == difference::kind::undecryptable) return {};
   // The local row is only behind: it has not got a change of the chain yet.
-  TALLYMESH_TRY(const bool is_behind, local.has(local.sql().inbox + " where row_key = "
-                                                + local.sql().text(found.key.to_text())));
+  TALLYMESH_TRY(const bool is_behind,
+                local.exists("inbox_rows_of_keys",
+                             {{"keys", local.sql().key_list(std::array{found.key})}}));
   if (is_behind) return {};
   auto row = read_local_row(local, binding, found.key, "");
   if (!row && row.error().code != errc::refused) return row.error();
@@ -83,9 +84,10 @@ result<void> start_repair(const table_binding& binding, const repair& planned,
   if (planned.rows() == 0) return {};
   return local.transaction([&]() -> result<void> {
     TALLYMESH_CHECK(local.append_to_inbox(planned.inbox));
-    TALLYMESH_CHECK(local.sql().insert(
-        local.session(), local.sql().outbox + " (target, action, arguments, expect, row_key)",
-        planned.outbox));
+    TALLYMESH_CHECK(local.sql().insert(local.session(),
+                                       local.sql().table("tally_outbox")
+                                           + " (target, action, arguments, expect, row_key)",
+                                       planned.outbox));
     return local.suspect(binding.settings.local, "it is being repaired");
   });
 }

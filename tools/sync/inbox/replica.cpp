@@ -36,9 +36,11 @@ std::string orphan_text(const foreign_key& key) {
          + ")";
 }
 
-std::string lacks_parent(const foreign_key& key, const std::string& lock) {
-  return "not exists (select 1 from " + key.parent + " tally_parent where " + joining(key)
-         + lock + ")";
+/// `more`, with the placeholders that name the key: child, parent and joining.
+sql_arguments arguments_of(const foreign_key& key, sql_arguments more) {
+  more.insert(more.end(),
+              {{"child", key.child}, {"parent", key.parent}, {"joining", joining(key)}});
+  return more;
 }
 
 } // namespace
@@ -104,7 +106,6 @@ result<exact_row> exact_row_in(std::string_view json) {
 }
 
 result<void> replica::begin() {
-  const auto& words = local.sql().words;
   fresh_tables_.clear();
   has_fresh_keys_ = false;
   skips_foreign_keys_ = plan_.acts_as_replica;
@@ -116,13 +117,13 @@ result<void> replica::begin() {
     TALLYMESH_CHECK(local.run_all(switches));
     has_triggers_ = true;
   }
-  TALLYMESH_CHECK(local.run(words.begin));
-  TALLYMESH_CHECK(local.run_all(words.begin_applying));
+  TALLYMESH_CHECK(local.execute("begin"));
+  TALLYMESH_CHECK(local.execute("begin_applying"));
   if (plan_.acts_as_replica) {
-    TALLYMESH_CHECK(local.run_all(words.act_as_replica));
+    TALLYMESH_CHECK(local.execute("act_as_replica"));
   }
   if (is_capturing_) {
-    TALLYMESH_TRY(last_entry_, local.number("select max(number) from " + local.sql().outbox));
+    TALLYMESH_TRY(last_entry_, local.number("newest_entry"));
   }
   return {};
 }
@@ -144,8 +145,9 @@ result<void> replica::read_catalog(const std::set<const table_binding*>& tables)
 }
 
 result<void> replica::refresh_foreign_keys(bool is_needed) {
-  const auto& query = local.sql().words.keys_version;
-  TALLYMESH_TRY(auto version, query.empty() ? std::vector<text_row>() : local.rows(query));
+  const auto query = local.sql().fill("keys_version");
+  TALLYMESH_TRY(auto version,
+                query.empty() ? std::vector<text_row>() : rows_of(local.session(), query));
   if (query.empty() ? !is_needed : version == keys_version_) return {};
   TALLYMESH_TRY(keys_, local.sql().foreign_keys(local.session()));
   keys_version_ = std::move(version);
@@ -153,9 +155,10 @@ result<void> replica::refresh_foreign_keys(bool is_needed) {
 }
 
 result<void> replica::check_triggers(const table_binding& binding) {
-  const auto query = local.sql().triggers_version(binding.table);
+  const auto query = local.sql().fill("triggers_version",
+                                      {{"table_name", local.sql().text(binding.table.name)}});
   if (query.empty()) return {};
-  TALLYMESH_TRY(auto version, local.rows(query));
+  TALLYMESH_TRY(auto version, rows_of(local.session(), query));
   if (triggers_versions_.contains(&binding) && triggers_versions_.at(&binding) == version)
     return {};
   TALLYMESH_TRY(const auto table, local.describe(binding.settings.local));
@@ -174,9 +177,8 @@ const local_table& replica::table_of(const table_binding& binding) const {
 }
 
 result<void> replica::skip_foreign_keys() {
-  const auto& skip = local.sql().words.skip_foreign_keys;
-  skips_foreign_keys_ = skips_foreign_keys_ || !skip.empty();
-  return local.run_all(skip);
+  skips_foreign_keys_ = skips_foreign_keys_ || local.sql().traits.can_skip_foreign_keys;
+  return local.execute("skip_foreign_keys");
 }
 
 result<std::vector<exact_row>> replica::read(const local_table& table,
@@ -184,16 +186,18 @@ result<std::vector<exact_row>> replica::read(const local_table& table,
   const auto& sql = local.sql();
   std::vector<exact_row> rows;
   bool is_too_large = false;
-  TALLYMESH_CHECK(local.session().execute(
-      "select "
-          + join(table.columns, [&](const auto& column) { return sql.tagged_value(column); })
-          + " from " + table.sql_name + " where " + condition + sql.words.lock_for_delete,
-      [&](database::session::row values) {
-        is_too_large = is_too_large || std::ranges::count(values, "!") > 0;
-        auto& row = rows.emplace_back();
-        for (std::size_t i = 0; i < values.size(); ++i)
-          row[table.columns[i].name] = untagged(values[i]);
-      }));
+  const auto tagged =
+      join(table.columns, [&](const auto& column) { return sql.tagged_value(column); });
+  TALLYMESH_CHECK(
+      local.each_row("read_whole_rows",
+                     {{"values", tagged}, {"table", table.sql_name}, {"condition", condition}},
+                     [&](database::session::row found) {
+                       const auto values = found.values;
+                       is_too_large = is_too_large || std::ranges::count(values, "!") > 0;
+                       auto& row = rows.emplace_back();
+                       for (std::size_t i = 0; i < values.size(); ++i)
+                         row[table.columns[i].name] = untagged(values[i]);
+                     }));
   if (is_too_large)
     return make_error(errc::refused,
                       "a value of " + table.name
@@ -209,9 +213,10 @@ result<void> replica::insert(const local_table& table, const exact_row& row) {
       names.push_back(identifier(column.name));
       values.push_back(sql.literal(found->second));
     }
-  return local.run_all({sql.for_application(
-      "insert" + table.conflict_clause + " into " + table.sql_name + " (" + joined(names) + ")"
-      + sql.words.overriding + " values (" + joined(values) + ")")});
+  return local.write_rows("insert_row", {{"conflict_clause", table.conflict_clause},
+                                         {"table", table.sql_name},
+                                         {"columns", joined(names)},
+                                         {"values", joined(values)}});
 }
 
 result<void> replica::update(const local_table& table, const exact_row& values,
@@ -228,29 +233,29 @@ result<void> replica::update(const local_table& table, const exact_row& values,
   }
   if (assignments.empty()) return {};
   append(assignments, unchanged);
-  return local.run_all(
-      {sql.for_application("update" + table.conflict_clause + " " + table.sql_name + " set "
-                           + joined(assignments) + " where " + condition)});
+  return local.write_rows("update_rows", {{"conflict_clause", table.conflict_clause},
+                                          {"table", table.sql_name},
+                                          {"assignments", joined(assignments)},
+                                          {"condition", condition}});
 }
 
 result<void> replica::remove(const local_table& table, const std::string& condition) {
-  return local.run_all(
-      {local.sql().for_application("delete from " + table.sql_name + " where " + condition)});
+  return local.write_rows("delete_rows", {{"table", table.sql_name}, {"condition", condition}});
 }
 
 result<void> replica::probe_removal(const local_table& table, const std::string& condition) {
-  if (skips_foreign_keys_ || local.sql().words.skip_foreign_keys.empty()) return {};
+  if (skips_foreign_keys_ || !local.sql().traits.can_skip_foreign_keys) return {};
   TALLYMESH_CHECK(local.run("savepoint tally_probe"));
   TALLYMESH_CHECK(remove(table, condition));
   return local.run_all({"rollback to savepoint tally_probe"});
 }
 
 result<void> replica::remove_alone(const local_table& table, const std::string& condition) {
-  const auto& words = local.sql().words;
-  if (skips_foreign_keys_ || words.skip_foreign_keys.empty()) return remove(table, condition);
-  TALLYMESH_CHECK(local.run_all(words.skip_foreign_keys));
+  if (skips_foreign_keys_ || !local.sql().traits.can_skip_foreign_keys)
+    return remove(table, condition);
+  TALLYMESH_CHECK(local.execute("skip_foreign_keys"));
   const auto removed = remove(table, condition);
-  TALLYMESH_CHECK(local.run_all(words.begin_applying));
+  TALLYMESH_CHECK(local.execute("begin_applying"));
   return removed;
 }
 
@@ -259,9 +264,14 @@ result<void> replica::keep(const undo_copy& copy) {
                        text_or_null(exact_json(copy.id)), text_or_null(exact_json(copy.values)),
                        number_cell(copy.height),          text_or_null(copy.cause.to_text())};
   return local.sql().insert(local.session(),
-                            local.sql().undo
+                            local.sql().table("tally_undo")
                                 + " (local_table, action, row_id, old_row, height, row_key)",
                             {&cells, 1});
+}
+
+/// Where the database does not check the key, the parent must not go before the commit.
+std::string replica::parent_lock() const {
+  return skips_foreign_keys_ ? local.sql().fill("lock_parent") : "";
 }
 
 result<std::string> replica::violated_constraint(const local_table& table,
@@ -277,21 +287,22 @@ result<std::string> replica::violated_constraint(const local_table& table,
     const auto has_value = [](const auto& part) {
       return identifier(part.child) + " is not null";
     };
-    TALLYMESH_TRY(
-        const bool is_orphan,
-        local.has(
-            key.child + " tally_child where " + condition + " and ("
-            + join(key.parts, has_value, key.matches_full ? " or " : " and ") + ") and "
-            + lacks_parent(key, skips_foreign_keys_ ? local.sql().words.lock_parent : "")));
+    TALLYMESH_TRY(const bool is_orphan,
+                  local.exists("has_orphans",
+                               arguments_of(key, {{"condition", condition},
+                                                  {"has_values",
+                                                   join(key.parts, has_value,
+                                                        key.matches_full ? " or " : " and ")},
+                                                  {"lock", parent_lock()}})));
     if (is_orphan) return orphan_text(key);
   }
   for (const auto& [name, values, conflict, predicate] : table.deferred_constraints) {
     TALLYMESH_TRY(const bool has_conflict,
-                  local.has("(select ctid as tally_id, " + values + " from " + table.sql_name
-                            + " where " + condition + " and (" + predicate
-                            + ")) written where exists (select from " + table.sql_name
-                            + " where ctid <> written.tally_id and " + conflict + " and ("
-                            + predicate + "))"));
+                  local.exists("violates_deferred_constraint", {{"table", table.sql_name},
+                                                                {"condition", condition},
+                                                                {"values", values},
+                                                                {"conflict", conflict},
+                                                                {"predicate", predicate}}));
     if (has_conflict) return "another row has the same values (constraint " + name + ")";
   }
   return std::string();
@@ -309,29 +320,30 @@ result<std::string> replica::missing_parent(const local_table& table, const exac
     if (key.child_table != table.sql_name || !(skips_foreign_keys_ || key.is_deferrable)
         || !std::ranges::all_of(key.parts, has_value))
       continue;
-    TALLYMESH_TRY(const auto found,
-                  local.rows("select 1 from " + key.parent + " where "
-                             + join(key.parts, is_parent, " and ")
-                             + (skips_foreign_keys_ ? local.sql().words.lock_parent : "")));
-    if (found.empty()) return orphan_text(key);
+    TALLYMESH_TRY(
+        const bool has_parent,
+        local.exists("find_parent", {{"parent", key.parent},
+                                     {"condition", join(key.parts, is_parent, " and ")},
+                                     {"lock", parent_lock()}}));
+    if (!has_parent) return orphan_text(key);
   }
   return std::string();
 }
 
 /// R5.1: the owner of a table can make even a SELECT run code, so its effects are rolled back.
-result<void> replica::read_others(const std::string& query,
+result<void> replica::read_others(std::string_view section, const sql_arguments& arguments,
                                   const database::session::row_visitor& visit) {
   TALLYMESH_CHECK(local.run("savepoint tally_read"));
-  TALLYMESH_CHECK(local.session().execute(query, visit));
+  TALLYMESH_CHECK(local.each_row(section, arguments, visit));
   return local.run_all({"rollback to savepoint tally_read", "release savepoint tally_read"});
 }
 
 result<std::uint64_t> replica::count_children(const foreign_key& key,
                                               const std::string& condition) {
   std::uint64_t count = 0;
-  TALLYMESH_CHECK(
-      read_others("select count(*) from " + key.child + " tally_child where " + condition,
-                  [&](database::session::row values) { count = number_in(*values[0]); }));
+  TALLYMESH_CHECK(read_others(
+      "count_children", arguments_of(key, {{"condition", condition}}),
+      [&](database::session::row values) { count = number_in(*values.values.front()); }));
   return count;
 }
 
@@ -350,17 +362,20 @@ replica::referrers_of(const foreign_key& key, const local_table& parent, const e
     tagged.push_back(sql.tagged_value(column));
   }
   referrers found;
-  TALLYMESH_CHECK(read_others(
-      "select count(*), " + joined(tagged) + " from (select " + joined(columns) + " from "
-          + key.parent + " tally_parent join " + key.child + " tally_child on " + joining(key)
-          + " where " + join(is_parent, std::identity(), " and ") + ") children group by "
-          + join(key.parts, [](const auto& part) { return identifier(part.child); }),
-      [&](database::session::row values) {
+  const auto arguments = arguments_of(
+      key,
+      {{"values", joined(tagged)},
+       {"child_columns", joined(columns)},
+       {"condition", join(is_parent, std::identity(), " and ")},
+       {"columns", join(key.parts, [](const auto& part) { return identifier(part.child); })}});
+  TALLYMESH_CHECK(
+      read_others("referring_values", arguments, [&](database::session::row values) {
         found.condition += found.count > 0 ? " or " : "";
-        found.count += number_in(*values[0]);
+        found.count += number_in(*values["row_count"]);
         for (std::size_t i = 0; i < key.parts.size(); ++i)
           found.condition += (i > 0 ? " and " : "") + identifier(key.parts[i].child) + " "
-                             + key.parts[i].equals + " " + sql.literal(untagged(values[i + 1]));
+                             + key.parts[i].equals + " "
+                             + sql.literal(untagged(values.values[i + 1]));
       }));
   found.condition = "(" + found.condition + ")";
   return found;
@@ -368,7 +383,9 @@ replica::referrers_of(const foreign_key& key, const local_table& parent, const e
 
 result<std::uint64_t> replica::count_orphans(const foreign_key& key,
                                              const referrers& children) {
-  return count_children(key, children.condition + " and " + lacks_parent(key, ""));
+  return count_children(
+      key, children.condition + " and "
+               + local.sql().fill("lacks_parent", arguments_of(key, {{"lock", ""}})));
 }
 
 result<std::vector<entry>> replica::take_captured() {
@@ -376,15 +393,13 @@ result<std::vector<entry>> replica::take_captured() {
   if (!is_capturing_) return captured;
   std::vector<std::uint64_t> numbers;
   TALLYMESH_CHECK(each_captured(local, plan_,
-                                "number > " + std::to_string(last_entry_) + " and "
-                                    + local.sql().words.captured_here,
+                                local.sql().fill("is_captured_since", {{"last", last_entry_}}),
                                 [&](const entry& change) {
                                   numbers.push_back(change.number);
                                   if (change.table != nullptr) captured.push_back(change);
                                 }));
   TALLYMESH_CHECK(in_parts(numbers, [&](const auto& part) {
-    return local.run_all(
-        {"delete from " + local.sql().outbox + " where number in " + number_list(part)});
+    return local.execute("delete_entries", {{"numbers", number_list(part)}});
   }));
   return captured;
 }

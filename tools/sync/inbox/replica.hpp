@@ -99,7 +99,8 @@ public:
   result<std::vector<entry>> take_captured();
 
 private:
-  result<void> read_others(const std::string& query,
+  std::string parent_lock() const;
+  result<void> read_others(std::string_view section, const sql_arguments& arguments,
                            const database::session::row_visitor& visit);
 
   const plan& plan_;

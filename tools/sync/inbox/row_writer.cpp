@@ -130,7 +130,7 @@ private:
       row->values = write.values;
     for (const auto& [name, content] : write.values)
       row->outdated.insert(name);
-    if (!row->exists && local_.sql().words.passes_keys && row->binding->rules.may_store)
+    if (!row->exists && local_.sql().traits.passes_keys && row->binding->rules.may_store)
       for (const auto& [shared, key] : serial_keys(*row))
         if (is_reserved(shared->column, key))
           blame(*row, "its key " + std::to_string(key) + " would use up the keys that "
@@ -176,7 +176,10 @@ private:
           greatest[shared] = key;
     for (const auto& [shared, key] : greatest)
       if (key > 0) {
-        TALLYMESH_CHECK(local_.run_all(local_.sql().pass_key(shared->column, key)));
+        TALLYMESH_CHECK(local_.execute(
+            "pass_key", {{"sequence", shared->column.sequence},
+                         {"sequence_literal", local_.sql().quoted(shared->column.sequence)},
+                         {"key", std::to_string(key)}}));
       }
     return {};
   }
@@ -346,7 +349,8 @@ private:
     auto exists = row.exists;
     if (fires_triggers_) { // one of them may have been faster
       TALLYMESH_TRY(exists,
-                    local_.has(row.binding->table.sql_name + " where " + row.condition));
+                    local_.exists("has_matching_rows", {{"table", row.binding->table.sql_name},
+                                                        {"condition", row.condition}}));
     }
     if (exists && !replica_.skips_foreign_keys()) {
       TALLYMESH_TRY(const auto dependents, dependents_of(row, true));
@@ -395,8 +399,8 @@ private:
   }
 
   result<std::uint64_t> deleted_rows() {
-    TALLYMESH_TRY(const auto counter, local_.rows(local_.sql().words.count_deletes));
-    return number_in(counter.at(0).at(1));
+    TALLYMESH_TRY(const auto counter, local_.select("count_deleted_rows"));
+    return counter.at(0).number("Value");
   }
 
   /// Who still refers to the old row. `only_acting`: by keys with which the database would
@@ -674,9 +678,8 @@ private:
     TALLYMESH_CHECK(for_each_goal(std::bind_front(&row_writer::check, this)));
     if (!violations_.empty()) return {};
     // Only constraint triggers are left, and their error names no row.
-    TALLYMESH_TRY(const auto reason, local_.attempt([&] {
-      return local_.run_all(local_.sql().words.check_constraints);
-    }));
+    TALLYMESH_TRY(const auto reason,
+                  local_.attempt([&] { return local_.execute("check_constraints"); }));
     for (const auto& row : goals_)
       if (reason && (row.binding->fires_triggers || !fires_triggers_)) blame(row, *reason);
     if (reason && violations_.empty()) return rejected(*reason);
@@ -746,12 +749,13 @@ result<std::map<row_key, local_row>> lock_together(local_database& local, const 
   }
   for (const auto& [table, all] : conditions) {
     const auto lock_part = [&, binding = table](const auto& part) -> result<void> {
-      TALLYMESH_TRY(const auto found,
-                    local.rows("select " + binding->rows_as_json(local.sql()) + " where "
-                               + join(part, std::identity(), " or ")
-                               + local.sql().words.lock_for_update));
+      TALLYMESH_TRY(
+          const auto found,
+          local.select("lock_matching_rows",
+                       binding->arguments(
+                           local.sql(), {{"condition", join(part, std::identity(), " or ")}})));
       for (const auto& text : found) {
-        auto image = binding->read(text[0]);
+        auto image = binding->read(text["row_json"]);
         const auto row = rows.find(image.key);
         if (row == rows.end() || row->second.state != local_row::presence::absent)
           return rejected("a key is ambiguous");
@@ -770,24 +774,27 @@ result<local_row> read_local_row(local_database& local, const table_binding& bin
                                  const row_key& key, const std::string& lock) {
   const auto values = key_values(*binding.declared, key);
   if (!values) return rejected(values.error().context);
-  TALLYMESH_TRY(const auto found,
-                local.rows("select " + binding.rows_as_json(local.sql()) + " where "
-                           + binding.key_condition(local.sql(), *values) + " limit 2" + lock));
+  TALLYMESH_TRY(
+      const auto found,
+      local.select("read_row",
+                   binding.arguments(
+                       local.sql(), {{"condition", binding.key_condition(local.sql(), *values)},
+                                     {"lock", lock}})));
   if (found.empty()) return local_row();
-  auto image = binding.read(found[0][0]);
+  auto image = binding.read(found.front()["row_json"]);
   if (found.size() > 1 || image.key != key) return local_row{local_row::presence::ambiguous};
   return local_row{local_row::presence::present, std::move(image.values)};
 }
 
 result<std::map<row_key, local_row>> lock_local_rows(local_database& local, const plan& planned,
                                                      const applying::lock_rows& request) {
-  const auto& words = local.sql().words;
+  const auto for_update = local.sql().fill("lock_for_update"),
+             for_delete = local.sql().fill("lock_for_delete");
   std::map<row_key, local_row> rows;
   std::optional<error> fatal;
   const auto lock = [&](const row_key& key) -> result<void> {
     auto row = read_local_row(local, *planned.receiver_of(key.table), key,
-                              request.deleted.contains(key) ? words.lock_for_delete
-                                                            : words.lock_for_update);
+                              request.deleted.contains(key) ? for_delete : for_update);
     const bool is_locked = !row && row.error().code == errc::overloaded;
     // A key that does not fit its column is an error in some databases, and then has no row.
     rows[key] =
@@ -823,11 +830,13 @@ result<applying::rows_written> write_local_rows(replica& transaction, const plan
 }
 
 result<std::uint64_t> count_dependents(local_database& local, const plan& planned) {
-  TALLYMESH_TRY(const auto rows, local.rows("select row_key from " + local.sql().inbox
-                                            + " where " + status_in(inbox_status::referenced)));
+  TALLYMESH_TRY(
+      const auto rows,
+      local.select("inbox_keys_with_status", {{"status", constant(inbox_status::referenced)}}));
   std::vector<row_write> writes;
   for (const auto& row : rows)
-    if (const auto key = row_key::from_text(row[0]); planned.receiver_of(key.table) != nullptr)
+    if (const auto key = row_key::from_text(row["row_key"]);
+        planned.receiver_of(key.table) != nullptr)
       writes.push_back({.key = key, .action = row_write::kind::erase, .cascades = true});
   replica transaction(local, planned);
   const auto begun = transaction.begin();

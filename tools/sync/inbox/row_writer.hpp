@@ -6,8 +6,8 @@
 
 namespace tallymesh::tally::sync {
 
-/// Sets `state` and `values`. `lock`: one of phrases, or empty. Errors: also refused, if the
-/// key does not fit its columns; overloaded, if the row is locked.
+/// Sets `state` and `values`. `lock`: the end of a SELECT, or empty. Errors: also refused, if
+/// the key does not fit its columns; overloaded, if the row is locked.
 result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,
                                            const row_key& key, const std::string& lock);
 

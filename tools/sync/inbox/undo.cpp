@@ -30,13 +30,15 @@ public:
       if (!out.skipped.contains(stored.number)) {
         TALLYMESH_CHECK(check_constraints(stored));
       }
-    TALLYMESH_CHECK(local_.run_all(local_.sql().words.check_constraints));
+    TALLYMESH_CHECK(local_.execute("check_constraints"));
     TALLYMESH_CHECK(replica_.take_captured());
+    TALLYMESH_TRY(const auto state, local_.state());
     for (const auto& binding : plan_.tables)
       if (out.restored > 0 && binding.settings.sends()
           && (tables_.contains(binding.settings.local)
               || std::ranges::any_of(plan_.tables, &table_binding::fires_triggers))) {
-        TALLYMESH_CHECK(local_.note_kept_rows(binding.settings.local));
+        TALLYMESH_CHECK(local_.change_table(
+            binding.settings.local, table_events::rows_kept{state.local_height.value_or(0)}));
       }
     TALLYMESH_CHECK(local_.run("commit"));
     return out;
@@ -51,8 +53,7 @@ private:
     if (table.columns.empty()) return refusal("there is no table " + copy.table);
     // An erasure may have removed the copy since it was read.
     TALLYMESH_TRY(const auto removed,
-                  local_.run("delete from " + local_.sql().undo
-                             + " where number = " + std::to_string(stored.number)));
+                  local_.run(local_.sql().fill("delete_copy", {{"number", stored.number}})));
     if (removed == 0) return refusal("the copy is gone");
     const auto condition = matching(local_.sql(), table, copy.id);
     TALLYMESH_TRY(const auto present,
@@ -123,26 +124,28 @@ private:
 result<std::vector<stored_copy>> read_copies(local_database& local,
                                              const copy_selection& selected) {
   const auto& sql = local.sql();
-  auto condition =
-      selected.numbers.empty() ? "true" : "number in " + number_list(selected.numbers);
-  if (!selected.table.empty()) condition += " and local_table = " + sql.text(selected.table);
-  if (!selected.with_undone) condition += " and action <> " + constant(undo_copy::kind::undo);
-  TALLYMESH_TRY(const auto rows,
-                local.rows("select number, " + sql.words.created_ms
-                           + ", local_table, action, row_id, old_row, row_key, height from "
-                           + sql.undo + " where " + condition + " order by number desc"
-                           + (selected.max_copies == SIZE_MAX
-                                  ? ""
-                                  : " limit " + std::to_string(selected.max_copies))));
+  const auto condition =
+      selected.numbers.empty()
+          ? "true"
+          : sql.fill("has_numbers", {{"numbers", number_list(selected.numbers)}});
+  TALLYMESH_TRY(
+      const auto rows,
+      local.select("read_copies",
+                   {{"condition", condition},
+                    {"table_name", sql.text(selected.table)},
+                    {"with_undone", selected.with_undone ? "true" : "false"},
+                    {"count", std::min<std::uint64_t>(selected.max_copies, INT64_MAX)}}));
   std::vector<stored_copy> copies;
   for (const auto& row : rows) {
-    TALLYMESH_TRY(auto id, exact_row_in(row[4]));
-    TALLYMESH_TRY(auto values, exact_row_in(row[5]));
+    TALLYMESH_TRY(auto id, exact_row_in(row["row_id"]));
+    TALLYMESH_TRY(auto values, exact_row_in(row["old_row"]));
     copies.push_back(
-        {number_in(row[0]),
-         number_in(row[1]),
-         {row[2], enum_named<undo_copy::kind>(row[3]).value_or(undo_copy::kind::update),
-          std::move(id), std::move(values), row_key::from_text(row[6]), number_in(row[7])}});
+        {row.number("number"),
+         row.number("created_ms"),
+         {row["local_table"],
+          enum_named<undo_copy::kind>(row["action"]).value_or(undo_copy::kind::update),
+          std::move(id), std::move(values), row_key::from_text(row["row_key"]),
+          row.number("height")}});
   }
   for (const auto number : selected.numbers)
     if (std::ranges::count(copies, number, &stored_copy::number) == 0)

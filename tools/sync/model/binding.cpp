@@ -363,8 +363,12 @@ capture table_binding::capture() const {
   return source;
 }
 
-std::string table_binding::rows_as_json(const dialect& sql) const {
-  return sql.row_json(capture(), "tally_row") + " from " + table.sql_name + " tally_row";
+sql_arguments table_binding::arguments(const dialect& sql, sql_arguments more) const {
+  more.insert(more.end(), {{"table", table.sql_name},
+                           {"table_name", sql.text(settings.local)},
+                           {"target", sql.text(settings.chain)},
+                           {"row", sql.row_json(capture(), "tally_row")}});
+  return more;
 }
 
 std::string table_binding::fingerprint() const {

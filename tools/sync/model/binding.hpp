@@ -3,6 +3,7 @@
 #pragma once
 
 #include "configs/mapping/field_rule.hpp"
+#include "tools/sync/machines/entry.hpp"
 #include "tools/sync/model/columns.hpp"
 
 namespace tallymesh::tally::sync {
@@ -65,8 +66,8 @@ struct table_binding {
   std::vector<const field_binding*> columns() const;
   field_names shared_fields() const;
   sync::capture capture() const;
-  /// The rest of a SELECT for the rows as JSON.
-  std::string rows_as_json(const dialect& sql) const;
+  /// `more`, with the placeholders that name this table: table, table_name, target and row.
+  sql_arguments arguments(const dialect& sql, sql_arguments more = {}) const;
   /// A condition that selects the row with this key, and perhaps others that the database
   /// takes for equal. It selects none in a table without a key.
   std::string key_condition(const dialect& sql, const value_map& key) const;

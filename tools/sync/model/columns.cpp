@@ -85,28 +85,14 @@ std::optional<serial_range> range_of(const contracts::contract& contract,
   return serial_range{step, found - nodes.begin() + 1};
 }
 
-column_fields recorded_columns(const sync_state& state, const std::string& table,
-                               const contracts::table& declared) {
-  auto recorded = state.below(state_key::column + table + ":");
-  for (auto& [column, field] : recorded)
-    if (const auto* present = declared.find_renamed(field)) field = present->name;
+column_fields recorded_columns(const table_state& state, const contracts::table& declared) {
+  column_fields recorded;
+  for (const auto& [name, column] : state.columns) {
+    const auto* present = declared.find_renamed(column.field);
+    if (!column.field.empty())
+      recorded[name] = present != nullptr ? present->name : column.field;
+  }
   return recorded;
-}
-
-recorded_catalog catalog_in(const sync_state& state, const std::string& table) {
-  recorded_catalog columns;
-  const auto parsed = parse_json(state.text(state_key::catalog + table));
-  if (!parsed || !parsed->is_object()) return columns;
-  for (const auto& [name, parts] : parsed->get_object())
-    if (list_of(parts).size() == 2) columns[name] = {shown(parts.at(0)), shown(parts.at(1))};
-  return columns;
-}
-
-std::string catalog_text(const recorded_catalog& columns) {
-  json::object all;
-  for (const auto& [name, column] : columns)
-    all[name] = json::array{column.identity, column.type};
-  return json::serialize(all);
 }
 
 recorded_column record_of(const local_column& column) {
@@ -115,9 +101,8 @@ recorded_column record_of(const local_column& column) {
 }
 
 /// By column, the field that it has had, or that the contract names for it.
-static column_fields known_columns(const sync_state& state, const std::string& table,
-                                   const contracts::table& declared) {
-  auto known = recorded_columns(state, table, declared);
+static column_fields known_columns(const table_state& state, const contracts::table& declared) {
+  auto known = recorded_columns(state, declared);
   for (const auto& field : declared.fields)
     if (const auto column = column_name_of(declared, field); column != field.name)
       known.try_emplace(column, field.name);
@@ -127,7 +112,7 @@ static column_fields known_columns(const sync_state& state, const std::string& t
 
 column_match match_columns(const table_settings& table, const local_table& present,
                            const contracts::table& declared,
-                           const contracts::principal& account, const sync_state& state,
+                           const contracts::principal& account, const table_state& state,
                            std::map<std::string, std::string> renamed) {
   std::vector<std::string> others, fields;
   for (const auto& column : present.columns)
@@ -137,9 +122,9 @@ column_match match_columns(const table_settings& table, const local_table& prese
       others.push_back(column.name);
   for (const auto& field : declared.fields)
     if (!is_keyless(declared) || field.name != row_id_field) fields.push_back(field.name);
-  auto known = known_columns(state, table.local, declared);
+  auto known = known_columns(state, declared);
   auto listed = table.columns;
-  const auto recorded = catalog_in(state, table.local);
+  const auto recorded = state.catalog();
   const auto shared_before = shared_columns(listed, fields, known);
   column_match match;
   for (auto& column : listed) {
@@ -173,8 +158,7 @@ column_match match_columns(const table_settings& table, const local_table& prese
   return match;
 }
 
-result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local) {
-  TALLYMESH_TRY(auto names, local.sql().tables(local.session()));
+std::vector<std::string> unlisted_tables(const settings& file, std::vector<std::string> names) {
   std::erase_if(names, [&](const std::string& name) {
     return to_lower(name).starts_with("tally_") || name.find(".tally_") != name.npos
            || std::ranges::count(file.local_tables, name) > 0

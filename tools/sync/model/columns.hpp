@@ -1,9 +1,10 @@
 // Which column of a table belongs to which field, while both the catalog and the contract
-// change. It changes nothing. One thread.
+// change. Pure; any thread.
 #pragma once
 
 #include "contracts/access/principal.hpp"
-#include "tools/sync/local_database.hpp"
+#include "tools/sync/model/settings.hpp"
+#include "tools/sync/model/state.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -38,17 +39,8 @@ std::optional<serial_range> range_of(const contracts::contract& contract,
                                      const std::string& node);
 
 /// The columns that have been shared, with the present names of their fields.
-column_fields recorded_columns(const sync_state& state, const std::string& table,
-                               const contracts::table& declared);
+column_fields recorded_columns(const table_state& state, const contracts::table& declared);
 
-/// A shared column as it was when a person last agreed to it.
-struct recorded_column {
-  std::string identity, type;
-};
-using recorded_catalog = std::map<std::string, recorded_column>;
-
-recorded_catalog catalog_in(const sync_state& state, const std::string& table);
-std::string catalog_text(const recorded_catalog& columns);
 recorded_column record_of(const local_column& column);
 
 /// A table of the file beside its catalog and its contract. All columns have their present
@@ -66,11 +58,11 @@ struct column_match {
 /// `renamed`: what a person knows, in addition to what the catalog shows.
 column_match match_columns(const table_settings& table, const local_table& present,
                            const contracts::table& declared,
-                           const contracts::principal& account, const sync_state& state,
+                           const contracts::principal& account, const table_state& state,
                            std::map<std::string, std::string> renamed = {});
 
-/// Of the application, and in neither list of the file. Errors: those of the database.
-result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local);
+/// Of the application, and in neither list of the file. `names`: from dialect::tables.
+std::vector<std::string> unlisted_tables(const settings& file, std::vector<std::string> names);
 
 /// The same of a contract, as far as the account may read them.
 std::vector<const contracts::table*> unlisted_tables(const settings& file,

@@ -207,60 +207,51 @@ std::string set_text(const std::string& id, const std::vector<const step*>& step
   return text;
 }
 
-/// Entries whose outcome the block `at` does not have, as two conditions that indexes can
-/// serve.
-std::array<std::string, 2> unsent_after(std::uint64_t at) {
-  return {is_unfinished(), "height > " + std::to_string(at) + " and "
-                               + status_in(entry_status::done, entry_status::discarded)};
-}
-
-/// One statement, because the sender changes these entries meanwhile. `ending`: for all parts.
-result<void> each_entry(local_database& local, const plan& planned,
-                        std::span<const std::string> conditions, const std::string& ending,
+/// `section`: a query for key_columns.
+result<void> each_entry(local_database& local, const plan& planned, std::string_view section,
+                        const sql_arguments& arguments,
                         const std::function<void(const entry&)>& visit) {
-  const auto part = [&](const std::string& condition) {
-    return "select number, local_table, action, row_key, old_key, case when row_key is null "
-           "then arguments end as new_row, case when row_key is null then expect end as "
-           "old_row from "
-           + local.sql().outbox + " where " + condition;
-  };
-  TALLYMESH_CHECK(local.session().execute(
-      "select * from (" + join(conditions, part, " union all ") + ") entries" + ending,
-      [&](database::session::row row) {
-        entry change{
-            number_in(*row[0]),
-            enum_named<entry_action>(row[2].value_or("")).value_or(entry_action::store)};
-        change.key = row_key::from_text(row[3].value_or(""));
-        change.old_key = row_key::from_text(row[4].value_or(""));
-        if (const auto* binding = planned.of_local(row[1].value_or(""));
-            binding != nullptr && !row[3]) {
-          change.table = &binding->rules;
-          if (row[5]) change.after = binding->read(local.sql().restored(*row[5]));
-          if (row[6]) change.before = binding->read(local.sql().restored(*row[6]));
-          change.derive_keys();
-        }
-        visit(change);
-      }));
-  return {};
+  return local.each_row(section, arguments, [&](database::session::row row) {
+    entry change{
+        number_in(*row["number"]),
+        enum_named<entry_action>(row["action"].value_or("")).value_or(entry_action::store)};
+    change.key = row_key::from_text(row["row_key"].value_or(""));
+    change.old_key = row_key::from_text(row["old_key"].value_or(""));
+    if (const auto* binding = planned.of_local(row["local_table"].value_or(""));
+        binding != nullptr && !row["row_key"]) {
+      change.table = &binding->rules;
+      if (const auto image = row["new_row"])
+        change.after = binding->read(local.sql().restored(*image));
+      if (const auto image = row["old_row"])
+        change.before = binding->read(local.sql().restored(*image));
+      change.derive_keys();
+    }
+    visit(change);
+  });
 }
 
 } // namespace
 
-std::string outbox_row::columns(const dialect& sql) {
-  return "number, local_table, target, action, arguments, expect, transaction_id, "
-         "operation_id, request, row_key, old_key, decision, is_split, attempts, height, "
-         + sql.words.created_ms;
-}
-
 outbox_row outbox_row::from(const dialect& sql, database::session::row values) {
-  outbox_row row;
-  auto next = values.begin();
-  for (auto* column :
-       {&row.number, &row.local_table, &row.target, &row.action, &row.arguments, &row.expect,
-        &row.transaction, &row.operation, &row.request, &row.key, &row.old_key, &row.decision,
-        &row.is_split, &row.attempts, &row.height, &row.created_ms})
-    *column = sql.restored(next++->value_or(""));
-  return row;
+  const auto text = [&](std::string_view column) {
+    return sql.restored(values[column].value_or(""));
+  };
+  return {.number = text("number"),
+          .local_table = text("local_table"),
+          .target = text("target"),
+          .action = text("action"),
+          .arguments = text("arguments"),
+          .expect = text("expect"),
+          .transaction = text("transaction_id"),
+          .operation = text("operation_id"),
+          .request = text("request"),
+          .key = text("row_key"),
+          .old_key = text("old_key"),
+          .decision = text("decision"),
+          .is_split = text("is_split"),
+          .attempts = text("attempts"),
+          .height = text("height"),
+          .created_ms = text("created_ms")};
 }
 
 entry decode_entry(const outbox_row& stored, const table_binding* binding,
@@ -333,8 +324,7 @@ std::string operation_text(const unit& entries) {
 result<void> each_captured(local_database& local, const plan& planned,
                            const std::string& condition,
                            const std::function<void(const entry&)>& visit) {
-  return each_entry(local, planned, {&condition, 1},
-                    " where local_table is not null order by number", visit);
+  return each_entry(local, planned, "captured_keys", {{"condition", condition}}, visit);
 }
 
 result<unsent_rows> unsent_among(local_database& local, const plan& planned, std::uint64_t at,
@@ -348,21 +338,19 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
       if (const auto* binding = planned.receiver_of(key.table); !binding->rules.is_keyless)
         tables.insert(binding->settings.local);
     if (tables.empty()) return {};
-    const auto list = local.key_list(part);
+    const sql_arguments arguments{{"height", at},
+                                  {"table_names", local.sql().text_list(tables)},
+                                  {"keys", local.sql().key_list(part)},
+                                  {"count", max_entries}};
     std::size_t count = 0;
-    TALLYMESH_CHECK(each_entry(local, planned, unsent_after(at),
-                               " where local_table in " + local.text_list(tables)
-                                   + " and (row_key is null or row_key in " + list
-                                   + " or old_key in " + list + ") limit "
-                                   + std::to_string(max_entries),
-                               [&](const entry& change) {
-                                 ++count;
-                                 each_key(change, [&](const row_key& key) {
-                                   unsent.try_emplace(key, outbox::changed);
-                                 });
-                                 if (change.is_new_row() || !change.old_key.empty())
-                                   unsent[change.key] = outbox::created;
-                               }));
+    TALLYMESH_CHECK(
+        each_entry(local, planned, "unsent_among_keys", arguments, [&](const entry& change) {
+          ++count;
+          each_key(change,
+                   [&](const row_key& key) { unsent.try_emplace(key, outbox::changed); });
+          if (change.is_new_row() || !change.old_key.empty())
+            unsent[change.key] = outbox::created;
+        }));
     if (count < max_entries) return {};
     for (const auto& key : part)
       unsent[key] = outbox::created;
@@ -376,26 +364,22 @@ result<void> each_unsent_insert(local_database& local, const table_binding& bind
                                 std::uint64_t at,
                                 const std::function<void(const entry&)>& visit) {
   const auto& sql = local.sql();
-  TALLYMESH_CHECK(local.session().execute(
-      "select " + outbox_row::columns(sql) + " from " + sql.outbox
-          + " where local_table = " + sql.text(binding.settings.local) + " and "
-          + is_in("action", entry_action::load, entry_action::insert) + " and ("
-          + is_unfinished() + " or " + status_in(entry_status::done) + " and height > "
-          + std::to_string(at) + ")",
+  return local.each_row(
+      "unsent_inserts", binding.arguments(sql, {{"height", at}}),
       [&](database::session::row values) {
         if (const auto change = decode_entry(outbox_row::from(sql, values), &binding, nullptr);
             change.after)
           visit(change);
-      }));
-  return {};
+      });
 }
 
 result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
                                      std::uint64_t at) {
   std::set<row_key> keys;
-  TALLYMESH_CHECK(each_entry(local, planned, unsent_after(at), "", [&](const entry& change) {
-    each_key(change, [&](const row_key& key) { keys.insert(key); });
-  }));
+  TALLYMESH_CHECK(
+      each_entry(local, planned, "unsent_keys", {{"height", at}}, [&](const entry& change) {
+        each_key(change, [&](const row_key& key) { keys.insert(key); });
+      }));
   return keys;
 }
 

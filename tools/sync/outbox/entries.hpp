@@ -3,7 +3,7 @@
 #pragma once
 
 #include "tools/sync/machines/applier.hpp"
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -12,8 +12,7 @@ struct outbox_row {
   std::string number, local_table, target, action, arguments, expect, transaction, operation,
       request, key, old_key, decision, is_split, attempts, height, created_ms;
 
-  /// For a SELECT, in the order of the members.
-  static std::string columns(const dialect& sql);
+  /// `values`: of the section entry_columns.
   static outbox_row from(const dialect& sql, database::session::row values);
 };
 

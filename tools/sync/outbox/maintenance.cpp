@@ -15,9 +15,6 @@ struct erasure {
   row_key key;
   std::uint64_t height = 0;
   std::string operation;
-
-  /// A row that was stored under the same key afterwards is another row.
-  std::string is_earlier() const { return "coalesce(height, 0) <= " + std::to_string(height); }
 };
 
 /// Also the calls that have changed the row, which only its history knows.
@@ -33,10 +30,10 @@ result<std::string> entries_of_erased(local_database& local, chain_view& chain,
                                   return true;
                                 }));
   }
-  const auto key = local.sql().text(order.key.to_text());
-  return order.is_earlier() + " and (row_key = " + key + " or old_key = " + key
-         + " or action = " + constant(entry_action::call) + " and operation_id in "
-         + local.text_list(operations) + ")";
+  const auto& sql = local.sql();
+  return sql.fill("is_of_erased_row", {{"height", order.height},
+                                       {"key", sql.text(order.key.to_text())},
+                                       {"operations", sql.text_list(operations)}});
 }
 
 /// R1.4: a row that one of these entries has moved stays, whatever delete waits for its key.
@@ -53,44 +50,39 @@ result<void> give_up_and_purge(local_database& local, const plan& planned,
     }
   };
   return local.transaction([&]() -> result<void> {
-    using enum entry_status;
-    TALLYMESH_CHECK(each_captured(
-        local, planned, status_in(refused, conflict, waiting) + " and (" + condition + ")",
-        give_up));
+    const sql_arguments arguments{{"condition", condition}};
+    TALLYMESH_CHECK(
+        each_captured(local, planned, local.sql().fill("is_stuck_among", arguments), give_up));
     TALLYMESH_CHECK(local.append_to_inbox(requests));
     for (const auto& table : tables) {
       TALLYMESH_CHECK(local.suspect(table, "changes of erased rows were discarded"));
     }
-    return purge_entries(local, condition);
+    return local.execute("purge_entries", arguments);
   });
 }
 
 /// The sender does not look at a paused outbox, so it would not notice these.
 result<void> purge_while_paused(local_database& local, const plan& planned,
                                 const std::vector<erasure>& orders) {
-  const auto& outbox = local.sql().outbox;
-  TALLYMESH_TRY(const bool is_paused,
-                local.has(outbox + " where " + status_in(entry_status::paused)));
+  const auto& sql = local.sql();
+  TALLYMESH_TRY(const bool is_paused, local.exists("has_paused_entries"));
   if (!is_paused) return {};
   std::set<row_key> erased;
   for (const auto& order : orders)
     erased.insert(order.key);
   std::vector<std::uint64_t> numbers;
-  TALLYMESH_CHECK(each_captured(local, planned,
-                                status_in(entry_status::paused, entry_status::pending)
-                                    + " and operation_id is null",
-                                [&](const entry& change) {
-                                  if (change.is_new_row() || !change.old_key.empty())
-                                    erased.erase(change.key); // another row
-                                  if (erased.contains(change.key))
-                                    numbers.push_back(change.number);
-                                }));
+  TALLYMESH_CHECK(
+      each_captured(local, planned, sql.fill("is_held_by_pause"), [&](const entry& change) {
+        if (change.is_new_row() || !change.old_key.empty())
+          erased.erase(change.key); // another row
+        if (erased.contains(change.key)) numbers.push_back(change.number);
+      }));
   return in_parts(numbers, [&](const auto& part) {
     return local.transaction([&]() -> result<void> {
-      TALLYMESH_CHECK(local.run("update " + outbox
-                                + " set status = " + constant(entry_status::discarded)
-                                + " where number in " + number_list(part)));
-      return purge_entries(local, "number in " + number_list(part));
+      const sql_arguments arguments{{"numbers", number_list(part)}};
+      TALLYMESH_CHECK(local.execute("discard_entries", arguments));
+      return local.execute("purge_entries",
+                           {{"condition", sql.fill("has_numbers", arguments)}});
     });
   });
 }
@@ -99,51 +91,33 @@ std::string fingerprint_text(const table_binding& binding) {
   return binding.fingerprint() + (binding.table.is_empty ? empty_mark : "");
 }
 
-/// Returns the number up to which the first rows of this SELECT are old.
-result<std::uint64_t> last_old(local_database& local, const std::string& source,
-                               const std::string& is_old) {
-  return local.number("select max(number) from (select number, created_at from " + source
-                      + ") oldest where " + is_old);
+result<void> rewind(local_database& local, std::uint64_t height, std::size_t recoveries) {
+  TALLYMESH_CHECK(local.execute("rewind_to_height", {{"height", height}}));
+  TALLYMESH_TRY(const auto state, local.state());
+  state_values values{{state_key::recoveries, std::to_string(recoveries)}};
+  for (const auto& [key, present] : {std::pair(state_key::erased_through, state.erased_through),
+                                     {state_key::height, state.height},
+                                     {state_key::local_height, state.local_height.value_or(0)}})
+    if (present > height) values[key] = std::to_string(height);
+  for (const auto& [name, table] : state.tables) {
+    TALLYMESH_CHECK(local.change_table(name, table_events::mesh_recovered{height}));
+  }
+  return local.set_state(values);
 }
 
 } // namespace
 
-std::string pending_again() {
-  return "status = " + constant(entry_status::pending)
-         + ", reason = null, detail = null, chain_row = null";
-}
-
-result<void> release_waiting(local_database& local) {
-  return local.run_all({"update " + local.sql().outbox + " set " + pending_again() + " where "
-                        + status_in(entry_status::waiting)});
-}
-
-result<void> purge_entries(local_database& local, const std::string& condition) {
-  using enum entry_status;
-  TALLYMESH_CHECK(local.run(
-      "update " + local.sql().outbox
-      + " set arguments = null, expect = null, request = null, chain_row = null, detail = null,"
-        " links = null, reason = 'erased', status = case when "
-      + status_in(done) + " then status else " + constant(discarded) + " end where not "
-      + status_in(pending, loading, paused) + " and coalesce(reason, '') <> 'erased' and ("
-      + condition + ")"));
-  return release_waiting(local);
-}
-
 result<void> index_paused_entries(local_database& local, const plan& planned) {
   static const std::string columns[] = {"number", "row_key", "old_key"};
-  TALLYMESH_TRY(const bool is_paused,
-                local.has(local.sql().outbox + " where " + status_in(entry_status::paused)));
+  TALLYMESH_TRY(const bool is_paused, local.exists("has_paused_entries"));
   if (!is_paused) return {};
   std::vector<cell_row> rows;
   TALLYMESH_CHECK(each_captured(
-      local, planned,
-      status_in(entry_status::paused, entry_status::pending) + " and row_key is null",
-      [&](const entry& change) {
+      local, planned, local.sql().fill("lacks_key_in_pause"), [&](const entry& change) {
         rows.push_back({number_cell(change.number), text_or_null(stored_key(change)),
                         text_or_null(change.old_key.to_text())});
       }));
-  return local.upsert(local.sql().outbox, columns, 1, rows);
+  return local.run_all(local.sql().upsert(local.sql().table("tally_outbox"), columns, 1, rows));
 }
 
 result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned) {
@@ -153,8 +127,7 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
   std::vector<erasure> orders;
   std::uint64_t through = 0;
   TALLYMESH_CHECK(chain.node.each_row(
-      "erasure.erasures", {{"height.gt", state.number(state_key::erased_through)}},
-      [&](const client::row& order) {
+      "erasure.erasures", {{"height.gt", state.erased_through}}, [&](const client::row& order) {
         const auto height = static_cast<std::uint64_t>(number_at(order.fields, "height"));
         if (orders.size() >= 50 * orders_at_once && height > through) return false;
         through = height;
@@ -166,10 +139,8 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
   if (through == 0) return {};
   TALLYMESH_CHECK(purge_while_paused(local, planned, orders));
   // These get their outcome later, so the erasures must be applied again then.
-  TALLYMESH_TRY(const bool is_incomplete,
-                local.has(sql.outbox + " where " + is_unsent()
-                          + " and (operation_id is not null or decision is not null)"));
-  TALLYMESH_CHECK(local.run_all(sql.words.forget_values));
+  TALLYMESH_TRY(const bool is_incomplete, local.exists("has_open_outcomes"));
+  TALLYMESH_CHECK(local.execute("forget_trigger_values"));
   const auto purge = [&](const auto& part) -> result<void> {
     std::vector<std::string> conditions;
     for (const auto& order : part) {
@@ -178,74 +149,52 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
     TALLYMESH_CHECK(
         give_up_and_purge(local, planned, join(conditions, std::identity(), " or ")));
     const auto is_copy = [&](const erasure& order) {
-      return "row_key = " + sql.text(order.key.to_text()) + " and " + order.is_earlier();
+      return sql.fill("is_copy_of_erased_row",
+                      {{"key", sql.text(order.key.to_text())}, {"height", order.height}});
     };
-    return local.run_all({"delete from " + sql.undo + " where " + join(part, is_copy, " or ")});
+    return local.execute("delete_copies", {{"condition", join(part, is_copy, " or ")}});
   };
   TALLYMESH_CHECK(in_parts(orders, purge, orders_at_once));
-  return is_incomplete ? result<void>()
-                       : local.set_state(state_key::erased_through, std::to_string(through));
+  return is_incomplete
+             ? result<void>()
+             : local.set_state({{state_key::erased_through, std::to_string(through)}});
 }
 
-result<bool> notice_recovery(local_database& local, chain_view& chain, const plan& planned) {
-  const auto& sql = local.sql();
+result<bool> notice_recovery(local_database& local, chain_view& chain) {
   TALLYMESH_TRY(const auto state, local.state());
   const std::span all(chain.self.recoveries);
-  const auto known = state.number(state_key::recoveries);
-  if (known > all.size())
+  if (state.recoveries > all.size())
     return make_error(errc::unavailable,
                       "this node has not accepted the last recovery of the mesh");
-  if (known == all.size()) return false;
-  const auto base = std::ranges::min(all.subspan(known));
-  const auto lost = " where height > " + std::to_string(base);
-  statements work{"update " + sql.outbox + " set " + pending_again() + ", height = null" + lost
-                      + " and " + status_in(entry_status::done)
-                      + " and reason = " + constant(entry_status::done),
-                  "update " + sql.outbox + " set height = " + std::to_string(base) + lost,
-                  "update " + sql.undo + " set height = " + std::to_string(base) + lost,
-                  // A delete that waits may have been lost too, so the node is asked again.
-                  "update " + sql.inbox + " set action = " + constant(change_action::repair)
-                      + ", status = " + constant(inbox_status::waiting)
-                      + " where action = " + constant(change_action::remove),
-                  local.state_statement(state_key::recoveries, std::to_string(all.size()))};
-  for (const auto& [name, content] : state)
-    if ((name == state_key::erased_through || name == state_key::height
-         || name == state_key::local_height || name.starts_with(state_key::receives)
-         || name.starts_with(state_key::missed) || name.starts_with(state_key::first_load))
-        && number_in(content) > base)
-      work.push_back(local.state_statement(name, std::to_string(base)));
-  for (const auto& binding : planned.tables)
-    if (binding.settings.sends())
-      work.push_back(local.state_statement(state_key::suspected + binding.settings.local,
-                                           "the mesh was recovered"));
-  TALLYMESH_CHECK(local.transaction([&] { return local.run_all(work); }));
+  if (state.recoveries == all.size()) return false;
+  const auto base = std::ranges::min(all.subspan(state.recoveries));
+  TALLYMESH_CHECK(local.transaction([&] { return rewind(local, base, all.size()); }));
   return true;
 }
 
 result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,
                             std::uint64_t keep_days) {
   TALLYMESH_TRY(const auto state, local.state());
-  TALLYMESH_TRY(const auto now_ms, local.number("select " + local.sql().words.now_ms));
+  TALLYMESH_TRY(const auto now_ms, local.number("read_clock"));
   for (const auto& binding : planned.tables) {
-    if (binding.settings.way != direction::capture)
-      continue; // the others get their changes back
-    const auto page = chain.node.changes(binding.settings.chain,
-                                         {{"author", chain.self.account}, {"limit", 1}});
+    const auto& table = binding.settings;
+    if (table.way != direction::capture) continue; // the others get their changes back
+    const auto page =
+        chain.node.changes(table.chain, {{"author", chain.self.account}, {"limit", 1}});
     if (!page && !is_absent_or_forbidden(page.error())) return page.error();
     if (!page || page->changes.empty()) continue;
     const auto& newest = page->changes.front();
-    const auto id = newest.operation, noticed = state_key::restored + binding.settings.local;
-    const auto created_ms = created_ms_of(id, state.text(state_key::instance));
-    if (!created_ms || *created_ms + keep_days * day_ms <= now_ms || id == state.text(noticed))
+    const auto created_ms = created_ms_of(newest.operation, state.instance);
+    if (!created_ms || *created_ms + keep_days * day_ms <= now_ms
+        || newest.operation == state.table(table.local).verified.restore_seen)
       continue;
-    TALLYMESH_TRY(const bool is_known,
-                  local.has(local.sql().outbox + " where operation_id = " + local.sql().text(id)
-                            + " and (" + is_unsent()
-                            + " or height = " + std::to_string(newest.height) + ")"));
+    TALLYMESH_TRY(
+        const bool is_known,
+        local.exists("knows_operation", {{"operation", local.sql().text(newest.operation)},
+                                         {"height", newest.height}}));
     if (is_known) continue;
     TALLYMESH_CHECK(
-        local.suspect(binding.settings.local, "the database was restored from an older copy"));
-    TALLYMESH_CHECK(local.set_state(noticed, id));
+        local.change_table(table.local, table_events::restore_noticed{newest.operation}));
   }
   return {};
 }
@@ -253,9 +202,10 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
 std::vector<std::string> bypassed_tables(const sync_state& state, const plan& planned) {
   std::vector<std::string> names;
   for (const auto& binding : planned.tables) {
-    const auto known = state.text(state_key::fingerprint + binding.settings.local),
-               now = fingerprint_text(binding);
-    if (binding.settings.sends() && !known.empty() && known != now && known != now + empty_mark)
+    if (!binding.settings.sends()) continue;
+    const auto& known = state.table(binding.settings.local).verified.fingerprint;
+    const auto now = fingerprint_text(binding);
+    if (!known.empty() && known != now && known != now + empty_mark)
       names.push_back(binding.settings.local);
   }
   return names;
@@ -266,39 +216,38 @@ result<void> note_fingerprints(local_database& local, const plan& planned) {
   for (const auto& name : bypassed_tables(state, planned)) {
     TALLYMESH_CHECK(local.suspect(name, bypass_cause));
   }
-  for (const auto& binding : planned.tables)
-    if (const auto name = state_key::fingerprint + binding.settings.local;
-        binding.settings.sends() && state.text(name) != fingerprint_text(binding)) {
-      TALLYMESH_CHECK(local.set_state(name, fingerprint_text(binding)));
+  for (const auto& binding : planned.tables) {
+    const auto& name = binding.settings.local;
+    if (auto now = fingerprint_text(binding);
+        binding.settings.sends() && state.table(name).verified.fingerprint != now) {
+      TALLYMESH_CHECK(local.change_table(name, table_events::catalog_seen{std::move(now)}));
     }
+  }
   return {};
 }
 
 result<void> remove_old_entries(local_database& local, const plan& planned,
                                 std::uint64_t days) {
   constexpr std::size_t rows_at_once = 20'000;
-  const auto& sql = local.sql();
-  const auto is_old = sql.words.age_ms() + " >= " + std::to_string(days * day_ms);
-  const auto remove_old = [&](const std::string& table, const std::string& oldest,
-                              const std::string& condition) -> result<void> {
-    TALLYMESH_TRY(const auto first,
-                  last_old(local, table + " order by number limit 1", is_old));
-    TALLYMESH_TRY(const auto last, first == 0 ? 0 : last_old(local, table + oldest, is_old));
-    if (last == 0) return {};
-    return local.run_all(
-        {"delete from " + table + " where number <= " + std::to_string(last) + condition});
+  const auto remove_old = [&](const char* table, const char* find, const char* remove,
+                              sql_arguments arguments) -> result<void> {
+    arguments.insert(arguments.end(), {{"table", local.sql().table(table)},
+                                       {"keep_ms", days * day_ms},
+                                       {"count", rows_at_once}});
+    TALLYMESH_TRY(const bool has_old_rows, local.exists("is_first_row_old", arguments));
+    TALLYMESH_TRY(const auto last, has_old_rows ? local.number(find, arguments) : 0);
+    arguments.emplace_back("last", last);
+    return last == 0 ? result<void>() : local.execute(remove, arguments);
   };
   TALLYMESH_TRY(const auto state, local.state());
-  // The applier knows its own changes by their entries.
-  const auto is_applied = std::ranges::none_of(planned.tables, &table_binding::receives)
-                              ? ""
-                              : " and coalesce(height, 0) <= "
-                                    + std::to_string(state.number(state_key::local_height));
+  const std::uint64_t applied = std::ranges::any_of(planned.tables, &table_binding::receives)
+                                    ? state.local_height.value_or(0)
+                                    : INT64_MAX;
   for (const auto status : {entry_status::done, entry_status::discarded}) {
-    TALLYMESH_CHECK(remove_old(sql.outbox, " where " + oldest_with(status, rows_at_once),
-                               " and " + status_in(status) + is_applied));
+    TALLYMESH_CHECK(remove_old("tally_outbox", "last_old_entry", "delete_old_entries",
+                               {{"status", constant(status)}, {"height", applied}}));
   }
-  return remove_old(sql.undo, " order by number limit " + std::to_string(rows_at_once), "");
+  return remove_old("tally_undo", "last_old_copy", "delete_old_copies", {});
 }
 
 } // namespace tallymesh::tally::sync

@@ -2,16 +2,9 @@
 // Errors are those of the database and the gateway. The sender's thread, between two rounds.
 #pragma once
 
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
-
-/// The assignments that make an entry pending again.
-std::string pending_again();
-/// Makes the entries pending again that have waited behind others.
-result<void> release_waiting(local_database& local);
-/// Removes all values of these entries, and discards them unless they are done.
-result<void> purge_entries(local_database& local, const std::string& condition);
 
 /// Stores the keys of entries that a pause holds up, so that the applier need not read them
 /// all.
@@ -20,7 +13,7 @@ result<void> index_paused_entries(local_database& local, const plan& planned);
 result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned);
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
 /// their ids, so none is executed twice. Returns whether there was one.
-result<bool> notice_recovery(local_database& local, chain_view& chain, const plan& planned);
+result<bool> notice_recovery(local_database& local, chain_view& chain);
 /// Asks for a comparison if the chain has a newer operation of this outbox than the outbox.
 result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,
                             std::uint64_t keep_days);

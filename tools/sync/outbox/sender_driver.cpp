@@ -4,7 +4,6 @@
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/sync/outbox/entries.hpp"
-#include "tools/sync/outbox/maintenance.hpp"
 
 #include <algorithm>
 #include <sstream>
@@ -17,12 +16,6 @@ constexpr std::size_t max_window_bytes = 32 << 20;
 /// E5. One day is left for the clocks, and for the way into a block.
 constexpr std::uint64_t max_resend_ms =
     (contracts::checkpoints::id_days - 1) * contracts::checkpoints::day_ms;
-
-std::string is_unconfirmed_delete() {
-  return status_in(entry_status::pending) + " and "
-         + is_in("action", entry_action::remove, entry_action::truncate)
-         + " and decision is null and operation_id is null";
-}
 
 /// `code`: the node's, for an operation that has not taken effect.
 sending::receipt::outcome outcome_named(std::string_view code) {
@@ -84,9 +77,9 @@ cell_row outbox_cells(const sending::entry_update& update, std::uint64_t newest)
 sender_driver::sender_driver(const settings& file, const plan& planned, local_database& local,
                              chain_view& chain, const sync_state& state)
     : plan_(planned), local_(local), chain_(chain),
-      machine_({state.text(state_key::instance), file.is_atomic, file.max_deletes,
-                local.sql().words.knows_transactions},
-               state.meter(state_key::deletes_sent)) {}
+      machine_({state.instance, file.is_atomic, file.max_deletes,
+                local.sql().traits.knows_transactions},
+               state.deletes_sent) {}
 
 result<sending::end_round> sender_driver::round() {
   for (std::optional<sending::event> next = sending::round_started{}; next;)
@@ -106,17 +99,15 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   const auto& sql = local_.sql();
   sending::window_read window{.now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
   if (may_be_paused_) {
-    TALLYMESH_TRY(may_be_paused_,
-                  local_.has(sql.outbox + " where " + status_in(entry_status::paused)));
+    TALLYMESH_TRY(may_be_paused_, local_.exists("has_paused_entries"));
   }
   // An initial load has no deletes.
   window.is_paused = may_be_paused_ && request.status != entry_status::loading;
   if (window.is_paused) return window;
   std::vector<outbox_row> rows;
   std::size_t size = 0;
-  TALLYMESH_CHECK(local_.session().execute(
-      "select " + outbox_row::columns(sql) + " from " + sql.outbox + " where "
-          + oldest_with(request.status, request.max_entries),
+  TALLYMESH_CHECK(local_.each_row(
+      "read_window", {{"status", constant(request.status)}, {"count", request.max_entries}},
       [&](database::session::row values) {
         if (size >= max_window_bytes) return;
         const auto& row = rows.emplace_back(outbox_row::from(sql, values));
@@ -146,18 +137,15 @@ result<void> sender_driver::look_behind(sending::window_read& window, entry_stat
       names.insert(change.operation.empty() ? change.transaction : change.operation);
   names.erase("");
   if (names.empty()) return {};
-  const std::string group = "coalesce(operation_id, transaction_id)";
-  // A load is long, but each of its operations was formed within one window.
-  const auto later =
-      "select " + group + " as name from " + local_.sql().outbox + " where number > "
-      + std::to_string(window.entries.back().number) + " and "
-      + (status == entry_status::loading ? oldest_with(status, sending::options().max_window)
-                                         : status_in(status));
-  TALLYMESH_TRY(const auto found,
-                local_.rows("select distinct name from (" + later + ") later where name in "
-                            + local_.text_list(names)));
+  const sql_arguments arguments{{"last", window.entries.back().number},
+                                {"status", constant(status)},
+                                {"count", sending::options().max_window},
+                                {"names", local_.sql().text_list(names)}};
+  TALLYMESH_TRY(const auto found, status == entry_status::loading
+                                      ? local_.select("loads_behind_window", arguments)
+                                      : local_.select("groups_behind_window", arguments));
   for (const auto& row : found)
-    window.unfinished.insert(row[0]);
+    window.unfinished.insert(row["name"]);
   return {};
 }
 
@@ -166,71 +154,58 @@ result<void> sender_driver::look_at_deletes(sending::window_read& window) {
   for (const auto& change : window.entries)
     if (change.is_delete() && change.decision == decision::none) ++deletes[change.table];
   if (window.is_cut && !deletes.empty()) {
-    TALLYMESH_TRY(window.deletes_behind,
-                  local_.number("select count(*) from " + local_.sql().outbox + " where "
-                                + is_unconfirmed_delete() + " and number > "
-                                + std::to_string(window.entries.back().number)));
+    TALLYMESH_TRY(
+        window.deletes_behind,
+        local_.number("count_deletes_behind_window", {{"last", window.entries.back().number}}));
   }
   for (const auto& binding : plan_.tables) {
     if (deletes[&binding.rules] < min_emptying_deletes) continue;
-    TALLYMESH_TRY(const bool has_rows, local_.has(binding.table.sql_name));
+    TALLYMESH_TRY(const bool has_rows,
+                  local_.exists("has_rows", {{"table", binding.table.sql_name}}));
     if (!has_rows) window.empty_tables.insert(&binding.rules);
   }
   return {};
 }
 
 result<void> sender_driver::find_blockers(sending::window_read& window) {
-  const auto stuck =
-      local_.sql().outbox + " where "
-      + status_in(entry_status::refused, entry_status::conflict, entry_status::waiting);
-  TALLYMESH_TRY(const bool has_stuck, local_.has(stuck));
+  TALLYMESH_TRY(const bool has_stuck, local_.exists("has_stuck_entries"));
   if (!has_stuck) return {};
   std::set<row_key> keys;
   for (const auto& change : window.entries)
     each_key(change, [&](const row_key& key) { keys.insert(key); });
   if (keys.empty()) return {};
-  const auto list = local_.key_list(keys);
   TALLYMESH_TRY(const auto found,
-                local_.rows("select row_key, old_key, min(number) from " + stuck
-                            + " and (row_key in " + list + " or old_key in " + list
-                            + ") group by row_key, old_key order by 3"));
+                local_.select("stuck_keys", {{"keys", local_.sql().key_list(keys)}}));
   for (const auto& row : found)
-    for (const auto& key : {row[0], row[1]})
-      window.earlier.keys.try_emplace(row_key::from_text(key), number_in(row[2]));
+    for (const auto& key : {row["row_key"], row["old_key"]})
+      window.earlier.keys.try_emplace(row_key::from_text(key), row.number("first_entry"));
   return {};
 }
 
 result<void> sender_driver::find_stuck_links(sending::window_read& window) {
-  using enum entry_status;
   link_ids needed;
   for (const auto& change : window.entries)
     needed.insert(change.needs.begin(), change.needs.end());
   if (needed.empty()) return {};
-  TALLYMESH_CHECK(local_.session().execute(
-      "select number, links, last_dependent from " + local_.sql().outbox + " where "
-          + status_in(refused, conflict, waiting, discarded)
-          + " and links is not null and coalesce(last_dependent, number) >= case when "
-          + status_in(discarded) + " then " + std::to_string(window.entries.front().number)
-          + " else 0 end",
+  return local_.each_row(
+      "stuck_links", {{"first", window.entries.front().number}},
       [&](database::session::row row) {
-        std::istringstream links{std::string(*row[1])};
+        const auto last_dependent = row["last_dependent"]; // only of a discarded entry
+        const auto number = number_in(last_dependent.value_or(*row["number"]));
+        std::istringstream links{std::string(*row["links"])};
         for (link_id link; links >> link;) {
           if (!needed.contains(link)) continue;
-          const auto number = number_in(row[2].value_or(*row[0]));
-          auto& known = (row[2] ? window.earlier.discarded : window.earlier.links)
+          auto& known = (last_dependent ? window.earlier.discarded : window.earlier.links)
                             .try_emplace(link, number)
                             .first->second;
-          known = row[2] ? std::max(known, number) : std::min(known, number);
+          known = last_dependent ? std::max(known, number) : std::min(known, number);
         }
-      }));
-  return {};
+      });
 }
 
 sender_driver::answer sender_driver::carry_out(const sending::pause_deletes&) {
   may_be_paused_ = true;
-  TALLYMESH_CHECK(local_.run("update " + local_.sql().outbox
-                             + " set status = " + constant(entry_status::paused) + " where "
-                             + is_unconfirmed_delete()));
+  TALLYMESH_CHECK(local_.execute("pause_deletes"));
   return std::nullopt;
 }
 
@@ -393,12 +368,12 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
       "number",    "status",         "reason",       "detail",  "height",
       "chain_row", "transaction_id", "operation_id", "request", "row_key",
       "old_key",   "is_split",       "attempts",     "links",   "last_dependent"};
-  const auto& outbox = local_.sql().outbox;
+  const auto& sql = local_.sql();
   TALLYMESH_TRY(const auto newest, std::ranges::count(request.updates, entry_status::discarded,
                                                       &sending::entry_update::status)
                                            == 0
                                        ? 0
-                                       : local_.number("select max(number) from " + outbox));
+                                       : local_.number("newest_entry"));
   std::vector<cell_row> rows;
   // Most entries end like this, and then need less work.
   std::map<std::uint64_t, std::vector<std::uint64_t>> executed_at;
@@ -413,12 +388,10 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
       rows.push_back(outbox_cells(update, newest));
   }
   const auto store = [&]() -> result<void> {
-    TALLYMESH_CHECK(local_.sql().update_entries(local_.session(), columns, rows));
+    TALLYMESH_CHECK(sql.update_entries(local_.session(), columns, rows));
     for (const auto& [height, numbers] : executed_at) {
-      TALLYMESH_CHECK(
-          local_.run("update " + outbox + " set status = " + constant(entry_status::done)
-                     + ", reason = " + constant(entry_status::done) + ", height = "
-                     + std::to_string(height) + " where " + local_.sql().has_number(numbers)));
+      TALLYMESH_CHECK(local_.execute(
+          "finish_entries", {{"height", height}, {"condition", sql.has_number(numbers)}}));
     }
     TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
     for (const auto& binding : plan_.tables) // the applier notices this for the others
@@ -427,10 +400,14 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
         TALLYMESH_CHECK(local_.suspect(binding.settings.local, "changes of it were discarded"));
       }
     if (request.deletes) {
-      TALLYMESH_CHECK(local_.set_meter(state_key::deletes_sent, *request.deletes));
+      TALLYMESH_CHECK(
+          local_.set_state({{state_key::deletes_sent, meter_text(*request.deletes)}}));
     }
-    if (!erased.empty()) return purge_entries(local_, "number in " + number_list(erased));
-    return request.releases_waiting ? release_waiting(local_) : result<void>();
+    if (!erased.empty())
+      return local_.execute(
+          "purge_entries",
+          {{"condition", sql.fill("has_numbers", {{"numbers", number_list(erased)}})}});
+    return request.releases_waiting ? local_.execute("release_waiting") : result<void>();
   };
   TALLYMESH_CHECK(local_.transaction(store));
   return std::nullopt;

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "tools/sync/machines/sender.hpp"
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 

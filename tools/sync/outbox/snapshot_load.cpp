@@ -4,7 +4,6 @@
 
 #include <deque>
 #include <future>
-#include <sstream>
 
 namespace tallymesh::tally::sync {
 
@@ -78,57 +77,52 @@ public:
   using visitor = std::function<result<void>(std::string row_json, row_image image)>;
 
   original_rows(const table_binding& binding, local_database& local)
-      : bound_(binding), local_(local) {}
+      : binding_(binding), local_(local) {}
 
   /// Within a transaction.
   result<void> read(const visitor& visit) {
     const auto& sql = local_.sql();
-    const auto pending = " from " + sql.outbox + " where " + status_in(entry_status::pending)
-                         + " and operation_id is null and decision is null and not "
-                         + is_in("action", entry_action::load, entry_action::backfill)
-                         + " and local_table = " + sql.text(bound_.settings.local)
-                         + " and target = " + sql.text(bound_.settings.chain)
-                         + " order by number";
-    const auto count_change = [&](text_row& row) -> result<void> {
-      if (!row[0].empty()) ++copies_[bound_.read(row[0]).key.hex];
-      if (!row[1].empty()) --copies_[bound_.read(row[1]).key.hex];
+    const auto arguments = binding_.arguments(sql, {{"order", load_order(sql, binding_)}});
+    const auto changes = sql.fill("changes_since_reservation", arguments);
+    const auto count_change = [&](const text_row& row) -> result<void> {
+      if (!row["expect"].empty()) ++copies_[binding_.read(row["expect"]).key.hex];
+      if (!row["arguments"].empty()) --copies_[binding_.read(row["arguments"]).key.hex];
       return {};
     };
-    const auto visit_unchanged = [&](text_row& row) -> result<void> {
-      auto image = bound_.read(row[0]);
+    const auto visit_unchanged = [&](const text_row& row) -> result<void> {
+      auto image = binding_.read(row["row_json"]);
       const auto changed = copies_.find(image.key.hex);
-      if (changed == copies_.end()) return visit(std::move(row[0]), std::move(image));
+      if (changed == copies_.end()) return visit(row["row_json"], std::move(image));
       ++changed->second;
       return {};
     };
-    const auto visit_first_old_row = [&](text_row& row) -> result<void> {
-      auto image = bound_.read(row[0]);
+    const auto visit_first_old_row = [&](const text_row& row) -> result<void> {
+      auto image = binding_.read(row["expect"]);
       const auto changed = copies_.extract(image.key.hex);
       if (changed.empty() || changed.mapped() <= 0) return {};
-      return visit(std::move(row[0]), std::move(image));
+      return visit(row["expect"], std::move(image));
     };
-    TALLYMESH_CHECK(each_row("select expect, arguments" + pending, count_change));
+    TALLYMESH_CHECK(each_row(changes, count_change));
     copies_.erase(""); // keys that cannot be read
-    TALLYMESH_CHECK(each_row("select " + bound_.rows_as_json(sql) + load_order(sql, bound_),
-                             visit_unchanged));
-    return each_row("select expect" + pending, visit_first_old_row);
+    TALLYMESH_CHECK(each_row(sql.fill("read_rows_in_order", arguments), visit_unchanged));
+    return each_row(changes, visit_first_old_row);
   }
 
 private:
   /// With a cursor, so that `visit` can use the session.
   result<void> each_row(const std::string& query,
-                        const std::function<result<void>(text_row&)>& visit) {
-    TALLYMESH_CHECK(local_.run("declare tally_rows no scroll cursor for " + query));
+                        const std::function<result<void>(const text_row&)>& visit) {
+    TALLYMESH_CHECK(local_.execute("open_cursor", {{"query", query}}));
     for (;;) {
-      TALLYMESH_TRY(auto page, local_.rows("fetch 250 from tally_rows"));
-      if (page.empty()) return local_.run_all({"close tally_rows"});
-      for (auto& row : page) {
+      TALLYMESH_TRY(const auto page, local_.select("fetch_from_cursor"));
+      if (page.empty()) return local_.execute("close_cursor");
+      for (const auto& row : page) {
         TALLYMESH_CHECK(visit(row));
       }
     }
   }
 
-  const table_binding& bound_;
+  const table_binding& binding_;
   local_database& local_;
   /// For each key that has changed: how many rows had it at first.
   std::map<std::string, std::int64_t> copies_;
@@ -138,31 +132,28 @@ private:
 class load_writer {
 public:
   load_writer(const settings& file, const table_binding& binding, local_database& local)
-      : file_(file), bound_(binding), local_(local) {}
+      : file_(file), binding_(binding), local_(local) {}
 
   result<void> start(const plan& planned, const sync_state& state) {
     const auto& sql = local_.sql();
-    numbers_ =
-        reserved_entries::from_text(state.text(state_key::unread + bound_.settings.local));
-    TALLYMESH_TRY(const auto others,
-                  local_.rows("select number from " + sql.outbox + " where number between "
-                              + std::to_string(numbers_.first) + " and "
-                              + std::to_string(numbers_.last)));
+    numbers_ = state.table(binding_.settings.local).reserved;
+    TALLYMESH_TRY(
+        const auto others,
+        local_.select("entries_between", {{"first", numbers_.first}, {"last", numbers_.last}}));
     for (const auto& row : others)
-      taken_.insert(number_in(row[0]));
-    sends_ = can_load_from_snapshot(bound_);
+      taken_.insert(row.number("number"));
+    sends_ = can_load_from_snapshot(binding_);
     for (const auto& parent : planned.tables) { // R7.2
-      using enum entry_status;
-      if (!refers_to(bound_, parent)) continue;
+      if (!refers_to(binding_, parent)) continue;
       TALLYMESH_TRY(const bool waits,
-                    local_.has(sql.outbox + " where "
-                               + status_in(loading, waiting, refused, conflict)
-                               + " and local_table = " + sql.text(parent.settings.local)));
-      sends_ = sends_ && !waits && !state.contains(state_key::unread + parent.settings.local);
+                    local_.exists("has_waiting_parents",
+                                  {{"table_name", sql.text(parent.settings.local)}}));
+      sends_ = sends_ && !waits
+               && state.table(parent.settings.local).sending != sending_phase::snapshot;
     }
     if (!sends_) return {};
     TALLYMESH_TRY(nodes_.front(), connect_gateway(file_));
-    const auto page = nodes_.front()->changes(bound_.settings.chain,
+    const auto page = nodes_.front()->changes(binding_.settings.chain,
                                               {{"limit", 1}, {"consistency", "latest"}});
     needs_dry_run_ = !page || !page->changes.empty() || page->next;
     return {};
@@ -176,7 +167,7 @@ public:
     auto& row = open_.emplace_back(loaded_row{std::move(row_json), {}});
     // After an interruption, values that the account cannot read could not be recognised.
     if (image.problem.empty() && image.opaque.empty())
-      row.store = {entry_action::store, bound_.rules.chain, std::move(image.values)};
+      row.store = {entry_action::store, binding_.rules.chain, std::move(image.values)};
     return {};
   }
 
@@ -201,7 +192,7 @@ private:
       TALLYMESH_TRY(node, connect_gateway(file_));
     }
     in_flight_.push_back(std::async(std::launch::async, send_set, std::ref(*node),
-                                    std::cref(bound_), std::exchange(open_, {}),
+                                    std::cref(binding_), std::exchange(open_, {}),
                                     needs_dry_run_));
     return {};
   }
@@ -223,21 +214,22 @@ private:
     for (auto& row : rows) {
       while (taken_.contains(numbers_.first))
         ++numbers_.first;
-      const bool has_number = numbers_.first <= numbers_.last;
+      const bool has_number = numbers_.rows > 0 && numbers_.first <= numbers_.last;
       auto& cells = (has_number ? numbered : others).emplace_back();
-      cells = {text_or_null(bound_.settings.local), text_or_null(bound_.settings.chain),
+      cells = {text_or_null(binding_.settings.local), text_or_null(binding_.settings.chain),
                text_or_null(name_of(entry_action::load)),
                text_or_null(name_of(entry_status::loading)), text_or_null(std::move(row.json))};
       if (has_number) cells.push_back(number_cell(numbers_.first++));
     }
     const auto& sql = local_.sql();
-    const auto into = sql.outbox + " (local_table, target, action, status, arguments";
+    const auto into =
+        sql.table("tally_outbox") + " (local_table, target, action, status, arguments";
     TALLYMESH_CHECK(sql.load(local_.session(), into + ", number)", numbered));
     return sql.insert(local_.session(), into + ")", others);
   }
 
   const settings& file_;
-  const table_binding& bound_;
+  const table_binding& binding_;
   local_database& local_;
   reserved_entries numbers_; ///< `first` is the next one
   std::set<std::uint64_t> taken_;
@@ -251,21 +243,13 @@ private:
 
 /// All queries of the application would wait behind an ALTER TABLE that waits for the load.
 result<void> yield_to_locks(const table_binding& binding, local_database& local) {
-  TALLYMESH_TRY(const bool is_in_the_way,
-                local.has("pg_locks where case when not granted and locktype = 'relation' then "
-                          "pg_backend_pid() = any(pg_blocking_pids(pid)) end"));
+  TALLYMESH_TRY(const bool is_in_the_way, local.exists("blocks_a_lock"));
   if (!is_in_the_way) return {};
   return make_error(errc::expired, "a statement needs a lock on " + binding.settings.local
                                        + "; the load continues after it");
 }
 
 } // namespace
-
-reserved_entries reserved_entries::from_text(const std::string& text) {
-  reserved_entries read;
-  std::istringstream(text) >> read.rows >> read.first >> read.last;
-  return read;
-}
 
 result<std::uint64_t> load_from_snapshot(const settings& file, const plan& planned,
                                          const table_binding& binding, local_database& local,
@@ -280,19 +264,18 @@ result<std::uint64_t> load_from_snapshot(const settings& file, const plan& plann
     return writer.add(std::move(row_json), std::move(image));
   };
   const auto load = [&]() -> result<void> {
-    // Before the snapshot, which would see no rows after a TRUNCATE or a rewrite of the table.
-    TALLYMESH_CHECK(
-        local.run("lock table " + binding.table.sql_name + " in access share mode"));
+    const auto& name = binding.settings.local;
+    TALLYMESH_CHECK(local.execute("lock_for_load", {{"table", binding.table.sql_name}}));
     TALLYMESH_TRY(const auto state, local.state());
-    const auto unread = state_key::unread + binding.settings.local;
-    if (!state.contains(unread)) return {};
-    TALLYMESH_CHECK(local.set_state(unread, "")); // a second process would wait here
+    if (state.table(name).sending != sending_phase::snapshot) return {};
+    // A second process would wait here.
+    TALLYMESH_CHECK(local.change_table(name, table_events::load_finished{}));
     TALLYMESH_CHECK(writer.start(planned, state));
     TALLYMESH_CHECK(original_rows(binding, local).read(write));
     TALLYMESH_TRY(stored, writer.finish());
     return {};
   };
-  TALLYMESH_CHECK(local.transaction(load, local.sql().words.begin_load));
+  TALLYMESH_CHECK(local.transaction(load, "begin_load"));
   return stored;
 }
 

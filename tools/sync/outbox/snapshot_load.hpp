@@ -2,23 +2,15 @@
 // does not take at once go to the outbox. One thread, which starts others for its requests.
 #pragma once
 
-#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
 
-/// The entries that a table has reserved in the outbox (state_key::unread).
-struct reserved_entries {
-  std::uint64_t rows = 0;
-  std::uint64_t first = 0, last = 0; ///< numbers; other entries can be among them
-
-  static reserved_entries from_text(const std::string& text);
-};
-
-/// Loads a table that has state_key::unread, and removes this. Its parents must be loaded
-/// before, and no pending entry may be sent meanwhile. `report` gets the number of rows that
-/// were read, and returns false to stop. Returns how many the chain has now.
-/// Errors: those of the database; expired, if it was stopped or holds up the application. It
-/// can then be repeated.
+/// Loads a table that is in sending_phase::snapshot, and ends that phase. Its parents must be
+/// loaded before, and no pending entry may be sent meanwhile. `report` gets the number of rows
+/// that were read, and returns false to stop. Returns how many the chain has now. Errors: those
+/// of the database; expired, if it was stopped or holds up the application. It can then be
+/// repeated.
 result<std::uint64_t> load_from_snapshot(const settings& file, const plan& planned,
                                          const table_binding& binding, local_database& local,
                                          const std::function<bool(std::uint64_t)>& report);

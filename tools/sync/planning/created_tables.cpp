@@ -27,10 +27,18 @@ std::string definition_of(const dialect& sql, const table_binding& binding,
   const auto& [field, rule, column, former] = shared;
   if (!binding.settings.sends()) return sql.definition(column);
   if (field->name == binding.declared->sql.serial && column.is_key)
-    return sql.serial_definition(column);
+    return sql.definition(column) + " " + sql.fill("serial_attribute");
   if (field->default_value.is_null()) return sql.definition(column);
   return sql.definition(column) + " default ("
          + sql.literal(cell_for(shared, {{field->name, field->default_value}})) + ")";
+}
+
+statements comment_on(const dialect& sql, const local_table& table,
+                      const local_column& column) {
+  return sql.script("comment_on_column", {{"table", table.sql_name},
+                                          {"column", identifier(column.name)},
+                                          {"comment", sql.text(column.comment)},
+                                          {"definition", sql.definition(column)}});
 }
 
 /// By name, the lists of their columns.
@@ -53,65 +61,25 @@ std::map<std::string, std::string> indexes_of(const dialect& sql,
 
 } // namespace
 
-result<statements> create_service_tables(local_database& local) {
-  const auto& sql = local.sql();
-  const auto &key = sql.words.key_text, &text = sql.words.long_text;
-  const auto numbered =
-      "number " + sql.words.serial_key + ", created_at " + sql.words.created_at + ",\n  ";
-
-  const struct {
-    std::string name, columns;
-    std::vector<std::string> indexes{};
-    std::string options{};
-  } tables[] = {{"tally_state", "name " + key + " primary key, value " + text},
-                {"tally_outbox",
-                 numbered + "target varchar(200), action varchar(16), arguments " + text
-                     + ", expect " + text
-                     + ", transaction_id varchar(100),\n  status varchar(16) not null default "
-                     + constant(entry_status::pending) + ", reason varchar(64), detail " + text
-                     + ", height bigint, chain_row " + text
-                     + ",\n  local_table varchar(128), operation_id varchar(32), request "
-                     + text + ", row_key " + key + ", old_key " + key
-                     + ",\n  decision varchar(16), is_split smallint not null default 0, "
-                       "attempts integer not null default 0,\n  links "
-                     + text + ", last_dependent bigint",
-                 {"status, number", "height"},
-                 sql.words.outbox_options},
-                {"tally_inbox",
-                 numbered + "chain_table varchar(200), row_key " + key
-                     + ", action varchar(16), fields " + text
-                     + ", was_erased smallint,\n  transaction_id varchar(300), status "
-                       "varchar(16), confirmed varchar(16), problem "
-                     + text,
-                 {"status, number", "row_key"}},
-                {"tally_undo",
-                 numbered + "local_table varchar(200), action varchar(16), row_id " + text
-                     + ", old_row " + text + ", height bigint, row_key " + key,
-                 {"row_key"}},
-                {"tally_history",
-                 "height bigint, number bigint, chain_table varchar(200), row_key " + text
-                     + ", row_id " + key
-                     + ",\n  changed_ms bigint, author varchar(200), operation_id varchar(32), "
-                       "action varchar(16),\n  old_row "
-                     + text + ", new_row " + text + ", primary key (height, number)",
-                 {"row_id"}}};
+result<statements> create_service_tables(const dialect& sql,
+                                         const std::map<std::string, local_table>& present) {
   statements all;
-  for (const auto& [name, columns, indexes, options] : tables) {
-    TALLYMESH_TRY(const auto present, local.describe_ours(name));
+  for (const auto& name : service_tables) {
+    const auto& table = present.at(name);
+    auto definition = sql.script("create_" + name);
     // An interrupted set-up in MySQL leaves some of ours behind.
-    for (const auto& column : present.columns)
-      if (columns.find(column.name + " ") == columns.npos)
+    for (const auto& column : table.columns)
+      if (definition.front().find(column.name + " ") == std::string::npos)
         return make_error(
             errc::bad_config,
             "tally sync needs the name " + name
                 + ", but the database has another table with this name; rename it");
-    all.push_back(sql.words.create + present.sql_name + " (\n  " + columns + ")"
-                  + sql.words.table_options + options);
-    for (const auto& parts : indexes)
-      if (const auto index = name + "_" + parts.substr(0, parts.find(','));
-          std::ranges::count(present.indexes, index) == 0)
-        all.push_back("create index " + index + " on " + present.sql_name + " (" + parts + ")");
-    append(all, sql.take_table(present.sql_name, true));
+    for (const auto& index : table.indexes)
+      std::erase_if(definition, [&](const std::string& statement) {
+        return statement.starts_with("create index " + index + " ");
+      });
+    append(all, definition);
+    append(all, sql.take_table(table.sql_name, true));
   }
   return all;
 }
@@ -143,7 +111,8 @@ field_binding with_adopted_column(const dialect& sql, const contracts::table& de
 
 std::string add_column(const dialect& sql, const local_table& table,
                        const local_column& column) {
-  return "alter table " + table.sql_name + " add column " + sql.definition(column);
+  return sql.fill("add_column",
+                  {{"table", table.sql_name}, {"definition", sql.definition(column)}});
 }
 
 std::vector<std::string> key_columns(const table_binding& binding) {
@@ -175,14 +144,17 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
   if (!binding.settings.sends())
     parts.push_back("constraint " + derived_name(table.name) + " check ("
                     + identifier(table.key.front()) + " is not null)");
-  statements all{"create table " + table.sql_name + " (\n  "
-                 + join(parts, std::identity(), ",\n  ") + ")" + sql.words.table_options};
+  auto all =
+      sql.script("create_table", {{"table", table.sql_name},
+                                  {"definitions", join(parts, std::identity(), ",\n  ")}});
   append(all, sql.take_table(table.sql_name, false));
   if (const auto label = label_text(*binding.declared, ""); !label.empty())
-    append(all, sql.comment_table(table, label));
+    append(all, sql.script("comment_on_table",
+                           {{"table", table.sql_name}, {"comment", sql.text(label)}}));
   for (const auto& column : table.columns)
-    if (!column.comment.empty()) append(all, sql.comment(table, column));
-  return {"create " + table.name + " for " + binding.settings.chain, all};
+    if (!column.comment.empty()) append(all, comment_on(sql, table, column));
+  return {set_up_step::kind::create_tables,
+          "create " + table.name + " for " + binding.settings.chain, all};
 }
 
 void plan_indexes(const dialect& sql, const table_binding& binding, plan& planned) {
@@ -190,13 +162,14 @@ void plan_indexes(const dialect& sql, const table_binding& binding, plan& planne
   for (const auto& [name, columns] : indexes_of(sql, binding))
     if (std::ranges::count(table.indexes, name) == 0)
       planned.after_load.push_back(
-          {"index " + table.name + " by " + columns,
-           {"create index " + name + " on " + table.sql_name + " (" + columns + ")"}});
+          {set_up_step::kind::alter_table,
+           "index " + table.name + " by " + columns,
+           {sql.fill("create_index",
+                     {{"index", name}, {"table", table.sql_name}, {"columns", columns}})}});
 }
 
 void plan_mirror_columns(const dialect& sql, table_binding& binding, plan& planned) {
   auto& table = binding.table;
-  const auto alter = "alter table " + table.sql_name;
   const auto indexes = indexes_of(sql, binding);
   statements all;
   for (const auto& index : table.indexes)
@@ -209,15 +182,16 @@ void plan_mirror_columns(const dialect& sql, table_binding& binding, plan& plann
       planned.notes.push_back(table.name + ": the column " + column.name
                               + " stays without values, because a view uses it");
     else if (same == needed.end() || same->type != column.type)
-      all.push_back(alter + " drop column " + identifier(column.name));
+      all.push_back(sql.fill("drop_column",
+                             {{"table", table.sql_name}, {"column", identifier(column.name)}}));
   }
   for (const auto& column : needed) {
     const auto* present = table.find(column.name);
     const bool is_new = present == nullptr || present->type != column.type;
     if (is_new) all.push_back(add_column(sql, table, column));
-    if (auto comment = sql.comment(table, column);
+    if (auto comment = comment_on(sql, table, column);
         !comment.empty() && (is_new ? "" : present->comment) != column.comment)
-      planned.after_load.push_back({{}, std::move(comment)});
+      planned.after_load.push_back({set_up_step::kind::alter_table, {}, std::move(comment)});
   }
   std::erase_if(table.columns, [&](const local_column& column) {
     return !column.is_in_view
@@ -225,7 +199,8 @@ void plan_mirror_columns(const dialect& sql, table_binding& binding, plan& plann
   });
   table.columns.insert(table.columns.end(), needed.begin(), needed.end());
   if (!all.empty())
-    planned.with_load.push_back({"change " + table.name + " to version "
+    planned.with_load.push_back({set_up_step::kind::alter_table,
+                                 "change " + table.name + " to version "
                                      + std::to_string(binding.contract->version) + " of "
                                      + binding.contract->name,
                                  all});

@@ -1,16 +1,14 @@
 // The definitions of the tables that a synchronisation creates: its own, mirrors, and missing
-// tables that go both ways. It returns statements, and runs none. One thread.
+// tables that go both ways. Pure; any thread.
 #pragma once
 
 #include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 
-inline const std::vector<std::string> service_tables{
-    "tally_outbox", "tally_inbox", "tally_undo", "tally_history", "tally_state"};
-
-/// Those that are missing. Errors: those of the database; bad_config, if a name is taken.
-result<statements> create_service_tables(local_database& local);
+/// `present`: by name, as the catalog has them. Errors: bad_config, if a name is taken.
+result<statements> create_service_tables(const dialect& sql,
+                                         const std::map<std::string, local_table>& present);
 
 /// With a column that holds each value of the field.
 field_binding with_new_column(const dialect& sql, const contracts::table& declared,

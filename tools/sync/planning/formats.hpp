@@ -7,7 +7,7 @@
 
 namespace tallymesh::tally::sync {
 
-constexpr std::uint64_t first_service_format = 3; ///< of release 0.9.0
+constexpr std::uint64_t first_service_format = 4; ///< of release 0.9.0
 
 struct service_format_change {
   mesh_version since = 0;

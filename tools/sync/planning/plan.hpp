@@ -1,23 +1,57 @@
-// Compares the file, the contracts and the database's catalog, and says what is to be created.
-// It changes nothing. The steps can be repeated after a crash at any point, by making a new
-// plan. One thread.
+// What a synchronisation shares, what it must still create, and what stands in its way. The
+// steps can be repeated after a crash at any point, by making a new plan. Value types; any
+// thread.
 #pragma once
 
-#include "tools/sync/chain.hpp"
+#include "tools/sync/model/binding.hpp"
 
 namespace tallymesh::tally::sync {
 
 struct set_up_step {
+  enum class kind {
+    record, ///< only changes the state
+    create_tables,
+    alter_table, ///< also its indexes, comments and sequences
+    replace_triggers,
+    read_rows, ///< of the application, so no administrator may run it (R5.1)
+    drop_tables,
+  };
+  kind action = kind::record;
   std::string description; ///< empty for bookkeeping
   statements sql;
-  statements grants{};     ///< an administrator runs these first
-  bool reads_rows = false; ///< of the application, so no administrator may run it (R5.1)
-  bool creates_tables = false;
+  statements grants{}; ///< an administrator runs these first
+};
+
+/// A failed precondition.
+struct problem {
+  enum class kind {
+    missing_table,
+    missing_right,
+    unsupported_table,
+    foreign_table,    ///< its name means a table that is not the one that we know
+    dependent_object, ///< a foreign key or a view
+    mapping,          ///< between columns and fields
+    key,
+    time_zone,
+    serial_keys,
+    unsafe_trigger,
+    overwritten_column, ///< by a trigger
+    unlisted_triggers,
+    unlisted_functions,
+    copy, ///< of a database that runs elsewhere (R5.4)
+  };
+  kind type = kind::mapping;
+  std::string cause; ///< with the remedy
+  std::string
+      consent{};       ///< a line of its [[table]] that would allow it; `cause` leads up to it
+  std::string table{}; ///< empty if it concerns the whole database
+
+  std::string text() const;
 };
 
 struct plan {
-  std::vector<table_binding> tables; ///< without those that have a failed precondition
-  std::vector<std::string> failed_preconditions; ///< those of a mirror stop only that mirror
+  std::vector<table_binding> tables; ///< without those that have a problem
+  std::vector<problem> problems;     ///< those of a mirror stop only that mirror
   bool can_send = true;
   std::vector<std::string> inventory; ///< what each table shares
   std::vector<std::string> notes;
@@ -26,9 +60,8 @@ struct plan {
   statements missing_columns; ///< they add the columns for new fields
   /// By table, what its entry in the file would have to list.
   std::map<std::string, std::vector<std::string>> unlisted_triggers, unlisted_functions;
-  std::uint64_t height = 0; ///< the contracts are not older
-  std::set<std::string>
-      receivers; ///< tables of the chain, also those with a failed precondition
+  std::uint64_t height = 0;        ///< the contracts are not older
+  std::set<std::string> receivers; ///< tables of the chain, also those with a problem
 
   std::set<std::string> grants;       ///< an administrator must run these before anything works
   std::set<std::string> later_grants; ///< without these, only some rows are rejected
@@ -45,7 +78,7 @@ struct plan {
 
   /// Changes whenever the tables that receive must be loaded again.
   std::string load_version;
-  /// Changes whenever anything in `tables` or `failed_preconditions` does.
+  /// Changes whenever anything in `tables` or `problems` does.
   std::string version;
 
   const table_binding* of_local(std::string_view local) const;
@@ -53,30 +86,20 @@ struct plan {
   /// Whether set-up and loads are complete.
   bool is_loaded(const sync_state& state) const;
   /// Why the synchronisation cannot run in full. Empty if it can.
-  std::string problem(const std::string& file) const;
+  std::string why_incomplete(const std::string& file) const;
 };
-
-/// Errors: those of the database and the gateway; bad_config, if the database belongs to
-/// another mesh or format.
-result<plan> make_plan(const settings& file, local_database& local, chain_view& chain);
 
 bool refers_to(const table_binding& child, const table_binding& parent);
 
 /// Whether the rows need no entries once the chain has them, and no order among themselves.
 bool can_load_from_snapshot(const table_binding& binding);
 
-/// Follows table_binding::rows_as_json. Nodes store ascending keys faster. A table that refers
+/// The end of a SELECT from tally_row. Nodes store ascending keys faster. A table that refers
 /// to itself keeps its order, in which parents usually come first.
 std::string load_order(const dialect& sql, const table_binding& binding);
 
 /// Tables that refer to each other come one after the other.
 std::vector<const table_binding*> parents_first(std::vector<const table_binding*> tables);
-
-/// Sets `columns` and `local_columns` by the names of the fields, for a new file.
-result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain);
-
-/// Removes triggers and the tables of the synchronisation itself. Empty before the set-up.
-result<std::vector<set_up_step>> plan_removal(local_database& local, bool with_mirrors);
 
 /// All steps of the plan, for the client program of the database. Errors: bad_config.
 result<std::string> script_of(const dialect& sql, const plan& planned);

@@ -27,6 +27,12 @@ result<std::unique_ptr<connection>> connect(std::string_view target,
                     "--db must begin with postgresql://, mysql://, sqlite3:// or odbc://");
 }
 
+std::optional<std::string_view> session::row::operator[](std::string_view name) const {
+  const auto column = std::ranges::find(names, name);
+  TALLYMESH_INVARIANT(column != names.end());
+  return values[column - names.begin()];
+}
+
 result<std::unique_ptr<session>> open_session(std::string_view target,
                                               const std::string& password) {
   const auto [kind, settings] = split_target(target);

@@ -206,12 +206,15 @@ public:
     const handle<MYSQL_RES, mysql_free_result> found(mysql_use_result(link_.get()));
     if (!found) return failure();
     std::vector<std::optional<std::string_view>> values(mysql_num_fields(found.get()));
+    std::vector<std::string> names;
+    for (const auto& field : std::span(mysql_fetch_fields(found.get()), values.size()))
+      names.emplace_back(field.name);
     while (const auto* const texts = mysql_fetch_row(found.get())) {
       const auto* const lengths = mysql_fetch_lengths(found.get());
       for (std::size_t i = 0; i < values.size(); ++i)
         values[i] =
             texts[i] ? std::optional(std::string_view(texts[i], lengths[i])) : std::nullopt;
-      if (visit) visit(values);
+      if (visit) visit({names, values});
     }
     if (mysql_errno(link_.get()) != 0) return failure();
     return 0;
@@ -220,7 +223,7 @@ public:
   result<bool> try_lock(const std::string&) override {
     bool is_taken = false;
     TALLYMESH_CHECK(execute("select get_lock(concat('tally sync ', left(database(), 50)), 0)",
-                            [&](row found) { is_taken = found[0] == "1"; }));
+                            [&](row found) { is_taken = found.values[0] == "1"; }));
     return is_taken;
   }
 
@@ -303,9 +306,11 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
   auto opened = std::make_unique<mariadb_writer>(std::move(link));
   bool is_direct = false; // a pooler announces a connection id of its own
   TALLYMESH_CHECK(opened->execute(
-      "select connection_id() % 4294967296, @@max_allowed_packet", [&](session::row row) {
-        is_direct = row[0] == announced;
-        std::from_chars(row[1]->begin(), row[1]->end(), opened->max_statement_bytes);
+      "select connection_id() % 4294967296 as id, @@max_allowed_packet as packet_bytes",
+      [&](session::row row) {
+        is_direct = row["id"] == announced;
+        const auto limit = *row["packet_bytes"];
+        std::from_chars(limit.begin(), limit.end(), opened->max_statement_bytes);
       }));
   if (!is_direct) return pooled_connection();
   TALLYMESH_CHECK(opened->execute(

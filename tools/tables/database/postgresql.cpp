@@ -208,7 +208,7 @@ public:
     bool is_taken = false;
     TALLYMESH_CHECK(execute("select pg_try_advisory_lock(hashtext('tally sync'), hashtext('"
                                 + to_hex(as_bytes(scope)) + "'))",
-                            [&](row found) { is_taken = found[0] == "t"; }));
+                            [&](row found) { is_taken = found.values[0] == "t"; }));
     return is_taken;
   }
 
@@ -223,6 +223,7 @@ private:
   /// Reads all results, also after an error, so that the session stays usable.
   result<std::uint64_t> finish(const row_visitor& visit) {
     result<std::uint64_t> written = 0;
+    std::vector<std::string> names;
     std::vector<std::optional<std::string_view>> values;
     while (const pg_result answer{PQgetResult(link_.get())}) {
       const auto status = PQresultStatus(answer.get());
@@ -230,7 +231,9 @@ private:
         values.assign(PQnfields(answer.get()), std::nullopt);
         for (int i = 0; i < std::ssize(values); ++i)
           if (PQgetisnull(answer.get(), 0, i) == 0) values[i] = PQgetvalue(answer.get(), 0, i);
-        visit(values);
+        while (names.size() < values.size())
+          names.emplace_back(PQfname(answer.get(), static_cast<int>(names.size())));
+        visit({names, values});
       } else if (written && (status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK)) {
         written = std::strtoull(PQcmdTuples(answer.get()), nullptr, 10);
       } else if (written) {
@@ -279,8 +282,9 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
   const auto announced = std::to_string(PQbackendPID(link.get()));
   std::unique_ptr<session> opened = std::make_unique<postgresql_session>(std::move(link));
   bool is_direct = false; // a pooler announces a process id of its own
-  TALLYMESH_CHECK(opened->execute("select pg_catalog.pg_backend_pid()",
-                                  [&](session::row row) { is_direct = row[0] == announced; }));
+  TALLYMESH_CHECK(opened->execute("select pg_catalog.pg_backend_pid()", [&](session::row row) {
+    is_direct = row.values[0] == announced;
+  }));
   if (!is_direct) return pooled_connection();
   // Statistics of a queue are always out of date, so plans must prefer the order of an index.
   // It waits for locks less than deadlock_timeout, so an application is rarely the victim.

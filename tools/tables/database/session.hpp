@@ -19,9 +19,14 @@ enum class product { postgresql, mariadb, mysql, sqlite };
 /// overloaded (a lock or a deadlock; roll back and try again), forbidden, unavailable.
 class session {
 public:
-  /// Values as texts; nothing for NULL. They are valid during the call, which must not use the
-  /// session.
-  using row = std::span<const std::optional<std::string_view>>;
+  /// It is valid during the call of the visitor, which must not use the session.
+  struct row {
+    std::span<const std::string> names;                      ///< of the columns
+    std::span<const std::optional<std::string_view>> values; ///< as texts; nothing for NULL
+
+    /// The result must have this column.
+    std::optional<std::string_view> operator[](std::string_view name) const;
+  };
   using row_visitor = std::function<void(row)>;
 
   virtual ~session() = default;

@@ -89,13 +89,16 @@ public:
     const handle<sqlite3_stmt, sqlite3_finalize> statement(prepared);
     if (code != SQLITE_OK) return failure(code);
     std::vector<std::optional<std::string_view>> values(sqlite3_column_count(prepared));
+    std::vector<std::string> names;
+    for (int i = 0; i < std::ssize(values); ++i)
+      names.emplace_back(sqlite3_column_name(prepared, i));
     while ((code = sqlite3_step(prepared)) == SQLITE_ROW) {
       for (int i = 0; i < std::ssize(values); ++i) {
         const auto* text = reinterpret_cast<const char*>(sqlite3_column_text(prepared, i));
         values[i].reset();
         if (text != nullptr) values[i].emplace(text, sqlite3_column_bytes(prepared, i));
       }
-      if (visit) visit(values);
+      if (visit) visit({names, values});
     }
     if (code != SQLITE_DONE) return failure(code);
     return static_cast<std::uint64_t>(sqlite3_changes64(file_.get()));

@@ -1,0 +1,82 @@
+// All that a database remembers about its synchronisation, and how it is stored in tally_state,
+// tally_tables and tally_columns. Pure; any thread.
+#pragma once
+
+#include "tools/sync/dialects/dialect.hpp"
+#include "tools/sync/model/table_state.hpp"
+
+namespace tallymesh::tally::sync {
+
+struct sync_state {
+  std::string chain{};      ///< the mesh; empty before the set-up
+  std::string instance{};   ///< six digits in each operation id
+  std::uint64_t format = 0; ///< of our tables
+
+  std::optional<database_identity> identity{}; ///< where it has last run (R5.4)
+  bool is_copy = false;                        ///< it has been seen beside its original
+
+  std::uint64_t recoveries = 0;     ///< those of the mesh that were dealt with
+  std::uint64_t erased_through = 0; ///< the height of the last erasure that was purged
+
+  std::string loaded_for{};                    ///< plan::load_version
+  std::string history_for{};                   ///< the same of the tables in tally_history
+  std::string position{};                      ///< the id of the last event that is applied
+  std::uint64_t height = 0;                    ///< of the mirrors
+  std::optional<std::uint64_t> local_height{}; ///< of the others; it can be lower after a load
+
+  delete_meter deletes_sent{}, deletes_applied{};
+  std::map<std::string, table_state> tables{}; ///< by the name in the file
+
+  bool is_set_up() const { return !chain.empty(); }
+  /// The initial state if nothing is known about it.
+  const table_state& table(const std::string& name) const;
+  std::vector<std::string> tables_with(table_role role) const;
+  /// R7.8: the rows that are neither on the chain nor in the outbox yet; none if no table is in
+  /// that phase.
+  std::optional<std::uint64_t> unread_rows() const;
+};
+
+/// The rows of tally_state, named like the members above.
+enum class state_key {
+  chain,
+  instance,
+  format,
+  identity_name,
+  identity_lineage,
+  identity_location,
+  is_copy,
+  recoveries,
+  erased_through,
+  loaded_for,
+  history_for,
+  position,
+  height,
+  local_height,
+  deletes_sent,
+  deletes_applied,
+};
+constexpr auto names_of(state_key) {
+  return std::array{"chain",          "instance",         "format",
+                    "identity_name",  "identity_lineage", "identity_location",
+                    "is_copy",        "recoveries",       "erased_through",
+                    "loaded_for",     "history_for",      "position",
+                    "height",         "local_height",     "deletes_sent",
+                    "deletes_applied"};
+}
+/// An empty text removes the row.
+using state_values = std::map<state_key, std::string>;
+
+std::string meter_text(const delete_meter& deletes);
+
+/// From the rows of tally_state; without `tables`.
+sync_state state_in(const std::vector<text_row>& rows);
+/// From the rows of tally_tables and tally_columns.
+std::map<std::string, table_state> table_states_in(const std::vector<text_row>& tables,
+                                                   const std::vector<text_row>& columns);
+
+statements store_state(const dialect& sql, const state_values& values);
+/// Writes only what has changed, so that it keeps what other sessions change meanwhile.
+statements store_table_state(const dialect& sql, const std::string& table,
+                             const table_state& before, const table_state& after);
+
+} // namespace tallymesh::tally::sync

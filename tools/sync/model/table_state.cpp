@@ -1,0 +1,159 @@
+#include "tools/sync/model/table_state.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+namespace events = table_events;
+
+void handle(table_state& state, const events::registered& event) {
+  state.role = event.role;
+  state.sql_name = event.sql_name;
+  if (event.role == table_role::mirror) state.chain = event.chain;
+  if (state.verified.compared_ms == 0) state.verified.compared_ms = event.now_ms;
+}
+
+void handle(table_state& state, const events::created&) { state.is_created = true; }
+
+void handle(table_state& state, const events::left_file&) {
+  table_state remembered{.is_created = state.is_created};
+  for (const auto& [name, column] : state.columns)
+    remembered.columns[name] = {column.field};
+  state = std::move(remembered);
+}
+
+void handle(table_state& state, const events::invalidated&) {
+  state.receiving = receiving_phase::none;
+  state.load_version.clear();
+}
+
+void handle(table_state& state, const events::blocked& event) {
+  handle(state, events::invalidated{});
+  if (state.receives_from && !state.missed_since) state.missed_since = event.height;
+}
+
+void handle(table_state& state, const events::column_shared& event) {
+  auto& column = state.columns[event.column];
+  column.field = event.field;
+  if (!event.needs_backfill) return;
+  column.backfill = backfill_phase::pending;
+  column.awaits_values = state.receives_from.has_value();
+}
+
+void handle(table_state& state, const events::backfill_queued& event) {
+  state.columns[event.column].backfill = backfill_phase::queued;
+}
+
+void handle(table_state& state, const events::catalog_recorded& event) {
+  for (auto& [name, column] : state.columns)
+    column.recorded = {};
+  for (const auto& [name, recorded] : event.columns)
+    state.columns[name].recorded = recorded;
+}
+
+void handle(table_state& state, const events::capture_began&) {
+  state.sending = sending_phase::capturing;
+}
+
+void handle(table_state& state, const events::load_queued& event) {
+  state.chain = event.chain;
+  state.sending = event.next;
+  state.reserved = {};
+}
+
+void handle(table_state& state, const events::load_finished&) {
+  state.sending = sending_phase::live;
+  state.reserved = {};
+}
+
+void handle(table_state& state, const events::receiving_began& event) {
+  handle(state, events::invalidated{});
+  state.receives_from = event.height;
+  if (event.was_loaded) state.missed_since = event.height;
+}
+
+void handle(table_state& state, const events::receiving_ended&) { state.receives_from.reset(); }
+
+void handle(table_state& state, const events::reloaded& event) {
+  const bool is_new = std::exchange(state.load_version, event.version) != event.version;
+  if (state.role == table_role::mirror) {
+    state.receiving = receiving_phase::live;
+    state.first_load = state.first_load.value_or(event.height);
+  } else if (is_new) {
+    state.receiving = receiving_phase::loading;
+    // It has had changes before, under other rights or with other columns (R1.5).
+    if (!state.missed_since && event.applied_height >= state.receives_from.value_or(0))
+      state.missed_since = event.applied_height;
+  }
+}
+
+void handle(table_state& state, const events::missing_rows_inserted&) {
+  if (state.receiving == receiving_phase::loading) state.receiving = receiving_phase::live;
+  for (auto& [name, column] : state.columns)
+    column.awaits_values = false;
+}
+
+void handle(table_state& state, const events::caught_up&) { state.missed_since.reset(); }
+
+/// No catch-up may repeat those deletes.
+void handle(table_state& state, const events::rows_kept& event) {
+  if (state.missed_since) state.missed_since = event.height;
+  state.verified.suspicion = "it has rows or values that the chain has removed";
+}
+
+void handle(table_state& state, const events::mesh_recovered& event) {
+  for (auto* height : {&state.receives_from, &state.first_load, &state.missed_since})
+    if (*height > event.height) *height = event.height;
+  if (state.role == table_role::application)
+    state.verified.suspicion = "the mesh was recovered";
+}
+
+void handle(table_state& state, const events::suspected& event) {
+  state.verified.suspicion = event.cause;
+}
+
+void handle(table_state& state, const events::catalog_seen& event) {
+  state.verified.fingerprint = event.fingerprint;
+}
+
+void handle(table_state& state, const events::restore_noticed& event) {
+  state.verified.suspicion = "the database was restored from an older copy";
+  state.verified.restore_seen = event.operation;
+}
+
+/// A suspicion that arises during the comparison must stay, so the present one moves aside.
+void handle(table_state& state, const events::comparison_began&) {
+  auto& verified = state.verified;
+  if (verified.suspicion.empty()) return;
+  verified.comparing = std::exchange(verified.suspicion, {});
+  verified.skipped.clear();
+}
+
+void handle(table_state& state, const events::comparison_ended& event) {
+  auto& verified = state.verified;
+  verified.differences = event.differences;
+  verified.accepted = event.accepted;
+  verified.skipped = event.skipped;
+  verified.compared_ms = event.now_ms;
+  if (!event.skipped.empty()) return;
+  verified.comparing.clear();
+  if (event.differences == 0) state.missed_since.reset();
+}
+
+} // namespace
+
+recorded_catalog table_state::catalog() const {
+  recorded_catalog all;
+  for (const auto& [name, column] : columns)
+    if (column.recorded != recorded_column()) all[name] = column.recorded;
+  return all;
+}
+
+table_state transition(table_state state, const table_event& event) {
+  std::visit([&](const auto& content) { handle(state, content); }, event);
+  std::erase_if(state.columns,
+                [](const auto& column) { return column.second == column_state(); });
+  return state;
+}
+
+} // namespace tallymesh::tally::sync

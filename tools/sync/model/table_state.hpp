@@ -1,0 +1,203 @@
+// The life of one shared table: its state, and the one function that changes it. The database
+// keeps it as a row of tally_tables, with its columns in tally_columns. RULES.md has a diagram.
+// Pure; any thread.
+#pragma once
+
+#include "tools/sync/machines/rows.hpp"
+
+#include <variant>
+
+namespace tallymesh::tally::sync {
+
+enum class table_role {
+  none,        ///< it is not shared now
+  mirror,      ///< it belongs to us, and only follows the chain
+  application, ///< its changes are captured; it can receive too
+};
+constexpr auto names_of(table_role) { return std::array{"", "mirror", "application"}; }
+
+enum class sending_phase {
+  none,
+  capturing, ///< it may have triggers, but the initial load has not begun
+  snapshot,  ///< the load has only reserved its entries (R7.8)
+  matching,  ///< the load can have rows that the chain has already (R7.5)
+  live,      ///< each row is on the chain or in the outbox
+};
+constexpr auto names_of(sending_phase) {
+  return std::array{"", "capturing", "snapshot", "matching", "live"};
+}
+
+enum class receiving_phase {
+  none,    ///< if it receives, it must be loaded first
+  loading, ///< it follows the chain, and is still to get the rows that it lacks
+  live,
+};
+constexpr auto names_of(receiving_phase) { return std::array{"", "loading", "live"}; }
+
+/// R3.3
+enum class backfill_phase { none, pending, queued };
+constexpr auto names_of(backfill_phase) { return std::array{"", "pending", "queued"}; }
+
+/// A shared column as it was when a person last agreed to it.
+struct recorded_column {
+  std::string identity{}, type{}; ///< local_column::identity, and a digest
+
+  bool operator==(const recorded_column&) const = default;
+};
+using recorded_catalog = std::map<std::string, recorded_column>;
+
+struct column_state {
+  std::string field{}; ///< R3.1: it stays when the column or its table is no longer shared
+  recorded_column recorded{};
+  backfill_phase backfill = backfill_phase::none;
+  std::uint64_t last_backfilled = 0; ///< an entry of the outbox; the database sets it
+  bool awaits_values = false;        ///< of the chain
+
+  bool operator==(const column_state&) const = default;
+};
+
+/// Numbers of the outbox, which the database sets. Other entries can be among them.
+struct reserved_entries {
+  std::uint64_t rows = 0, first = 0, last = 0;
+
+  bool operator==(const reserved_entries&) const = default;
+};
+
+/// R6.1: whether the table is known to equal the chain.
+struct verification {
+  std::string suspicion{}; ///< why it must be compared
+  std::string comparing{}; ///< the same, from the start of that comparison
+  std::string skipped{};   ///< keys that no comparison has reached since then
+  std::string accepted{};  ///< digests of the differences that a person has accepted
+  std::uint64_t differences = 0, compared_ms = 0;
+  std::string fingerprint{};  ///< of the catalog at the last look
+  std::string restore_seen{}; ///< the operation that has shown a restore
+
+  bool operator==(const verification&) const = default;
+};
+
+struct table_state {
+  table_role role = table_role::none;
+  std::string chain{}; ///< "contract.table": what it mirrors, or was loaded into
+  std::string sql_name{};
+  bool is_created = false; ///< by us, for the application
+
+  sending_phase sending = sending_phase::none;
+  reserved_entries reserved{};
+
+  receiving_phase receiving = receiving_phase::none;
+  std::string load_version{};                   ///< see table_binding; empty in the phase none
+  std::optional<std::uint64_t> receives_from{}; ///< it gets the changes above this height
+  std::optional<std::uint64_t> first_load{};    ///< of a mirror, which keeps what retires later
+  std::optional<std::uint64_t> missed_since{}; ///< it may have missed changes above this height
+
+  verification verified{};
+  std::map<std::string, column_state> columns{}; ///< by name
+
+  /// Whether its initial load into this table of the chain has begun.
+  bool is_loaded_into(std::string_view target) const {
+    return sending > sending_phase::capturing && chain == target;
+  }
+  recorded_catalog catalog() const;
+
+  bool operator==(const table_state&) const = default;
+};
+
+/// Heights are those of the chain, and times are in milliseconds since 1970.
+namespace table_events {
+
+// --- The plan
+
+struct registered {
+  table_role role;
+  std::string chain, sql_name;
+  std::uint64_t now_ms = 0;
+};
+struct created {};
+struct left_file {};
+/// Something is in the way, so it gets no changes above this height.
+struct blocked {
+  std::uint64_t height = 0;
+};
+/// Its rows may not be those that the account would get now.
+struct invalidated {};
+
+struct column_shared {
+  std::string column, field;
+  bool needs_backfill = false;
+};
+struct backfill_queued {
+  std::string column;
+};
+/// It replaces all earlier records.
+struct catalog_recorded {
+  recorded_catalog columns;
+};
+
+// --- Sending
+
+struct capture_began {};
+struct load_queued {
+  std::string chain;
+  sending_phase next = sending_phase::live;
+};
+struct load_finished {};
+
+// --- Receiving
+
+struct receiving_began {
+  std::uint64_t height = 0;
+  bool was_loaded = false; ///< so the chain can have changed its rows meanwhile
+};
+struct receiving_ended {};
+/// The mirrors have their rows of this height. Other tables get theirs afterwards.
+struct reloaded {
+  std::string version;
+  std::uint64_t height = 0;
+  std::optional<std::uint64_t> applied_height{}; ///< of those others, until now
+};
+struct missing_rows_inserted {};
+struct caught_up {};
+/// A person keeps rows that the chain has deleted up to this height.
+struct rows_kept {
+  std::uint64_t height = 0;
+};
+/// The blocks above this height may be lost.
+struct mesh_recovered {
+  std::uint64_t height = 0;
+};
+
+// --- Verification
+
+struct suspected {
+  std::string cause;
+};
+struct catalog_seen {
+  std::string fingerprint;
+};
+struct restore_noticed {
+  std::string operation;
+};
+struct comparison_began {};
+struct comparison_ended {
+  std::uint64_t differences = 0; ///< without those that are accepted
+  std::string accepted, skipped;
+  std::uint64_t now_ms = 0;
+};
+
+} // namespace table_events
+
+using table_event = std::variant<
+    table_events::registered, table_events::created, table_events::left_file,
+    table_events::blocked, table_events::invalidated, table_events::column_shared,
+    table_events::backfill_queued, table_events::catalog_recorded, table_events::capture_began,
+    table_events::load_queued, table_events::load_finished, table_events::receiving_began,
+    table_events::receiving_ended, table_events::reloaded, table_events::missing_rows_inserted,
+    table_events::caught_up, table_events::rows_kept, table_events::mesh_recovered,
+    table_events::suspected, table_events::catalog_seen, table_events::restore_noticed,
+    table_events::comparison_began, table_events::comparison_ended>;
+
+/// It is idempotent, because each step can be repeated after a crash.
+table_state transition(table_state state, const table_event& event);
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,258 @@
+// Which column of an application's table gets which field, and how they have grown apart.
+#include "tools/sync/planning/created_tables.hpp"
+#include "tools/sync/planning/plan_builder.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+problem mapping_problem(std::string cause) {
+  return {problem::kind::mapping, std::move(cause)};
+}
+
+class column_binder {
+public:
+  column_binder(plan_builder& builder, table_binding& binding, bool is_in_catalog)
+      : builder_(builder), binding_(binding), declared_(*binding.declared),
+        recorded_(recorded_columns(builder.state_of(binding), declared_)),
+        is_created_(builder.state_of(binding).is_created), is_in_catalog_(is_in_catalog) {}
+
+  first_problem run() {
+    if (binding_.settings.map.empty() && binding_.settings.columns.empty())
+      return mapping_problem(
+          "the file shares no column; list them in `columns`, or name a `map` "
+          "(see `tally map --help`)");
+    auto rules = binding_.settings.map.empty() ? rules_by_name() : rules_of_map();
+    if (!rules) return mapping_problem(rules.error().context);
+    std::ranges::sort(*rules, {}, &configs::field_rule::field);
+    for (const auto& rule : *rules)
+      if (auto found = bind(rule)) return found;
+    if (auto found = check_key()) return found;
+    list_inventory();
+    return {};
+  }
+
+private:
+  result<std::vector<configs::field_rule>> rules_of_map() const {
+    TALLYMESH_TRY(auto rules, builder_.input.mappings.at(binding_.settings.local));
+    for (auto& rule : rules)
+      if (const auto* field = declared_.find_renamed(rule.field)) rule.field = field->name;
+    return rules;
+  }
+
+  result<std::vector<configs::field_rule>> rules_by_name() {
+    const auto match = match_columns(binding_.settings, binding_.table, declared_,
+                                     builder_.account, builder_.state_of(binding_));
+    std::vector<configs::field_rule> rules;
+    for (const auto& [column, field] : match.shared)
+      rules.push_back({.field = field, .column = column});
+    for (const auto& column : match.fieldless) {
+      if (!recorded_.contains(column))
+        return make_error(errc::bad_config, "no field is named like the column " + column
+                                                + "; move it to local_columns, or use a `map`");
+      builder_.note(binding_, "the column " + column
+                                  + " is not shared, because the contract has lost its field");
+    }
+    notice_changed_columns(match);
+    notice_missing_columns(match);
+    return rules;
+  }
+
+  // --- Changes of schemas
+
+  bool is_adopted() const { return is_listed(builder_.file.adopted, binding_.contract->name); }
+  void notice(const std::string& text) {
+    builder_.note_schema_change(binding_.settings.local, text);
+  }
+
+  void notice_changed_columns(const column_match& match) {
+    auto undecided = match.unlisted;
+    for (const auto& [column, field] : match.offered)
+      undecided.push_back(column);
+    if (!undecided.empty())
+      notice("the file has these columns neither in columns nor in local_columns: "
+             + joined(undecided));
+    for (const auto& [before, now] : match.renamed)
+      notice("the column " + before + " is now called " + now);
+    auto catalog = builder_.state_of(binding_).catalog();
+    for (const auto& [column, field] : match.shared) {
+      const auto* present = binding_.table.find(column);
+      if (present == nullptr) continue;
+      // Its old record stays, so that this is reported until a person decides.
+      if (is_adopted()
+          && outgrown_type(*declared_.find_field(field), *present, catalog,
+                           builder_.sql.traits.product))
+        notice("the column " + column + " takes values that its field does not");
+      else if (is_in_catalog_)
+        catalog[column] = record_of(*present);
+    }
+    builder_.record(binding_.settings.local,
+                    table_events::catalog_recorded{std::move(catalog)});
+  }
+
+  void notice_missing_columns(const column_match& match) {
+    const auto& sql = builder_.sql;
+    if (match.missing.empty()
+        || !(is_adopted() || is_listed(builder_.file.joined, binding_.contract->name)))
+      return;
+    notice("it has no column for these fields: "
+           + join(match.missing, &contracts::field::name));
+    auto& remedies = builder_.out.missing_columns;
+    for (const auto* field : match.missing) {
+      const auto column = with_adopted_column(sql, declared_, *field).column;
+      // R5.1: a person pastes these into a client.
+      if (is_created_ || !sql.is_safe_in_script(column.name + binding_.settings.local))
+        continue;
+      if (remedies.empty()
+          && sql.traits.commits_definitions) // MySQL's quotes need its settings
+        remedies = sql.script("script_start");
+      remedies.push_back(add_column(sql, binding_.table, column));
+    }
+  }
+
+  // --- Fields
+
+  bool was_shared(const std::string& field) const {
+    return std::ranges::count(recorded_, field, &column_fields::value_type::second) > 0;
+  }
+
+  /// Only a mapping can name a column loosely. R3.1: one that is lost is not replaced by a
+  /// similar one.
+  const local_column* column_for(const configs::field_rule& rule) const {
+    const auto similar = match_by_name(names_in(binding_.table.columns), {rule.column});
+    if (similar.empty()) return nullptr;
+    const auto& name = similar.begin()->first;
+    const bool is_replacement = !recorded_.contains(name) && was_shared(rule.field);
+    if (name != rule.column && (binding_.settings.map.empty() || is_replacement))
+      return nullptr;
+    return binding_.table.find(name);
+  }
+
+  first_problem bind(const configs::field_rule& rule) {
+    const auto* field = declared_.find_field(rule.field);
+    if (field == nullptr)
+      return mapping_problem(binding_.settings.chain + " has no field " + rule.field
+                             + "; remove it from the mapping");
+    field_binding shared{field, rule, {}};
+    if (!rule.column.empty()) {
+      const auto* column = column_for(rule);
+      if (column == nullptr)
+        return mapping_problem("there is no column " + rule.column
+                               + "; correct the file or the mapping");
+      shared.column = *column;
+    }
+    shared.column.is_key =
+        std::ranges::count(declared_.key, field - declared_.fields.data()) > 0;
+    for (const auto& [former, meaning] : recorded_)
+      if (meaning == field->name) shared.former_columns.push_back(former);
+    if (auto found = choose_zone(shared)) return found;
+    if (auto found = check_rights(shared)) return found;
+    if (auto found = check_reversible(shared)) return found;
+    binding_.fields.push_back(std::move(shared));
+    return {};
+  }
+
+  first_problem choose_zone(field_binding& shared) const {
+    auto& zone = shared.rule.zone;
+    if (zone.empty()) zone = binding_.settings.zone;
+    if (!zone.empty() || shared.column.kind != column_kind::local_datetime
+        || shared.field->kind != contracts::field_kind::datetime)
+      return {};
+    if (!is_created_)
+      return problem{problem::kind::time_zone,
+                     "the column " + shared.column.name
+                         + " has no time zone; add one to its [[table]], such as zone = "
+                           "\"Asia/Shanghai\""};
+    zone = "Z";
+    return {};
+  }
+
+  first_problem check_rights(const field_binding& shared) const {
+    const auto& field = *shared.field;
+    const auto refusal = [&](const std::string& cause) {
+      return problem{problem::kind::missing_right, "the field " + field.name + cause};
+    };
+    const bool is_write_only = is_never_decrypted(declared_, field, builder_.account);
+    if (binding_.receives && is_write_only)
+      return refusal(" is encrypted, and " + builder_.account.node
+                     + " is no reader; do not share it, or set direction = \"capture\"");
+    if (binding_.receives && field.is_encrypted && shared.column.name.empty())
+      return refusal(
+          " is encrypted, so a constant cannot select rows by it; correct the mapping");
+    if (!is_write_only && is_always_hidden(declared_, field, builder_.account)
+        && (binding_.receives || binding_.settings.on_conflict != conflict_rule::local))
+      return refusal(" is hidden from " + builder_.input.chain.self.account
+                     + "; do not share it");
+    return {};
+  }
+
+  /// R3.2
+  first_problem check_reversible(const field_binding& shared) const {
+    const auto& column = shared.column;
+    if (column.name.empty() || !(binding_.receives || column.is_key)) return {};
+    auto why = irreversibility(shared);
+    for (const auto& other : binding_.fields)
+      if (binding_.receives && other.column.name == column.name) why = "it has two fields";
+    if (why.empty()) return {};
+    return mapping_problem(
+        "the mapping of the column " + column.name + " cannot be reversed, because " + why
+        + (column.is_key ? "; correct it" : "; correct it, or set direction = \"capture\""));
+  }
+
+  /// R6.4
+  first_problem check_key() const {
+    const auto shared = binding_.shared_fields();
+    if (is_keyless(declared_)) {
+      if (!shared.contains(row_id_field)) return {};
+      return mapping_problem("no column can have the field " + row_id_field
+                             + "; remove it from the mapping");
+    }
+    for (const auto number : declared_.key)
+      if (const auto& name = declared_.fields[number].name; !shared.contains(name))
+        return problem{problem::kind::key,
+                       "no column has the key field " + name
+                           + "; name one in `columns`, or in a `map` (see `tally map --help`)"};
+    const auto key = key_columns(binding_);
+    const auto is_within_key = [&](const auto& columns) {
+      return std::ranges::all_of(columns, std::bind_front(is_listed, key));
+    };
+    if (std::ranges::any_of(binding_.table.unique_keys, is_within_key)) return {};
+    return problem{problem::kind::key,
+                   "two rows could have the same key on the chain; create a unique index on ("
+                       + joined(key) + ")"};
+  }
+
+  void list_inventory() {
+    const auto shared = binding_.shared_fields();
+    std::vector<std::string> unbound;
+    for (const auto& field : declared_.fields) {
+      const bool is_needed = !field.optional && field.default_value.is_null();
+      if (!shared.contains(field.name)
+          && !(is_keyless(declared_) && field.name == row_id_field))
+        unbound.push_back(field.name + (is_needed ? " (needed for new rows)" : ""));
+    }
+    const auto columns = names_in(binding_.capture().columns);
+    auto unshared = names_in(binding_.table.columns);
+    std::erase_if(unshared, std::bind_front(is_listed, columns));
+    for (const auto& [title, names] : {std::pair("shared columns", columns),
+                                       {"columns that stay in the database", unshared},
+                                       {"fields without a column", unbound}})
+      if (!names.empty())
+        builder_.out.inventory.push_back(binding_.settings.local + ": " + title + ": "
+                                         + joined(names));
+  }
+
+  plan_builder& builder_;
+  table_binding& binding_;
+  const contracts::table& declared_;
+  const column_fields recorded_;
+  const bool is_created_, is_in_catalog_;
+};
+
+} // namespace
+
+first_problem bind_columns(plan_builder& builder, table_binding& binding, bool is_in_catalog) {
+  return column_binder(builder, binding, is_in_catalog).run();
+}
+
+} // namespace tallymesh::tally::sync

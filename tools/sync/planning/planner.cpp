@@ -1,0 +1,411 @@
+#include "tools/sync/planning/planner.hpp"
+
+#include "contracts/lua/loading/explain_access.hpp"
+#include "tools/client/declaration.hpp"
+#include "tools/sync/dialects/cascades.hpp"
+#include "tools/sync/planning/created_tables.hpp"
+#include "tools/sync/planning/formats.hpp"
+#include "tools/sync/planning/plan_builder.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using step_kind = set_up_step::kind;
+
+// --- Our own tables
+
+result<void> plan_service_tables(plan_builder& builder) {
+  const auto& [catalog, chain, state, mappings, now_ms, instance] = builder.input;
+  const auto& sql = builder.sql;
+  TALLYMESH_TRY(auto tables, create_service_tables(sql, catalog.own_tables));
+  append(tables, store_state(sql, {{state_key::chain, chain.self.chain},
+                                   {state_key::instance, instance},
+                                   {state_key::format, std::to_string(first_service_format)},
+                                   {state_key::erased_through, std::to_string(chain.height)},
+                                   {state_key::recoveries,
+                                    std::to_string(chain.self.recoveries.size())}}));
+  auto all = sql.script("prepare_database");
+  append(all, sql.atomically(tables));
+  builder.out.set_up.push_back(
+      {step_kind::create_tables, "create " + joined(service_tables), all});
+  return {};
+}
+
+void plan_format_changes(plan_builder& builder) {
+  auto format = first_service_format;
+  for (const auto& change : service_format_changes()) {
+    if (++format <= builder.state.format) continue;
+    if (change.since > builder.input.chain.self.mesh_version) return;
+    auto all = change.make(builder.sql);
+    append(all, store_state(builder.sql, {{state_key::format, std::to_string(format)}}));
+    builder.out.set_up.push_back(
+        {step_kind::alter_table,
+         "convert the tables tally_* to format " + std::to_string(format),
+         builder.sql.atomically(all)});
+  }
+}
+
+// --- Tables that come and go
+
+void select_tables(plan_builder& builder) {
+  for (const auto& table : builder.file.tables) {
+    const auto* declared = builder.input.chain.table(table.chain);
+    if (declared == nullptr || !declared->is_dropped || !table.sends())
+      builder.tables.push_back(table);
+    else
+      builder.out.notes.push_back(
+          table.local
+          + " keeps its rows and is no longer shared, because the contract has dropped "
+          + table.chain);
+  }
+}
+
+set_up_step remove_triggers(const dialect& sql, const catalog_snapshot& catalog,
+                            const std::string& table) {
+  return {step_kind::replace_triggers, "remove the triggers of " + table,
+          sql.replace_triggers(catalog.application_tables.at(table), {})};
+}
+
+void plan_former_tables(plan_builder& builder) {
+  for (const auto role : {table_role::application, table_role::mirror})
+    for (const auto& name : builder.state.tables_with(role)) {
+      const bool sends = role == table_role::application;
+      if (std::ranges::any_of(builder.tables, [&](const auto& table) {
+            return table.local == name && table.sends() == sends;
+          }))
+        continue;
+      auto& step = builder.out.set_up.emplace_back(
+          sends ? remove_triggers(builder.sql, builder.input.catalog, name)
+                : set_up_step{step_kind::record,
+                              "leave " + name + " as it is; it is no longer a mirror",
+                              {}});
+      append(step.sql, builder.change_table(name, table_events::left_file{}));
+    }
+}
+
+void plan_end_of_receiving(plan_builder& builder) {
+  using enum state_key;
+  auto all = builder.sql.script("stop_receiving");
+  append(all, store_state(builder.sql, {{loaded_for, ""},
+                                        {history_for, ""},
+                                        {height, ""},
+                                        {local_height, ""},
+                                        {position, ""}}));
+  builder.out.set_up.push_back({step_kind::record, {}, std::move(all)});
+}
+
+void notice_new_tables(plan_builder& builder) {
+  for (const auto& name : unlisted_tables(builder.file, builder.input.catalog.table_names))
+    builder.note_schema_change(
+        name, "the file has this table neither as a [[table]] nor in local_tables");
+  for (const auto& name : builder.file.joined)
+    if (const auto contract = builder.input.chain.contract_of(name))
+      for (const auto* declared : unlisted_tables(builder.file, *contract, builder.account))
+        builder.note_schema_change(local_name_of(*declared),
+                                   "the contract " + name + " has this new table");
+}
+
+// --- References between tables (R7.2)
+
+/// The fields of these columns. Empty unless all are shared.
+std::vector<std::string> fields_of(const table_binding& binding, const foreign_key& key,
+                                   std::string foreign_key::part::*side) {
+  std::vector<std::string> names;
+  for (const auto& part : key.parts)
+    for (const auto& shared : binding.fields)
+      if (shared.column.name == part.*side) names.push_back(shared.field->name);
+  return names.size() == key.parts.size() ? names : std::vector<std::string>();
+}
+
+void add_link(table_binding& child, std::vector<std::string> from, table_binding& parent,
+              std::vector<std::string> to) {
+  if (from.empty() || to.empty()) return;
+  const auto target = parent.settings.chain + " " + joined(to);
+  for (auto [links, added] : {std::pair(&child.parents, link{target, std::move(from)}),
+                              {&parent.identities, {target, std::move(to)}}})
+    if (std::ranges::count(*links, added) == 0) links->push_back(std::move(added));
+}
+
+/// By the foreign keys of the database, and the references of the contract.
+void link_tables(plan& planned) {
+  std::map<std::string, table_binding*> by_sql_name, by_chain;
+  for (auto& binding : planned.tables)
+    if (binding.settings.sends())
+      by_sql_name[binding.table.sql_name] = by_chain[binding.settings.chain] = &binding;
+  for (const auto& key : planned.foreign_keys)
+    if (by_sql_name.contains(key.child_table) && by_sql_name.contains(key.parent_table)) {
+      auto &child = *by_sql_name.at(key.child_table),
+           &parent = *by_sql_name.at(key.parent_table);
+      add_link(child, fields_of(child, key, &foreign_key::part::child), parent,
+               fields_of(parent, key, &foreign_key::part::parent));
+    }
+  for (const auto& [name, child] : by_sql_name)
+    for (const auto& reference : child->declared->references) {
+      if (!by_chain.contains(reference.table)) continue;
+      std::vector<std::string> from;
+      for (const auto number : reference.fields)
+        from.push_back(child->declared->fields[number].name);
+      auto& parent = *by_chain.at(reference.table);
+      add_link(*child, std::move(from), parent, parent.rules.key);
+    }
+}
+
+// --- The capture
+
+void plan_triggers(plan_builder& builder, const capture& source) {
+  const auto& sql = builder.sql;
+  const auto& binding = *builder.out.of_local(source.table.name);
+  const auto& present = binding.table.triggers;
+  const auto needed = sql.triggers(source);
+  if (std::ranges::is_permutation(needed.names, present)) return;
+  if (!builder.is_loaded(binding))
+    builder.record(source.table.name, table_events::capture_began{});
+  auto& step = builder.out.set_up.emplace_back(
+      set_up_step{step_kind::replace_triggers, "create triggers on " + source.table.name,
+                  sql.replace_triggers(binding.table, needed),
+                  sql.script("grant_for_triggers", binding.arguments(sql))});
+  if (std::ranges::any_of(present,
+                          [](const auto& name) { return name.ends_with("_before_delete"); })
+      && !sql.traits.captures_cascades)
+    step.sql.push_back(sql.fill("pause_cascaded_deletes", binding.arguments(sql)));
+}
+
+void plan_all_triggers(plan_builder& builder) {
+  auto& tables = builder.out.tables;
+  std::vector<capture> sources;
+  for (const auto& binding : tables)
+    if (binding.settings.sends()) sources.push_back(binding.capture());
+  for (auto& source : sources) {
+    source.is_atomic = builder.file.is_atomic;
+    if (builder.sql.traits.captures_cascades) continue;
+    source.others = sources;
+    source.foreign_keys = builder.out.foreign_keys;
+  }
+  // R6.1: the triggers of a parent capture changes of its children.
+  std::map<std::string, std::string> triggers_of_parents;
+  for (const auto& source : sources) {
+    for (const bool is_delete : {false, true})
+      for (const auto& path : cascade_paths(source, is_delete))
+        triggers_of_parents[path.reached->table.name] += joined(source.table.triggers);
+    plan_triggers(builder, source);
+  }
+  for (auto& binding : tables)
+    binding.table.fingerprint += triggers_of_parents[binding.settings.local];
+}
+
+/// All new tables start from one snapshot, which includes the changes captured before it. Each
+/// row gets an entry in the outbox, or only reserves one (R7.8).
+void plan_initial_load(plan_builder& builder) {
+  const auto& sql = builder.sql;
+  std::vector<const table_binding*> tables;
+  for (const auto& binding : builder.out.tables)
+    if (binding.settings.sends() && !builder.is_loaded(binding)) tables.push_back(&binding);
+  if (tables.empty()) return;
+  auto all = sql.script("begin_load");
+  for (const auto* binding : parents_first(tables)) {
+    const bool reserves = sql.traits.loads_from_snapshot && can_load_from_snapshot(*binding);
+    const auto next = reserves                    ? sending_phase::snapshot
+                      : binding->rules.is_keyless ? sending_phase::matching
+                                                  : sending_phase::live;
+    const auto arguments = binding->arguments(sql, {{"order", load_order(sql, *binding)}});
+    append(all, builder.change_table(binding->settings.local,
+                                     table_events::load_queued{binding->settings.chain, next}));
+    all.push_back(reserves ? sql.fill("reserve_entries", arguments)
+                           : sql.fill("load_into_outbox", arguments));
+    all.push_back(sql.fill("drop_loaded_changes", arguments));
+  }
+  all.push_back("commit");
+  const auto names = join(tables, [](const auto* binding) { return binding->settings.local; });
+  builder.out.set_up.push_back(
+      {step_kind::read_rows, "begin the initial load of " + names, all});
+}
+
+/// R3.3. It needs no locks, because the changes around it have no condition on the field.
+/// `recorded`: the column whose state has the backfill; it may have been renamed since.
+void plan_backfill(plan_builder& builder, const table_binding& binding,
+                   const std::string& recorded, const local_column& column) {
+  const auto& sql = builder.sql;
+  const auto& name = binding.settings.local;
+  auto source = binding.capture();
+  std::erase_if(source.columns,
+                [&](const auto& other) { return !other.is_key && other.name != column.name; });
+  const auto arguments = binding.arguments(sql, {{"row", sql.row_json(source, "tally_row")},
+                                                 {"column", identifier(column.name)},
+                                                 {"column_name", sql.text(recorded)}});
+  set_up_step step{step_kind::read_rows, {}, sql.script("begin")};
+  if (binding.rules.may_store) {
+    step.description = "put the values of " + name + "." + column.name + " into the outbox";
+    step.sql.push_back(sql.fill("backfill_column", arguments));
+  }
+  append(step.sql, builder.change_table(name, table_events::backfill_queued{recorded}));
+  append(step.sql, {sql.fill("note_last_backfilled", arguments), "commit"});
+  builder.out.set_up.push_back(std::move(step));
+}
+
+void plan_backfills(plan_builder& builder) {
+  for (const auto& binding : builder.out.tables)
+    for (const auto& [name, field] :
+         recorded_columns(builder.state_of(binding), *binding.declared))
+      if (binding.backfills.contains(field)
+          && builder.state_of(binding).columns.at(name).backfill == backfill_phase::pending)
+        plan_backfill(builder, binding, name, binding.column_of(field)->column);
+}
+
+// --- Rights and versions
+
+/// To check the constraints of a table, we read the tables that it is tied to (R2.4).
+void plan_grants(plan_builder& builder) {
+  auto& planned = builder.out;
+  const auto& rights = builder.input.catalog.rights;
+  const bool is_replica = planned.acts_as_replica || !planned.grants.empty();
+  auto& for_keys = builder.state.is_set_up() ? planned.later_grants : planned.grants;
+  for (const auto& binding : planned.tables) {
+    planned.grants.insert(binding.receives ? binding.table.write_grant
+                                           : binding.table.read_grant);
+    if (!binding.receives || !binding.settings.sends()) continue;
+    if (rights.is_superuser && binding.table.is_foreign)
+      builder.note(binding,
+                   "its owner could run code as this superuser, by a default or a constraint; "
+                   "use an ordinary user");
+    for (const auto& key : planned.foreign_keys) {
+      if (key.parent_table == binding.table.sql_name) for_keys.insert(key.read_child_grant);
+      if (key.child_table != binding.table.sql_name || !(is_replica || key.is_deferrable))
+        continue;
+      for_keys.insert(
+          {key.read_child_grant, is_replica ? key.lock_parent_grant : key.read_parent_grant});
+    }
+  }
+  planned.grants.erase("");
+  for_keys.erase("");
+  for (const auto& grant : planned.later_grants)
+    planned.notes.push_back("some changes of the chain wait until an administrator runs: "
+                            + grant);
+  if (!rights.limitation.empty()
+      && std::ranges::any_of(builder.file.tables, &table_settings::sends))
+    planned.notes.push_back(rights.limitation);
+}
+
+/// All of the declaration that decides which rows and values an account gets.
+std::string readable_part(const contracts::table& declared) {
+  const auto grantees = [](const std::vector<contracts::grantee>& list) {
+    return join(list, [](const contracts::grantee& grantee) {
+      const auto pair = [](const auto& owner) { return owner.first + "=" + owner.second; };
+      return contracts::text_of(grantee) + (grantee.nodes ? join(*grantee.nodes, pair) : "");
+    });
+  };
+  auto text = grantees(declared.readers)
+              + join(declared.key, [&](auto number) { return declared.fields[number].name; });
+  for (const auto& field : declared.fields)
+    text += field.name + field.type_text();
+  for (const auto& [number, readers] : declared.hidden)
+    text += "hidden " + declared.fields[number].name + grantees(readers);
+  for (const auto& [number, readers] : declared.encrypted)
+    text += "encrypted " + declared.fields[number].name + grantees(readers);
+  return text;
+}
+
+void set_versions(plan& planned, const std::string& account) {
+  auto loaded = account + joined(planned.emptied);
+  auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "");
+  all += join(planned.enabled_triggers, &application_trigger::definition);
+  for (auto& binding : planned.tables) {
+    auto described = account + readable_part(*binding.declared) + binding.settings.chain
+                     + binding.settings.local + (binding.settings.keeps_history ? "+" : "");
+    for (const auto& [field, rule, column, former] : binding.fields)
+      described += joined({field->name, column.name, column.type, rule.constant, rule.zone});
+    binding.load_version = derived_name(described);
+    (binding.receives ? loaded : all) += binding.load_version;
+    all += binding.contract->source.hex() + (binding.range ? "serial" : "");
+    if (!binding.receives || !binding.settings.sends()) continue;
+    for (const auto& column : binding.table.columns)
+      all += column.name
+             + std::to_string(column.is_nullable + 2 * column.is_unique
+                              + 4 * column.updates_itself);
+    all += joined(names_in(binding.table.deferred_constraints))
+           + (binding.fires_triggers ? "triggers" : "");
+  }
+  planned.load_version = derived_name(loaded);
+  planned.version = derived_name(loaded + all + joined(names_in(planned.foreign_keys)));
+}
+
+} // namespace
+
+contract_ptr chain_snapshot::contract_of(const std::string& target) const {
+  const auto found = contracts.find(target.substr(0, target.find('.')));
+  return found == contracts.end() ? nullptr : found->second;
+}
+
+const contracts::table* chain_snapshot::table(const std::string& target) const {
+  const auto contract = contract_of(target);
+  const auto name = table_name::from_text(target);
+  return contract && name ? contract->find_table(name->table) : nullptr;
+}
+
+std::string account_identity(const client::session& self) {
+  return joined({self.chain, std::to_string(self.recoveries.size()), self.account, self.tier,
+                 self.admin ? "admin" : "", joined(self.roles)});
+}
+
+result<plan> make_plan(const settings& file, const dialect& sql, const plan_input& input) {
+  const auto& state = input.state;
+  if (state.is_set_up() && state.chain != input.chain.self.chain)
+    return make_error(errc::bad_config,
+                      "this database was synchronised with another mesh; correct [mesh] in "
+                          + file.path + ", or start again with `tally sync remove " + file.path
+                          + " --mirrors`");
+  plan_builder builder{file, sql, input, client::principal_of(input.chain.self)};
+  auto& planned = builder.out;
+  planned.height = input.chain.height;
+  planned.foreign_keys = input.catalog.foreign_keys;
+  planned.acts_as_replica = input.catalog.rights.may_act_as_replica;
+  if (!state.is_set_up()) {
+    TALLYMESH_CHECK(plan_service_tables(builder));
+  }
+  plan_format_changes(builder);
+  select_tables(builder);
+  plan_former_tables(builder);
+  for (const auto& table : builder.tables)
+    plan_table(builder, table);
+  if (planned.receivers.empty() && !state.position.empty()) plan_end_of_receiving(builder);
+  link_tables(planned);
+  plan_all_triggers(builder);
+  plan_initial_load(builder);
+  plan_backfills(builder);
+  plan_grants(builder);
+  notice_new_tables(builder);
+  set_versions(planned, account_identity(input.chain.self));
+  if (!planned.emptied.empty() && state.loaded_for != planned.load_version)
+    planned.with_load.push_back(
+        {step_kind::alter_table, "empty the mirrors that cannot follow the chain", {}});
+  // MySQL commits each of these steps, so a load that was interrupted must not count as done.
+  if (!planned.with_load.empty()) builder.require_load();
+  return std::move(planned);
+}
+
+std::vector<set_up_step> plan_removal(const dialect& sql, const sync_state& state,
+                                      const catalog_snapshot& catalog, bool with_mirrors) {
+  std::vector<set_up_step> steps;
+  if (!state.is_set_up()) return steps; // tables with our names can be the application's
+  const auto drop = [&](const std::string& name, const std::string& sql_name) {
+    steps.push_back({step_kind::drop_tables, "drop " + name,
+                     sql.script("drop_table", {{"table", sql_name}})});
+  };
+  for (const auto& name : state.tables_with(table_role::application))
+    steps.push_back(remove_triggers(sql, catalog, name));
+  for (const auto& name : state.tables_with(table_role::mirror)) {
+    const auto& table = catalog.own_tables.at(name);
+    if (!with_mirrors || table.columns.empty()) continue;
+    if (table.has_mark)
+      drop(name, table.sql_name);
+    else
+      steps.push_back(
+          {step_kind::record, "leave " + name + ", which may belong to the application", {}});
+  }
+  steps.push_back({step_kind::drop_tables, {}, sql.script("clean_up_database")});
+  for (const auto& name : service_tables)
+    drop(name, sql.table(name));
+  return steps;
+}
+
+} // namespace tallymesh::tally::sync

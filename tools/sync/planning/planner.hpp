@@ -1,0 +1,50 @@
+// Compares the file, the contracts, the catalog and the stored state, and says what is to be
+// done. `survey` reads its input. Pure; any thread.
+#pragma once
+
+#include "tools/sync/planning/plan.hpp"
+
+namespace tallymesh::tally::sync {
+
+struct catalog_snapshot {
+  session_rights rights{};
+  std::vector<foreign_key> foreign_keys{};
+  /// By name, also if they do not exist: those that send, or have until now.
+  std::map<std::string, local_table> application_tables{};
+  /// The same for mirrors, and before the set-up for `service_tables`.
+  std::map<std::string, local_table> own_tables{};
+  std::vector<std::string> table_names{}; ///< of all tables; only if a contract is adopted
+};
+
+struct chain_snapshot {
+  client::session self{};
+  std::uint64_t height = 0;
+  std::map<std::string, contract_ptr> contracts{}; ///< by name: those of the file that exist
+
+  /// `target`: "contract" or "contract.table". Each is null if there is none.
+  contract_ptr contract_of(const std::string& target) const;
+  const contracts::table* table(const std::string& target) const;
+};
+
+struct plan_input {
+  catalog_snapshot catalog{};
+  chain_snapshot chain{};
+  sync_state state{};
+  /// By local table, the rules of its `map`, or why that cannot be read.
+  std::map<std::string, result<std::vector<configs::field_rule>>> mappings{};
+  std::uint64_t now_ms = 0;
+  std::string new_instance{}; ///< six random hexadecimal digits, for a database that has none
+};
+
+/// Errors: bad_config, if the database belongs to another mesh, or a name of ours is taken.
+result<plan> make_plan(const settings& file, const dialect& sql, const plan_input& input);
+
+/// Removes the triggers and the tables of the synchronisation itself. Empty before the set-up.
+/// `catalog`: with all tables of the state.
+std::vector<set_up_step> plan_removal(const dialect& sql, const sync_state& state,
+                                      const catalog_snapshot& catalog, bool with_mirrors);
+
+/// Changes with everything of the account that decides its rights.
+std::string account_identity(const client::session& self);
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,445 @@
+// What one table of the file needs: a mirror, or a table of the application.
+#include "tools/sync/planning/created_tables.hpp"
+#include "tools/sync/planning/plan_builder.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+class table_planner {
+public:
+  table_planner(plan_builder& builder, const table_settings& table)
+      : builder_(builder), out_(builder.out), sql_(builder.sql), name_(table.local),
+        catalog_(builder.input.catalog), binding_{table} {
+    binding_.account = builder.account;
+    binding_.contract = builder.input.chain.contract_of(table.chain);
+    binding_.declared = builder.input.chain.table(table.chain);
+    binding_.table =
+        (table.sends() ? catalog_.application_tables : catalog_.own_tables).at(name_);
+    binding_.receives = table.receives() && binding_.declared != nullptr
+                        && may_see_some(binding_.declared->readers, builder.account);
+  }
+
+  void run() {
+    const auto& table = binding_.settings;
+    if (table.receives()) out_.receivers.insert(table.chain);
+    const auto earlier_steps = out_.with_load.size();
+    if (auto found = table.sends() ? plan_capture() : plan_mirror()) {
+      builder_.record(name_, table_events::blocked{builder_.state.local_height.value_or(0)});
+      found->table = name_;
+      out_.problems.push_back(std::move(*found));
+      out_.can_send = out_.can_send && !table.sends();
+      return;
+    }
+    // It misses changes meanwhile, or loses its values.
+    if (!binding_.receives || out_.with_load.size() > earlier_steps)
+      builder_.record(name_, table_events::invalidated{});
+    if (binding_.fields.empty()) return;
+    set_rules();
+    out_.tables.push_back(std::move(binding_));
+  }
+
+private:
+  using enum problem::kind;
+
+  const table_state& state() const { return builder_.state_of(binding_); }
+  const std::string& account_name() const { return builder_.input.chain.self.account; }
+  void note(const std::string& text) { builder_.note(binding_, text); }
+
+  void register_as(table_role role) {
+    builder_.record(name_,
+                    table_events::registered{role, binding_.settings.chain,
+                                             binding_.table.sql_name, builder_.input.now_ms});
+  }
+
+  problem unreadable() const {
+    const auto& chain = binding_.settings.chain;
+    if (binding_.declared == nullptr)
+      return {missing_table, "the mesh has no table " + chain + "; `tally tables` lists them"};
+    return {missing_right,
+            account_name() + " may not read " + chain + "; see `tally account explain`"};
+  }
+
+  /// What the machines must know about it.
+  void set_rules() {
+    const auto& declared = *binding_.declared;
+    const auto actor = builder_.account.actor();
+    auto& rules = binding_.rules = {
+        .chain = declared.full_name,
+        .on_conflict = binding_.settings.on_conflict,
+        .receives = binding_.receives,
+        .may_read = covered_in_part(declared.readers, actor),
+        .has_constraints = !declared.references.empty() || !declared.unique.empty(),
+        .may_store = covered_in_part(declared.storers, actor),
+        .is_keyless = binding_.settings.sends() && is_keyless(declared),
+        .retires = declared.retire.has_value()};
+    for (const auto number : declared.key)
+      rules.key.push_back(declared.fields[number].name);
+    for (const auto number : declared.counters)
+      if (rules.may_read) rules.counters.insert(declared.fields[number].name);
+    binding_.instance = builder_.state.instance;
+    const auto shared = binding_.shared_fields(),
+               opaque = opaque_fields(declared, builder_.account, {});
+    for (const auto& field : declared.fields) {
+      if (!shared.contains(field.name))
+        rules.unmapped.insert(field.name);
+      else if (opaque.contains(field.name))
+        note("in rows where " + account_name() + " cannot read the field " + field.name
+             + ", it is " + (binding_.receives ? "not received, and " : "")
+             + "neither verified nor checked for conflicts");
+    }
+  }
+
+  // --- Triggers of the application (R2.1)
+
+  first_problem check_firing(const application_trigger& trigger) const {
+    const auto subject = "its trigger " + trigger.name + " ";
+    if (!trigger.failed_precondition.empty())
+      return problem{unsafe_trigger, subject + trigger.failed_precondition};
+    for (const auto* shared : binding_.columns())
+      if (is_listed(trigger.overwritten, shared->column.name))
+        return problem{
+            overwritten_column,
+            subject + "sets the column " + shared->column.name
+                + " in each update, so the value of the chain could not stay; move the column "
+                  "to local_columns"};
+    return {};
+  }
+
+  first_problem check_triggers() {
+    const auto& rights = catalog_.rights;
+    std::set<std::string> silent, firing, unlisted;
+    bool can_be_silenced = !rights.replica_grant.empty();
+    for (const auto& trigger : binding_.table.application_triggers) {
+      const bool is_allowed = is_listed(binding_.settings.triggers, trigger.name),
+                 is_enabled = is_allowed && !trigger.definition.empty();
+      if (!trigger.fires_on_replica && rights.may_act_as_replica && !is_enabled) {
+        silent.insert(trigger.name);
+        continue;
+      }
+      if (auto found = check_firing(trigger)) return found;
+      firing.insert(trigger.name);
+      if (is_enabled) out_.enabled_triggers.push_back(trigger);
+      if (is_allowed) continue;
+      unlisted.insert(trigger.name);
+      can_be_silenced = can_be_silenced && !trigger.fires_on_replica;
+    }
+    const auto names = [](const auto& triggers) { return join(triggers, std::identity()); };
+    binding_.fires_triggers = !firing.empty();
+    if (!silent.empty())
+      note("these triggers do not fire for changes of the chain: " + names(silent));
+    if (unlisted.empty()) {
+      if (!firing.empty())
+        note("these triggers fire for changes of the chain: " + names(firing));
+      return {};
+    }
+    out_.unlisted_triggers[name_].assign(firing.begin(), firing.end());
+    const auto consent = "triggers = [" + join(firing, text::json_quoted) + "]";
+    if (!can_be_silenced)
+      return problem{unlisted_triggers,
+                     "these triggers must fire for changes of the chain: " + names(unlisted)
+                         + ". If they may, ",
+                     consent};
+    out_.grants.insert(rights.replica_grant);
+    note("the user cannot switch off the triggers " + names(unlisted)
+         + " yet. If they may fire instead, add this to its [[table]]: " + consent);
+    return {};
+  }
+
+  // --- A mirror
+
+  /// R1.3
+  void empty_mirror() {
+    out_.emptied.push_back(sql_.for_application(
+        sql_.fill("delete_all_rows", {{"table", binding_.table.sql_name}})));
+  }
+
+  void bind_all_fields() {
+    const auto& declared = *binding_.declared;
+    for (const auto& field : declared.fields) {
+      if (is_never_decrypted(declared, field, builder_.account)) {
+        note("the field " + field.name + " is encrypted for other nodes, so it is left out");
+      } else if (is_always_hidden(declared, field, builder_.account)) {
+        note("the field " + field.name + " is hidden, so it is left out");
+      } else {
+        const auto& added =
+            binding_.fields.emplace_back(with_new_column(sql_, declared, field));
+        if (added.column.name != field.name)
+          note("the field " + field.name + " has the column " + added.column.name);
+      }
+    }
+  }
+
+  first_problem plan_mirror() {
+    const auto& table = binding_.table;
+    const bool is_ours = state().role == table_role::mirror, exists = !table.columns.empty();
+    if (exists && (!is_ours || !table.has_mark || table.is_foreign))
+      return problem{foreign_table, "this table exists, and a mirror would replace its rows; "
+                                    "choose another name, or direction = \"both\""};
+    for (const auto& reference : catalog_.foreign_keys)
+      if (reference.parent_table == table.sql_name)
+        return problem{
+            dependent_object,
+            "the foreign key " + reference.name
+                + " refers to it, and a mirror loses rows without asking; drop that key"};
+    if (auto found = check_triggers()) return found;
+    if (!binding_.receives && !is_ours) return unreadable();
+    if (!binding_.receives) {
+      out_.notes.push_back(name_ + " is empty: " + unreadable().cause);
+      if (exists) empty_mirror();
+      return {};
+    }
+    bind_all_fields();
+    if (key_columns(binding_).size() != binding_.declared->key.size())
+      return problem{key, "a field of its key is hidden"};
+    register_as(table_role::mirror);
+    return plan_mirror_definition();
+  }
+
+  first_problem plan_mirror_definition() {
+    const auto& table = binding_.table;
+    const auto keeps_type = [&](const field_binding& shared) {
+      const auto* present = table.find(shared.column.name);
+      return present != nullptr && present->type == shared.column.type;
+    };
+    const bool keeps_key =
+        table.key == key_columns(binding_)
+        && std::ranges::all_of(binding_.fields, [&](const field_binding& shared) {
+             return !shared.column.is_key || keeps_type(shared);
+           });
+    for (const auto& shared : binding_.fields)
+      if (const auto* present = table.find(shared.column.name);
+          present != nullptr && present->is_in_view && !(keeps_key && keeps_type(shared))) {
+        empty_mirror();
+        return problem{dependent_object, "a view keeps its column " + present->name
+                                             + " from following the contract; drop the view, "
+                                               "and create it again afterwards"};
+      }
+    if (keeps_key) {
+      plan_mirror_columns(sql_, binding_, out_);
+    } else {
+      if (!table.columns.empty())
+        out_.with_load.push_back({set_up_step::kind::drop_tables,
+                                  "drop " + name_ + ", whose key has changed",
+                                  sql_.script("drop_table", {{"table", table.sql_name}})});
+      out_.with_load.push_back(create_table(sql_, binding_));
+    }
+    plan_indexes(sql_, binding_, out_);
+    return {};
+  }
+
+  // --- A table of the application
+
+  first_problem plan_capture() {
+    const bool exists = !binding_.table.columns.empty();
+    if (binding_.declared == nullptr) return unreadable();
+    if (auto found = check_rights()) return found;
+    if (!exists
+        && (!binding_.receives || binding_.settings.columns.empty()
+            || builder_.is_loaded(binding_)))
+      return problem{missing_table, "there is no such table"};
+    if (auto found = check_table()) return found;
+    if (auto found = !exists || state().is_created ? plan_created_table() : std::nullopt)
+      return found;
+    if (auto found = bind_columns(builder_, binding_, exists)) return found;
+    if (auto found = binding_.receives ? check_triggers() : std::nullopt) return found;
+    if (auto found = plan_serials()) return found;
+    if (state().is_created) plan_indexes(sql_, binding_, out_);
+    register_as(table_role::application);
+    record_receiving();
+    record_columns();
+    return {};
+  }
+
+  first_problem check_rights() {
+    const auto& declared = *binding_.declared;
+    const auto actor = builder_.account.actor();
+    if (!covered_in_part(declared.storers, actor)) {
+      const auto text = account_name() + " may not store in " + binding_.settings.chain;
+      if (!binding_.receives)
+        return problem{missing_right, text + "; see `tally account explain`"};
+      out_.inventory.push_back(name_ + ": " + text
+                               + ", so changes of the application are refused");
+    }
+    if (binding_.settings.receives() && !binding_.receives) return unreadable();
+    if (binding_.settings.on_conflict != conflict_rule::local
+        && !covered_in_part(declared.readers, actor))
+      return problem{missing_right, unreadable().cause
+                                        + ". Without this right, old values cannot be checked: "
+                                          "set on_conflict = \"local\""};
+    if (binding_.receives && !catalog_.rights.failed_precondition.empty())
+      return problem{missing_right, catalog_.rights.failed_precondition};
+    return {};
+  }
+
+  first_problem check_table() {
+    const auto& table = binding_.table;
+    if (const auto& known = state().sql_name; !known.empty() && known != table.sql_name)
+      return problem{foreign_table, "this name meant " + known + ", and now means "
+                                        + table.sql_name + "; rename one of them"};
+    if (!table.failed_precondition.empty())
+      return problem{unsupported_table, table.failed_precondition};
+    if (const auto& functions = table.foreign_functions; // R5.1
+        !std::ranges::all_of(functions,
+                             std::bind_front(is_listed, binding_.settings.functions))) {
+      out_.unlisted_functions[name_] = functions;
+      return problem{unlisted_functions,
+                     "it uses functions of another user, who could act as this account through "
+                     "them. If you trust that user, ",
+                     "functions = [" + join(functions, text::json_quoted) + "]"};
+    }
+    const auto is_captured = [&](const std::string& sql_name) {
+      return std::ranges::any_of(builder_.tables, [&](const auto& other) {
+        return other.sends() && sql_.table(other.local) == sql_name;
+      });
+    };
+    for (const auto& reference : catalog_.foreign_keys) // R7.6
+      if (!sql_.traits.captures_cascades && reference.child_table == table.sql_name
+          && reference.acts() && !is_captured(reference.parent_table))
+        return problem{dependent_object,
+                       "its foreign key " + reference.name
+                           + " changes rows without firing triggers; share "
+                           + reference.parent_table
+                           + " too, or use RESTRICT instead of CASCADE or SET NULL"};
+    return {};
+  }
+
+  /// A table that goes both ways is created if it is missing, and later gets the columns that
+  /// the file lists.
+  first_problem plan_created_table() {
+    constexpr std::size_t max_postgresql_name_bytes = 63;
+    const auto& declared = *binding_.declared;
+    auto& table = binding_.table;
+    const auto match =
+        match_columns(binding_.settings, table, declared, builder_.account, state());
+    auto added = binding_;
+    for (const auto& [column, field] : match.shared) {
+      if (table.find(column) != nullptr) continue;
+      if (column.size() > max_postgresql_name_bytes
+          && sql_.traits.product == database::product::postgresql)
+        return problem{mapping, "PostgreSQL would shorten the name of the column " + column
+                                    + "; create the table yourself, with a column named "
+                                    + field};
+      added.fields.push_back(with_adopted_column(sql_, declared, *declared.find_field(field)));
+      added.fields.back().column.name = column;
+    }
+    std::ranges::sort(added.fields, {}, &field_binding::field);
+    if (!table.columns.empty()) {
+      for (const auto& shared : added.fields)
+        out_.set_up.push_back(
+            {set_up_step::kind::alter_table,
+             "add the column " + shared.column.name + " to " + name_,
+             {add_column(sql_, table, table.columns.emplace_back(shared.column))}});
+      return {};
+    }
+    auto all = builder_.change_table(name_, table_events::created{});
+    if (!table.missing_schema.empty())
+      append(all, sql_.script("create_schema", {{"schema", table.missing_schema}}));
+    auto& step = out_.set_up.emplace_back(create_table(sql_, added));
+    step.sql.insert(step.sql.begin(), all.begin(), all.end());
+    table = std::move(added.table);
+    return {};
+  }
+
+  /// R7.4
+  first_problem plan_serials() {
+    const auto& declared = *binding_.declared;
+    const auto& node = builder_.account.node;
+    const bool is_contested = covered_in_part(declared.storers, builder_.account.actor())
+                              && has_other_writers(declared, node);
+    const auto agreed = is_contested && !declared.sql.serial.empty()
+                            ? range_of(*binding_.contract, node)
+                            : serial_range();
+    binding_.range = agreed;
+    for (const auto* shared : binding_.columns()) {
+      const auto& column = shared->column;
+      if (!column.is_serial) continue;
+      if (!agreed)
+        return problem{serial_keys, "it generates keys, and serial_keys in the contract has no "
+                                    "range for "
+                                        + node + "; propose a version with one"};
+      if (agreed->step > 1 && agreed != builder_.file.range)
+        return problem{serial_keys,
+                       "the contract gives this database a range of keys; to agree, run `tally "
+                       "sync accept "
+                           + builder_.file.path + "`, or add this to [database]: serial_step = "
+                           + std::to_string(agreed->step)
+                           + ", serial_offset = " + std::to_string(agreed->offset)};
+      if (is_contested && agreed->step == 1 && binding_.receives && column.is_key)
+        note("other organisations can generate the same keys, which would be conflicts; "
+             "see serial_keys in CONTRACTS.md");
+      if (!binding_.receives && agreed->step == 1) continue;
+      if (auto found = plan_generator(column, *agreed)) return found;
+    }
+    return {};
+  }
+
+  first_problem plan_generator(const local_column& column, serial_range range) {
+    auto serial = sql_.plan_serial(column, range);
+    if (!serial.failed_precondition.empty())
+      return problem{serial_keys, serial.failed_precondition};
+    if (!serial.grant.empty()) { // a table that is running goes on without it
+      (state().sending != sending_phase::none ? out_.later_grants : out_.grants)
+          .insert(serial.grant);
+      binding_.range.reset();
+    }
+    if (serial.set_up.empty()) return {};
+    if (serial.needs_administrator)
+      out_.grants.insert(join(serial.set_up, std::identity(), "; "));
+    else
+      out_.set_up.push_back(
+          {set_up_step::kind::alter_table,
+           "let " + name_ + " generate only keys of its range: " + std::to_string(range.offset)
+               + " plus a multiple of " + std::to_string(range.step),
+           std::move(serial.set_up)});
+    return {};
+  }
+
+  void record_receiving() {
+    const bool is_loaded = builder_.is_loaded(binding_);
+    if (!binding_.receives) return builder_.record(name_, table_events::receiving_ended{});
+    if (is_loaded && state().receives_from) return;
+    builder_.require_load();
+    builder_.record(name_, table_events::receiving_began{out_.height, is_loaded});
+  }
+
+  /// R3.1, R3.3. A column that feeds several fields is recorded with the first.
+  void record_columns() {
+    const auto& declared = *binding_.declared;
+    const auto recorded = recorded_columns(state(), declared);
+    std::set<std::string> seen;
+    for (const auto* shared : binding_.columns()) {
+      if (!seen.insert(shared->column.name).second) continue;
+      const auto& field = shared->field->name;
+      const bool needs_backfill =
+          builder_.is_loaded(binding_) && !is_keyless(declared)
+          && std::ranges::count(recorded, field, &column_fields::value_type::second) == 0;
+      builder_.record(name_,
+                      table_events::column_shared{shared->column.name, field, needs_backfill});
+    }
+    for (const auto& [name, field] : recorded_columns(state(), declared)) {
+      const auto& column = state().columns.at(name);
+      if (column.backfill == backfill_phase::none || binding_.column_of(field) == nullptr)
+        continue;
+      auto& last_entry = binding_.backfills[field];
+      last_entry = std::max(last_entry, column.backfill == backfill_phase::pending
+                                            ? UINT64_MAX
+                                            : column.last_backfilled);
+    }
+  }
+
+  plan_builder& builder_;
+  plan& out_;
+  const dialect& sql_;
+  const std::string name_;
+  const catalog_snapshot& catalog_;
+  table_binding binding_;
+};
+
+} // namespace
+
+void plan_table(plan_builder& builder, const table_settings& table) {
+  table_planner(builder, table).run();
+}
+
+} // namespace tallymesh::tally::sync

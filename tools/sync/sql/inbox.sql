@@ -1,0 +1,111 @@
+-- What is done with tally_inbox, tally_undo and tally_history.
+
+-- name: waits_for_confirmation
+status in ('paused', 'referenced')
+
+-- name: inbox_columns
+number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem
+
+-- name: has_inbox_rows
+select 1 from {tally_inbox} limit 1
+
+-- name: has_inbox_rows_with_status
+select 1 from {tally_inbox} where status = {status} limit 1
+
+-- name: inbox_rows_of_keys
+select {inbox_columns} from {tally_inbox} where row_key in {keys}
+
+-- name: inbox_rows_of_tables
+select {inbox_columns} from {tally_inbox} where chain_table in {targets}
+
+-- name: inbox_keys
+select row_key from {tally_inbox}
+
+-- name: inbox_keys_with_status
+select row_key from {tally_inbox} where status = {status}
+
+-- name: all_inbox_transactions
+select row_key, transaction_id, action from {tally_inbox} order by transaction_id, number
+
+-- name: waiting_inbox_transactions
+select row_key, transaction_id, action from {tally_inbox}
+where status = 'waiting' or transaction_id in (select transaction_id from {tally_inbox} where status = 'waiting')
+order by transaction_id, number
+
+-- name: delete_inbox_rows
+delete from {tally_inbox} where number in {numbers}
+
+-- name: delete_inbox_keys
+delete from {tally_inbox} where row_key in {keys}
+
+-- name: delete_inbox_rows_of_other_tables
+delete from {tally_inbox} where chain_table not in {targets}
+
+-- Decisions of people, and the status
+
+-- name: release_inbox_rows
+update {tally_inbox} set status = 'waiting' where status = {status}
+
+-- name: tables_with_waiting_deletes
+select distinct chain_table from {tally_inbox} where {waits_for_confirmation}
+
+-- name: discard_waiting_deletes
+delete from {tally_inbox} where {waits_for_confirmation} and action <> 'erase'
+
+-- name: confirm_waiting_deletes
+-- MySQL assigns from left to right.
+update {tally_inbox} set confirmed = case when status = 'paused' then 'many' else 'cascade' end, status = 'waiting'
+where {waits_for_confirmation}
+
+-- name: count_waiting_deletes
+select count(*) as deletes, sum(case when status = 'referenced' then 1 else 0 end) as referenced
+from {tally_inbox} where {waits_for_confirmation}
+
+-- name: count_deletes_behind_entries
+-- Deletes of the chain that wait for these entries of the outbox.
+select count(*) from {tally_inbox} where action = 'delete'
+  and row_key in (select row_key from {tally_outbox} where {decided} and old_key is null and action = 'update')
+
+-- name: count_inbox_rows
+select status, count(distinct row_key) as row_count from {tally_inbox} group by status
+
+-- name: first_inbox_problems
+select row_key, problem from {tally_inbox} where status = {status} order by number limit 20
+
+-- Copies for undo (R4.1)
+
+-- name: read_copies
+-- Those with the action 'undo' have what `tally sync undo` has overwritten.
+select number, {created_ms} as created_ms, local_table, action, row_id, old_row, row_key, height from {tally_undo}
+where {condition} and ({table_name} = '' or local_table = {table_name}) and ({with_undone} or action <> 'undo')
+order by number desc limit {count}
+
+-- name: count_copies
+select count(*) from {tally_undo}
+
+-- name: is_copy_of_erased_row
+row_key = {key} and {is_before_erasure}
+
+-- name: delete_copy
+delete from {tally_undo} where number = {number}
+
+-- name: delete_copies
+delete from {tally_undo} where {condition}
+
+-- name: delete_copies_of_keys
+delete from {tally_undo} where row_key in {keys}
+
+-- name: last_old_copy
+select max(number) from (select number, created_at from {tally_undo} order by number limit {count}) oldest
+where {age_ms} >= {keep_ms}
+
+-- name: delete_old_copies
+delete from {tally_undo} where number <= {last}
+
+-- History
+
+-- name: clear_history
+delete from {tally_history}
+
+-- name: erase_from_history
+update {tally_history} set old_row = null, new_row = null where row_id = {row_id}

@@ -1,0 +1,67 @@
+-- MariaDB and MySQL: types, transactions and rights. {exact_collation} compares texts by their bytes.
+
+-- name: serial_key
+bigint auto_increment primary key
+-- name: serial_attribute
+auto_increment
+-- name: key_text
+varchar(640)
+-- name: name_text
+varchar(255)
+-- name: long_text
+longtext
+-- name: created_at
+datetime(3) not null default (utc_timestamp(3))
+-- name: created_ms
+(timestampdiff(microsecond, '1970-01-01', created_at) div 1000)
+-- name: now_ms
+(timestampdiff(microsecond, '1970-01-01', utc_timestamp(3)) div 1000)
+-- name: table_options
+ engine = InnoDB row_format = dynamic {exact_collation}
+
+-- name: script_start
+set names utf8mb4;
+set sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES';
+
+-- name: begin_snapshot
+set transaction isolation level repeatable read;
+start transaction with consistent snapshot;
+-- name: begin_load
+set transaction isolation level repeatable read;
+begin;
+-- name: begin_applying
+set @tally_applying = 1, foreign_key_checks = 1
+-- name: skip_foreign_keys
+set foreign_key_checks = 0
+
+-- name: lock_for_update
+for update nowait
+-- name: lock_for_delete
+for update nowait
+-- name: lock_parent
+lock in share mode
+
+-- name: limit_idleness
+set wait_timeout = 60
+-- name: allow_idleness
+set wait_timeout = default
+
+-- name: is_captured_here
+transaction_id like concat(connection_id(), ' %')
+
+-- name: count_deleted_rows
+show session status like 'Handler_delete'
+
+-- name: comment_on_table
+alter table {table} comment {comment}
+-- name: comment_on_column
+alter table {table} modify {definition}
+
+-- name: grant_for_triggers
+-- Triggers run as the user of tally sync, also if an administrator creates them.
+grant select, trigger on {table} to {user};
+grant select, insert, update, trigger on tally_outbox to {user};
+{grant_for_transaction_numbers};
+
+-- name: grant_for_mysql_transactions
+grant select on performance_schema.events_transactions_current to {user}

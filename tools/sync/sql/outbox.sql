@@ -1,0 +1,219 @@
+-- What is done with tally_outbox. DATA.md explains its statuses.
+
+-- name: is_unsent
+status in ('pending', 'loading')
+-- name: is_failed
+status in ('refused', 'conflict')
+-- name: is_stuck
+status in ('refused', 'conflict', 'waiting')
+-- name: is_paused
+status = 'paused'
+-- name: is_unfinished
+status in ('pending', 'loading', 'paused', 'waiting', 'refused', 'conflict')
+-- name: is_delete
+action in ('delete', 'truncate')
+-- name: is_unconfirmed_delete
+status = 'pending' and {is_delete} and decision is null and operation_id is null
+-- name: has_numbers
+number in {numbers}
+-- name: pending_again
+status = 'pending', reason = null, detail = null, chain_row = null
+-- name: age_ms
+({now_ms} - {created_ms})
+-- name: captured_columns
+local_table, target, action, arguments, expect, transaction_id, is_split
+
+-- name: oldest_with_status
+-- With a range, no planner prefers the primary key and reads all other entries.
+status between {status} and {status} order by status, number limit {count}
+
+-- name: entry_columns
+number, local_table, target, action, arguments, expect, transaction_id, operation_id, request, row_key, old_key,
+  decision, is_split, attempts, height, {created_ms} as created_ms
+
+-- name: newest_entry
+select max(number) from {tally_outbox}
+
+-- name: has_paused_entries
+select 1 from {tally_outbox} where {is_paused} limit 1
+
+-- name: has_unfinished_entries
+select 1 from {tally_outbox} where {is_unfinished} limit 1
+
+-- name: has_unsent_entries
+select 1 from {tally_outbox} where {is_unsent} and number <= {last} limit 1
+
+-- name: count_loading_entries
+select count(*) from {tally_outbox} where status = 'loading'
+
+-- name: delete_entries
+delete from {tally_outbox} where number in {numbers}
+
+-- A round of the sender
+
+-- name: read_window
+select {entry_columns} from {tally_outbox} where {oldest_with_status}
+
+-- name: groups_behind_window
+select distinct name from (
+  select coalesce(operation_id, transaction_id) as name from {tally_outbox} where number > {last} and status = 'pending'
+) later where name in {names}
+
+-- name: loads_behind_window
+-- A load is long, but each of its operations was formed within one window.
+select distinct name from (
+  select coalesce(operation_id, transaction_id) as name from {tally_outbox} where number > {last} and {oldest_with_status}
+) later where name in {names}
+
+-- name: count_deletes_behind_window
+select count(*) from {tally_outbox} where {is_unconfirmed_delete} and number > {last}
+
+-- name: has_stuck_entries
+select 1 from {tally_outbox} where {is_stuck} limit 1
+
+-- name: stuck_keys
+select row_key, old_key, min(number) as first_entry from {tally_outbox}
+where {is_stuck} and (row_key in {keys} or old_key in {keys})
+group by row_key, old_key order by 3
+
+-- name: stuck_links
+-- R7.2. A discarded entry concerns the entries up to last_dependent.
+select number, links, last_dependent from {tally_outbox}
+where status in ('refused', 'conflict', 'waiting', 'discarded') and links is not null
+  and coalesce(last_dependent, number) >= case when status = 'discarded' then {first} else 0 end
+
+-- name: pause_deletes
+update {tally_outbox} set status = 'paused' where {is_unconfirmed_delete}
+
+-- name: pause_cascaded_deletes
+-- R7.6: the old triggers of this table may have followed a foreign key that no longer deletes.
+update {tally_outbox} set status = 'paused'
+where status = 'pending' and action = 'delete' and decision is null and operation_id is null and local_table <> {table_name}
+
+-- name: finish_entries
+update {tally_outbox} set status = 'done', reason = 'done', height = {height} where {condition}
+
+-- name: release_waiting
+update {tally_outbox} set {pending_again} where status = 'waiting'
+
+-- What the applier and the comparison need to know (E3)
+
+-- name: key_columns
+-- The rows are needed only until the sender has stored the keys.
+number, local_table, action, row_key, old_key,
+  case when row_key is null then arguments end as new_row, case when row_key is null then expect end as old_row
+
+-- name: captured_keys
+select {key_columns} from {tally_outbox} where ({condition}) and local_table is not null order by number
+
+-- name: unsent_keys
+-- The block at this height does not have their outcome. It is one statement, because the sender changes these entries
+-- meanwhile, and has two parts, so that indexes can serve it.
+select {key_columns} from {tally_outbox} where {is_unfinished}
+union all
+select {key_columns} from {tally_outbox} where height > {height} and status in ('done', 'discarded')
+
+-- name: unsent_among_keys
+select * from ({unsent_keys}) entries
+where local_table in {table_names} and (row_key is null or row_key in {keys} or old_key in {keys}) limit {count}
+
+-- name: unsent_inserts
+select {entry_columns} from {tally_outbox}
+where local_table = {table_name} and action in ('load', 'insert') and ({is_unfinished} or status = 'done' and height > {height})
+
+-- name: own_operations
+select operation_id from {tally_outbox} where local_table is not null and operation_id in {operations} and {is_unsent}
+union
+select operation_id from {tally_outbox}
+where local_table is not null and operation_id in {operations} and height between {first} and {last}
+
+-- name: is_captured_since
+number > {last} and {is_captured_here}
+
+-- name: knows_operation
+select 1 from {tally_outbox} where operation_id = {operation} and ({is_unsent} or height = {height}) limit 1
+
+-- Erasures (R4.2) and old entries
+
+-- name: is_before_erasure
+-- A row that was stored under the same key afterwards is another row.
+coalesce(height, 0) <= {height}
+
+-- name: is_of_erased_row
+{is_before_erasure} and (row_key = {key} or old_key = {key} or action = 'call' and operation_id in {operations})
+
+-- name: is_stuck_among
+{is_stuck} and ({condition})
+
+-- name: is_held_by_pause
+status in ('paused', 'pending') and operation_id is null
+
+-- name: lacks_key_in_pause
+status in ('paused', 'pending') and row_key is null
+
+-- name: has_open_outcomes
+select 1 from {tally_outbox} where {is_unsent} and (operation_id is not null or decision is not null) limit 1
+
+-- name: discard_entries
+update {tally_outbox} set status = 'discarded' where number in {numbers}
+
+-- name: purge_entries
+update {tally_outbox}
+set arguments = null, expect = null, request = null, chain_row = null, detail = null, links = null, reason = 'erased',
+  status = case when status = 'done' then status else 'discarded' end
+where status not in ('pending', 'loading', 'paused') and coalesce(reason, '') <> 'erased' and ({condition});
+{release_waiting};
+
+-- name: forget_trigger_values
+
+-- name: is_first_row_old
+-- Of the outbox, or of tally_undo.
+select 1 from (select number, created_at from {table} order by number limit 1) oldest where {age_ms} >= {keep_ms}
+
+-- name: last_old_entry
+select max(number) from (select number, created_at from {tally_outbox} where {oldest_with_status}) oldest
+where {age_ms} >= {keep_ms}
+
+-- name: delete_old_entries
+-- The applier knows its own changes by their entries, so those above its height stay.
+delete from {tally_outbox} where number <= {last} and status = {status} and coalesce(height, 0) <= {height}
+
+-- Decisions of people, and the status
+
+-- name: operation_of_failed_entry
+select operation_id from {tally_outbox} where {is_failed} and number = {number}
+
+-- name: is_failed_in_operations
+{is_failed} and operation_id in {operations}
+
+-- name: is_failed_with_numbers
+{is_failed} and number in {numbers}
+
+-- name: entry_version
+select attempts, operation_id from {tally_outbox} where number = {number}
+
+-- name: decide_entries
+-- A discarded entry keeps its height, so that its row waits until the applier has that block.
+update {tally_outbox}
+set {pending_again}, height = case when {decision} = 'discard' then height end,
+  attempts = attempts + case when operation_id is null then 0 else 1 end, operation_id = null, decision = {decision}
+where {condition}
+
+-- name: count_deletes_sent_by_discard
+select count(*) from {tally_outbox} where ({retried}) and not ({decided}) and {is_delete}
+
+-- name: count_deletes_sent_by_retry
+select count(*) from {tally_outbox} where ({decided} or {retried} or {paused}) and {is_delete}
+
+-- name: count_entries
+select status, count(*) as entries, sum(is_split) as split from {tally_outbox} group by status
+
+-- name: count_unfinished_entries
+select status, count(*) as entries, sum(is_split) as split from {tally_outbox} where {is_unfinished} group by status
+
+-- name: age_of_oldest_entry
+select {age_ms} from {tally_outbox} where {oldest_with_status}
+
+-- name: first_failed_entries
+select number, status, reason, detail, target, request, chain_row, attempts, operation_id from {tally_outbox}
+where {is_failed} and reason <> 'transaction' order by status, number limit 20

@@ -1,0 +1,127 @@
+-- PostgreSQL: the triggers that fill tally_outbox. Each table has a function of its own.
+--
+-- It runs as its owner, so the application needs no right to the outbox. It searches only pg_catalog, and values become
+-- text only through the output functions of their types. So no other user can choose code that it runs (R5.1).
+
+-- name: create_capture_function
+create function {function} returns trigger language plpgsql
+  security definer set search_path = {own_search_path} set row_security = off{output_settings} as {body};
+alter function {function} owner to {user};
+revoke all on function {function} from public;
+do {revoke_all};
+
+-- name: function_privileges
+select 'function ' || oid::regprocedure as object, proacl as acl, proowner as owner from pg_proc
+  where oid = {function_literal}::regprocedure
+
+-- name: allow_new_partitions
+-- Each new partition gets the triggers, which needs this right.
+grant execute on function {function} to {owner}
+
+-- name: create_capture_trigger
+create trigger {trigger} {event} on {table} for each {level} execute function {function};
+-- R5.2: it also fires for a replica.
+alter table {table} enable always trigger {trigger};
+
+-- name: drop_capture_function
+drop function {function} cascade
+
+-- name: output_of_value
+-- A cast to text could be a function of the type's owner.
+case when num_nulls({value}) = 0 then concat({value}) end
+
+-- name: row_as_json
+json_object({names}, array[
+      {values}])::text
+
+-- name: capture_body
+#variable_conflict use_variable
+declare
+  new_row text;
+  old_row text;
+  query text;
+  is_moving boolean;
+  entry_number bigint;
+begin
+  {check_partition}
+  if tg_op = 'TRUNCATE' then
+    -- Reading the table could run code of its owner. An entry without rows makes the sender report the table instead.
+    -- The query has an IF of its own. Behind an AND, its plan would be started for each row.
+    if exists ({foreign_functions}) then
+      insert into {tally_outbox} ({captured_columns})
+      select {table_name}, {target}, 'update', null, null, txid_current(), 0;
+      return null;
+    end if;
+    execute {capture_truncated} || tg_relid::regclass || ' tally_row';
+    return null;
+  end if;
+  begin
+    if tg_op <> 'DELETE' then new_row := {new_json}; end if;
+    if tg_op <> 'INSERT' then old_row := {old_json}; end if;
+  exception when undefined_column or datatype_mismatch then
+    -- A column has gone, or has another name or type. The application goes on, with a slower query, which finds a
+    -- renamed column by the id that tally_columns has for it.
+    select 'select json_object(array[' || string_agg(quote_literal(label), ', ') || ']::text[], array['
+        || string_agg(format('case when num_nulls(($1).%1$I) = 0 then concat(($1).%1$I) end', present), ', ') || '])::text'
+      into query
+      from (
+        select label, coalesce(
+          (select attname from pg_attribute where attrelid = tg_relid and attname = label),
+          (select attname from pg_attribute, {tally_columns} known
+           where attrelid = coalesce(pg_partition_root(tg_relid), tg_relid) and not attisdropped
+             and known.local_table = {table_name} and known.column_name = label and known.column_id = attrelid || ' ' || attnum)
+        ) as present from unnest({names}) label
+      ) labels where present is not null;
+    if query is null then return new; end if;
+    if tg_op <> 'DELETE' then execute query into new_row using new; end if;
+    if tg_op <> 'INSERT' then execute query into old_row using old; end if;
+  end;
+  {pair_moves}
+  if new_row is distinct from old_row then
+    insert into {tally_outbox} ({captured_columns})
+    select {table_name}, {target}, lower(tg_op), new_row, old_row, txid_current(), 0{note_move};
+  end if;
+  return null;
+end
+
+-- name: capture_truncated
+-- The function appends the table or the partition.
+insert into {tally_outbox} ({captured_columns})
+    select {table_name}, {target}, 'truncate', null, {row}, txid_current(), 0 from {only}
+
+-- Only for a partitioned table
+
+-- name: check_partition
+-- Its owner could put this function on other tables.
+if pg_partition_root(tg_relid) is distinct from to_regclass({table_literal}) then return new; end if;
+
+-- name: pair_moves
+-- R6.3: a row that moves to another partition fires the triggers of a delete and an insert. So each change of a key is
+-- noted before, and the two entries become one. A writer who forges these settings can only join two entries of their own
+-- transaction.
+if tg_when = 'BEFORE' then
+    begin
+      if {new_key} <> {old_key} then
+        perform set_config({move_bucket}, {noted_moves} || md5(old_row), true);
+      end if;
+    exception when undefined_column or datatype_mismatch then null;
+    end;
+    return new;
+  elsif tg_op = 'INSERT' and current_setting('tally.moving', true) <> '' then
+    update {tally_outbox} entry set action = 'update', arguments = new_row
+    where entry.number = current_setting('tally.moving')::bigint and entry.transaction_id = txid_current()::text
+      and entry.action = 'delete' and entry.local_table = {table_name};
+    if found then new_row := null; end if;
+    perform set_config('tally.moving', '', true);
+  elsif tg_op <> 'INSERT' and strpos({noted_moves}, md5(old_row)) > 0 then
+    perform set_config({move_bucket}, replace({noted_moves}, md5(old_row), ''), true);
+    is_moving := tg_op = 'DELETE';
+  end if;
+-- name: move_bucket
+'tally.moved_' || left(md5(old_row), 3)
+-- name: noted_moves
+coalesce(current_setting({move_bucket}, true), '')
+
+-- name: note_move
+ returning number into entry_number;
+    if is_moving then perform set_config('tally.moving', entry_number::text, true); end if

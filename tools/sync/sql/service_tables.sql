@@ -1,0 +1,88 @@
+-- The tables of the synchronisation itself, and those that it creates for tables of the chain.
+
+-- name: create_tally_state
+-- What concerns the whole database. model/state.hpp lists the names.
+{create_service_table} {tally_state} (name {key_text} primary key, value {long_text}){table_options};
+
+-- name: create_tally_tables
+-- One row for each shared table. model/state.hpp explains the columns.
+{create_service_table} {tally_tables} (
+  local_table {name_text} primary key, role varchar(16), chain_table varchar(200), sql_name {long_text},
+  is_created smallint,
+  sending varchar(16), reserved_rows bigint, first_reserved bigint, last_reserved bigint,
+  receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
+  suspicion {long_text}, comparing {long_text}, skipped {long_text}, differences bigint, accepted {long_text},
+  compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32)){table_options};
+
+-- name: create_tally_columns
+-- One row for each column that is shared, or once was.
+{create_service_table} {tally_columns} (
+  local_table {name_text}, column_name {name_text}, field varchar(200), column_id varchar(32),
+  type_digest varchar(32), backfill varchar(16), last_backfilled bigint, awaits_values smallint,
+  primary key (local_table, column_name)){table_options};
+
+-- name: create_tally_outbox
+{create_service_table} {tally_outbox} (
+  number {serial_key}, created_at {created_at},
+  target varchar(200), action varchar(16), arguments {long_text}, expect {long_text}, transaction_id varchar(100),
+  status varchar(16) not null default 'pending', reason varchar(64), detail {long_text}, height bigint,
+  chain_row {long_text}, local_table varchar(128), operation_id varchar(32), request {long_text},
+  row_key {key_text}, old_key {key_text}, decision varchar(16), is_split smallint not null default 0,
+  attempts integer not null default 0, links {long_text}, last_dependent bigint){table_options}{outbox_options};
+create index tally_outbox_status on {tally_outbox} (status, number);
+create index tally_outbox_height on {tally_outbox} (height);
+
+-- name: create_tally_inbox
+{create_service_table} {tally_inbox} (
+  number {serial_key}, created_at {created_at},
+  chain_table varchar(200), row_key {key_text}, action varchar(16), fields {long_text}, was_erased smallint,
+  transaction_id varchar(300), status varchar(16), confirmed varchar(16), problem {long_text}){table_options};
+create index tally_inbox_status on {tally_inbox} (status, number);
+create index tally_inbox_row_key on {tally_inbox} (row_key);
+
+-- name: create_tally_undo
+{create_service_table} {tally_undo} (
+  number {serial_key}, created_at {created_at},
+  local_table varchar(200), action varchar(16), row_id {long_text}, old_row {long_text}, height bigint,
+  row_key {key_text}){table_options};
+create index tally_undo_row_key on {tally_undo} (row_key);
+
+-- name: create_tally_history
+{create_service_table} {tally_history} (
+  height bigint, number bigint, chain_table varchar(200), row_key {long_text}, row_id {key_text},
+  changed_ms bigint, author varchar(200), operation_id varchar(32), action varchar(16),
+  old_row {long_text}, new_row {long_text}, primary key (height, number)){table_options};
+create index tally_history_row_id on {tally_history} (row_id);
+
+-- name: drop_table
+drop table if exists {table}
+
+-- name: create_table
+create table {table} (
+  {definitions}){table_options}
+
+-- name: add_column
+alter table {table} add column {definition}
+
+-- name: drop_column
+alter table {table} drop column {column}
+
+-- name: create_index
+create index {index} on {table} ({columns})
+
+-- Most databases need nothing else for these.
+
+-- name: create_service_table
+create table if not exists
+-- name: name_text
+{key_text}
+-- name: table_options
+-- name: outbox_options
+-- name: serial_attribute
+-- name: prepare_database
+-- name: clean_up_database
+-- name: create_schema
+-- name: comment_on_table
+-- name: comment_on_column
+-- name: grant_for_triggers
+-- name: script_start

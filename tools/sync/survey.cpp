@@ -1,0 +1,106 @@
+#include "tools/sync/survey.hpp"
+
+#include "configs/mapping/mapping.hpp"
+#include "messages/base/clock.hpp"
+#include "tools/client/declaration.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+result<std::vector<configs::field_rule>> rules_in(const std::filesystem::path& path) {
+  TALLYMESH_TRY(const auto map, configs::mapping::open(path));
+  std::vector<configs::field_rule> rules;
+  for (const auto& mapped : map.rules())
+    rules.push_back(mapped.rule);
+  return rules;
+}
+
+result<chain_snapshot> survey_chain(const settings& file, chain_view& chain) {
+  TALLYMESH_CHECK(chain.refresh());
+  chain_snapshot found;
+  TALLYMESH_TRY(found.height, head_height(chain.node, false));
+  std::set<std::string> names(file.joined.begin(), file.joined.end());
+  for (const auto& table : file.tables)
+    names.insert(table.chain.substr(0, table.chain.find('.')));
+  for (const auto& name : names) {
+    TALLYMESH_TRY(found.contracts[name], chain.contract_of(name));
+  }
+  found.self = chain.self;
+  return found;
+}
+
+/// `needs_generators`: R7.4 concerns it.
+result<local_table> survey_table(local_database& local, const std::string& name,
+                                 bool needs_generators) {
+  TALLYMESH_TRY(auto table, local.describe(name));
+  for (auto& column : table.columns)
+    if (column.is_serial && needs_generators) {
+      TALLYMESH_TRY(column.generator, local.sql().generator_of(local.session(), column));
+    }
+  return table;
+}
+
+} // namespace
+
+result<catalog_snapshot> survey_catalog(const settings& file, local_database& local,
+                                        const sync_state& state) {
+  const auto& sql = local.sql();
+  catalog_snapshot catalog;
+  TALLYMESH_TRY(catalog.rights, sql.rights(local.session()));
+  TALLYMESH_TRY(catalog.foreign_keys, sql.foreign_keys(local.session()));
+  if (!file.adopted.empty()) {
+    TALLYMESH_TRY(catalog.table_names, sql.tables(local.session()));
+  }
+  std::set<std::string> sending, receiving, ours;
+  for (const auto& table : file.tables) {
+    (table.sends() ? sending : ours).insert(table.local);
+    if (table.receives()) receiving.insert(table.local);
+  }
+  for (const auto& [name, table] : state.tables)
+    if (table.role != table_role::none)
+      (table.role == table_role::application ? sending : ours).insert(name);
+  if (!state.is_set_up()) ours.insert(service_tables.begin(), service_tables.end());
+  for (const auto& name : sending) {
+    TALLYMESH_TRY(catalog.application_tables[name],
+                  survey_table(local, name, receiving.contains(name) || file.range.step > 1));
+  }
+  for (const auto& name : ours) {
+    TALLYMESH_TRY(catalog.own_tables[name], local.describe_ours(name));
+  }
+  return catalog;
+}
+
+result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain) {
+  plan_input input{.now_ms = static_cast<std::uint64_t>(wall_clock_ms()),
+                   .new_instance = client::new_operation_id().substr(26)};
+  TALLYMESH_TRY(input.chain, survey_chain(file, chain));
+  TALLYMESH_TRY(input.state, local.state());
+  TALLYMESH_TRY(input.catalog, survey_catalog(file, local, input.state));
+  for (const auto& table : file.tables)
+    if (!table.map.empty()) input.mappings.emplace(table.local, rules_in(table.map));
+  return make_plan(file, local.sql(), input);
+}
+
+result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local) {
+  TALLYMESH_TRY(auto names, local.sql().tables(local.session()));
+  return unlisted_tables(file, std::move(names));
+}
+
+result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain) {
+  if (!table.sends() || !table.map.empty()) return {};
+  TALLYMESH_TRY(const auto present, local.describe(table.local));
+  TALLYMESH_TRY(const auto* declared, chain.table(table.chain));
+  if (declared == nullptr) return {};
+  const auto account = client::principal_of(chain.self);
+  if (present.columns.empty() && table.receives())
+    for (const auto* field : receivable_fields(*declared, account))
+      table.columns.push_back(column_name_of(*declared, *field));
+  const auto matched = match_columns({}, present, *declared, account, {}).offered;
+  for (const auto& column : present.columns)
+    (matched.contains(column.name) ? table.columns : table.local_columns)
+        .push_back(column.name);
+  return {};
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,24 @@
+// Reads what the planner needs from the database, the gateway and the files of mappings. It
+// changes nothing. Errors are those of the database and the gateway. One thread.
+#pragma once
+
+#include "tools/sync/chain.hpp"
+#include "tools/sync/local_database.hpp"
+#include "tools/sync/planning/planner.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// Errors: also those of make_plan.
+result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain);
+
+/// The tables that the state knows, and those of the file.
+result<catalog_snapshot> survey_catalog(const settings& file, local_database& local,
+                                        const sync_state& state);
+
+/// Of the application, and in neither list of the file.
+result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local);
+
+/// Sets `columns` and `local_columns` by the names of the fields, for a new file.
+result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain);
+
+} // namespace tallymesh::tally::sync
