@@ -83,7 +83,9 @@ error error_in(const http_response& response, const http_target& gateway) {
     message = (problem->detail.empty() ? problem->title : problem->detail) + " (" + code + ")";
   }
   if (message.empty()) message = "answered with status " + std::to_string(response.status);
-  return {meaning_of(response.status), gateway.url() + ": " + message, code};
+  // A path that the node does not know says nothing about the row that it names.
+  return {code == "no_such_route" ? errc::unsupported : meaning_of(response.status),
+          gateway.url() + ": " + message, code};
 }
 
 static int is_pinned(X509_STORE_CTX* check, void* pinned) {

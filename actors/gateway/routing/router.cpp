@@ -111,8 +111,11 @@ route_match match_route(const std::vector<route>& routes, std::string_view metho
     (allowed += allowed.empty() ? "" : ", ") +=
         candidate.method == "GET" ? "GET, HEAD" : candidate.method;
   }
-  if (allowed.empty())
-    return {nullptr, make_error(errc::not_found, "unknown path; see /v1/openapi.json")};
+  if (allowed.empty()) // clients take not_found for the absence of what they have asked for
+    return {nullptr, error{errc::not_found,
+                           "unknown path; see /v1/openapi.json. A proxy must pass paths on "
+                           "without decoding them",
+                           "no_such_route"}};
   return {nullptr,
           make_error(errc::unsupported,
                      "this path does not support " + std::string(method.substr(0, 16))),

@@ -804,6 +804,7 @@ BOOST_AUTO_TEST_CASE(failed_authentication_is_limited_per_address) {
 BOOST_AUTO_TEST_CASE(unknown_paths_methods_and_query_keys_have_different_errors) {
   test_gateway at;
   BOOST_TEST(at.get("/v1/nothing").get().status == 404u);
+  BOOST_TEST(at.get("/v1/tables/x/rows/INV/2026/7").json().at("code") == "no_such_route");
   BOOST_TEST(at.get("/v1/tables/").get().status == 404u);
   BOOST_TEST(at.get("/v1/tables/x/rows/").get().status == 404u);
   const auto wrong = at.ask("DELETE", "/v1/operations");
