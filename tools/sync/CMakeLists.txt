@@ -62,6 +62,7 @@ add_library(tallymesh_sync STATIC
   outbox/maintenance.cpp
   outbox/sender_driver.cpp
   outbox/snapshot_load.cpp
+  outbox/truncate_watch.cpp
   survey.cpp
 )
 tallymesh_target(tallymesh_sync)

@@ -120,7 +120,8 @@ a_load_merges_new_rows() {
   once 1
   out_satisfies '.done == 898 and .conflicts == 1 and .refused == 1'
   db_gives "$outcomes" '898|3' # the refused row divides the first window
-  db_gives "select number from tally_outbox where status <> 'done' order by 1" 100 150
+  db_gives "select place from (select status, row_number() over (order by number) as place from tally_outbox) entries
+    where status <> 'done' order by 1" 100 150
 
   # As after a kill before the outcomes were stored. The last operation is larger than the first window.
   db "update tally_outbox set status = 'loading', reason = null, height = null where status = 'done'"
@@ -200,7 +201,6 @@ large_transactions_are_split() {
   db 'delete from counters where id > 400'
   once
   [ "$(count_of counters)" = 400 ] || fail "$(count_of counters) rows are left"
-  if is mariadb; then expect 1 db 'truncate table counters' && err_has use_delete_not_truncate; fi
   if is postgresql; then db 'truncate counters'; else db 'delete from counters'; fi
   once 1
   on 0 discard --deletes

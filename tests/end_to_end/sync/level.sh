@@ -314,3 +314,27 @@ changes_for_a_former_target_are_reported() {
   once 1
   out_satisfies '.refused == 1' '.entries[0].target == "trade.items"'
 }
+
+scenario an_insert_before_the_delete_of_a_deferred_key_stays postgresql
+an_insert_before_the_delete_of_a_deferred_key_stays() {
+  local rule
+  db "create table items (id int primary key deferrable initially deferred, name varchar(20)); insert into items values (1, 'first')"
+  init 0 --both-ways items=trade.items
+  once
+  for rule in wait local; do
+    set_in_file on_conflict "\"$rule\""
+    db "begin; insert into items values (1, '$rule'); delete from items where name <> '$rule'; commit"
+    once
+    both_give 'select name from items' $rule
+  done
+}
+
+scenario a_new_number_in_an_identity_column_arrives postgresql
+a_new_number_in_an_identity_column_arrives() {
+  db 'create table items (id int primary key, quantity int generated always as identity, cost int); insert into items (id, cost) values (1, 7)'
+  init 0 --both-ways items=trade.items
+  once
+  put items '{"id":1,"quantity":5}'
+  sends_nothing
+  db_gives 'select quantity, cost from items' '5|7'
+}

@@ -30,6 +30,16 @@ struct moves {
                        row_image{{"t", new_id}, {{"id", new_id}, {"name", new_name}}}});
     entries.back().derive_keys();
   }
+  void insert(const char* id, const char* name) {
+    entries.push_back({entries.size() + 1, entry_action::insert, true, &table, std::nullopt,
+                       row_image{{"t", id}, {{"id", id}, {"name", name}}}});
+    entries.back().derive_keys();
+  }
+  void remove(const char* id, const char* name) {
+    entries.push_back({entries.size() + 1, entry_action::remove, true, &table,
+                       row_image{{"t", id}, {{"id", id}, {"name", name}}}});
+    entries.back().derive_keys();
+  }
   void move(const char* name, const char* id, const char* new_id) {
     update(id, name, new_id, name);
   }
@@ -58,6 +68,19 @@ BOOST_FIXTURE_TEST_CASE(a_new_key_keeps_the_fields_without_a_column, moves) {
   chain_has("1", "a", "x");
   move("a", "1", "2");
   BOOST_TEST(steps() == "-1 +2ax");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_deferred_key_keeps_the_row_that_was_inserted_first, moves) {
+  table.has_deferred_key = true;
+  chain_has("1", "a", "x");
+  chain_has("2", "same", "y");
+  insert("1", "b");
+  insert("2", "same");
+  insert("3", "passing");
+  remove("1", "a");
+  remove("2", "same");
+  remove("3", "passing");
+  BOOST_TEST(steps() == "-1 +1b -2 +2same");
 }
 
 BOOST_FIXTURE_TEST_CASE(equal_rows_can_shift_their_keys, moves) {

@@ -93,6 +93,10 @@ struct version_drafter {
                 + "; if it was dropped, add --except " + listed.local + "." + column);
       if (auto wider =
               now ? outgrown_type(type, *now, recorded, catalog.product) : std::nullopt) {
+        if (!why_type_is_open(*now).empty()) {
+          TALLYMESH_TRY(const auto chosen, chosen_type(listed.local, *now, choices));
+          wider = widened(type, *chosen);
+        }
         if (wider->kind != type.kind) wider->default_value = {};
         type = std::move(*wider);
         has_changed = true;
@@ -107,7 +111,9 @@ struct version_drafter {
     }
     for (const auto& column : match.unlisted) {
       // Old rows get their values by the backfill, and not all writers have the column yet.
-      auto& type = add_field(table, present, *present.find(column), catalog, choices).type;
+      TALLYMESH_TRY(auto* added,
+                    add_field(table, present, *present.find(column), catalog, choices));
+      auto& type = added->type;
       type.optional = true;
       type.default_value = {};
       name_column(table, type.name, column);

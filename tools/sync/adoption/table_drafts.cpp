@@ -71,6 +71,35 @@ value default_of(const local_column& column, const contracts::field& type) {
   return typed ? *typed : value();
 }
 
+/// `name`: of --type.
+result<contracts::field> field_named(std::string_view name, const local_column& column) {
+  constexpr std::string_view decimal = "decimal:";
+  const bool is_untyped = column.kind == column_kind::dynamic && column.type.empty();
+  if (name == "int64")
+    return contracts::field{.kind = field_kind::int64, .min = INT64_MIN, .max = INT64_MAX};
+  if (name == "float64") return contracts::field{.kind = field_kind::float64};
+  if (name == "bytes" && is_untyped) return field_for({}, {.kind = column_kind::bytes});
+  if (const auto scale = name.substr(std::min(name.size(), decimal.size()));
+      name.starts_with(decimal) && !is_untyped && configs::is_digits(scale) && scale.size() <= 2
+      && number_in(scale) <= contracts::max_long_digits)
+    return contracts::decimal_field(contracts::max_long_digits,
+                                    static_cast<int>(number_in(scale)));
+  return make_error(errc::bad_config, "--type is " + std::string(name) + " for its column "
+                                          + column.name + ", expected int64, float64 or "
+                                          + (is_untyped ? "bytes" : "decimal:SCALE"));
+}
+
+/// "userPass2" has the words user and pass.
+name_list words_in(const std::string& name) {
+  name_list words(1);
+  for (const char c : lower_name_for(name))
+    if (c >= 'a' && c <= 'z')
+      words.back() += c;
+    else if (!words.back().empty())
+      words.emplace_back();
+  return words;
+}
+
 class table_drafter {
 public:
   table_drafter(const local_table& present, const catalog_view& catalog,
@@ -88,10 +117,15 @@ public:
       table_.comments.push_back(std::move(rest));
     auto key = local_key();
     if (key.empty()) add_row_id();
-    for (const auto& column : present_.columns)
-      if (is_shared(column.name))
-        fields_[column.name] =
-            add_field(table_, present_, column, catalog_, choices_).type.name;
+    name_list undecided;
+    for (const auto& column : present_.columns) {
+      if (!is_shared(column.name)) continue;
+      if (const auto field = add_field(table_, present_, column, catalog_, choices_))
+        fields_[column.name] = (*field)->type.name;
+      else
+        undecided.push_back(field.error().context);
+    }
+    if (!undecided.empty()) return unsupported(join(undecided, std::identity(), ". Also, "));
     for (const auto& [column, field] : fields_)
       name_column(table_, field, column);
     if (fields_.empty()) return unsupported("it has no column to share");
@@ -238,6 +272,7 @@ result<void> name_option::check_used(const std::string& option) const {
 result<void> column_choices::check_used() const {
   TALLYMESH_CHECK(except.check_used("--except"));
   TALLYMESH_CHECK(as_text.check_used("--as-text"));
+  TALLYMESH_CHECK(types.check_used("--type"));
   TALLYMESH_CHECK(encrypted.check_used("--encrypt"));
   return counters.check_used("--counters");
 }
@@ -261,18 +296,40 @@ std::string new_field_name(const table_draft& table, const std::string& column) 
   });
 }
 
-field_draft& add_field(table_draft& table, const local_table& present,
-                       const local_column& column, const catalog_view& catalog,
-                       const column_choices& choices) {
+result<std::optional<contracts::field>> chosen_type(const std::string& table,
+                                                    const local_column& column,
+                                                    const column_choices& choices) {
+  const auto name = table + "." + column.name, why = why_type_is_open(column);
+  std::optional<contracts::field> type;
+  for (const auto& subject : {name, why.empty() ? name : column.base_type}) {
+    if (!type && choices.as_text.has(subject)) type = field_for({}, {});
+    for (const auto& choice : choices.types.all())
+      if (!type && choice.starts_with(subject + "=") && choices.types.has(choice)) {
+        TALLYMESH_TRY(type, field_named(choice.substr(subject.size() + 1), column));
+      }
+  }
+  if (type) type->optional = column.is_nullable;
+  if (type || why.empty()) return type;
+  const auto number =
+      column.kind == column_kind::other
+          ? ""
+          : "--type " + name
+                + (column.type.empty() ? "=int64 (or float64, bytes), "
+                                       : "=decimal:2 (with your scale; or int64, float64), ");
+  return make_error(errc::unsupported, "its column " + column.name + " " + why + "; add "
+                                           + number + "--as-text " + name + ", or --except "
+                                           + name);
+}
+
+result<field_draft*> add_field(table_draft& table, const local_table& present,
+                               const local_column& column, const catalog_view& catalog,
+                               const column_choices& choices) {
   const bool is_link = std::ranges::any_of(catalog.foreign_keys, [&](const foreign_key& key) {
     return key.child_table == present.sql_name
            && std::ranges::count(key.parts, column.name, &foreign_key::part::child) > 0;
   });
-  auto type = field_for(catalog.product,
-                        choices.as_text.has(present.name, column.name)
-                            ? local_column{.is_nullable = column.is_nullable}
-                            : column,
-                        is_link);
+  TALLYMESH_TRY(const auto chosen, chosen_type(present.name, column, choices));
+  auto type = chosen.value_or(field_for(catalog.product, column, is_link));
   type.name = new_field_name(table, column.name);
   if (type.name.empty())
     type.name = new_field_name(table, "column_" + std::to_string(table.fields.size() + 1));
@@ -285,7 +342,7 @@ field_draft& add_field(table_draft& table, const local_table& present,
       && (column.kind != column_kind::dynamic
           || (column.type != "text" && column.type.find("char") == column.type.npos)))
     comment = column.type;
-  return table.fields.emplace_back(
+  return &table.fields.emplace_back(
       field_draft{.type = std::move(type), .comment = std::move(comment)});
 }
 
@@ -305,7 +362,8 @@ result<table_draft> draft_table(const local_table& present, const name_list& tak
 std::string private_content_of(const local_column& column) {
   static constexpr std::pair<std::string_view, const char*> words[] = {
       {"mail", "e-mail addresses"}, {"邮箱", "e-mail addresses"}, {"password", "passwords"},
-      {"passwd", "passwords"},      {"密码", "passwords"},        {"secret", "secrets"},
+      {"passwd", "passwords"},      {"密码", "passwords"},        {"口令", "passwords"},
+      {"密钥", "secrets"},          {"令牌", "secrets"},          {"secret", "secrets"},
       {"token", "secrets"},         {"session_data", "secrets"},  {"birth", "dates of birth"},
       {"生日", "dates of birth"}};
   const auto name = to_lower(column.name);
@@ -314,6 +372,19 @@ std::string private_content_of(const local_column& column) {
     return {};
   for (const auto& [word, content] : words)
     if (name.find(word) != name.npos) return content;
+  // These are also parts of harmless words, such as "passenger".
+  const auto parts = words_in(column.name);
+  const auto has_word = [&](std::initializer_list<std::string_view> any) {
+    return std::ranges::find_first_of(parts, any) != parts.end();
+  };
+  if (has_word({"pass", "pw", "pwd", "pin", "passhash", "passcode", "passphrase", "salt"}))
+    return "passwords";
+  if (has_word(
+          {"apikey", "otp", "totp", "psk", "cookie", "sessionid", "credential", "credentials"})
+      || (has_word({"key"})
+          && has_word({"api", "access", "activation", "auth", "private", "reset", "session",
+                       "signing"})))
+    return "secrets";
   return personal_data_named(column.name);
 }
 

@@ -29,6 +29,7 @@ private:
 struct column_choices {
   name_option except, as_text, encrypted, counters;
   std::string owner; ///< the column that says who writes a row, in each table that has it
+  name_option types; ///< TABLE.COLUMN=TYPE, or the same for all columns of a type
 
   result<void> check_used() const;
 };
@@ -44,10 +45,17 @@ std::string lower_name_for(const std::string& name);
 /// A name that the table does not have yet, and never had. Empty as above.
 std::string new_field_name(const table_draft& table, const std::string& column);
 
+/// What a person has chosen for the column; nothing if `field_for` applies. Errors:
+/// unsupported, if a person must choose; bad_config.
+result<std::optional<contracts::field>> chosen_type(const std::string& table,
+                                                    const local_column& column,
+                                                    const column_choices& choices);
+
 /// Appends a field for the column, with its label. The result is valid until the next call.
-field_draft& add_field(table_draft& table, const local_table& present,
-                       const local_column& column, const catalog_view& catalog,
-                       const column_choices& choices);
+/// Errors: those of chosen_type.
+result<field_draft*> add_field(table_draft& table, const local_table& present,
+                               const local_column& column, const catalog_view& catalog,
+                               const column_choices& choices);
 
 /// Makes sql.columns name this column for the field.
 void name_column(table_draft& table, const std::string& field, const std::string& column);

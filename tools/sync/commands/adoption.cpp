@@ -16,6 +16,7 @@ namespace {
 /// What a command has found, and what follows from it.
 struct findings {
   std::vector<std::string> notes, decisions, written, next;
+  std::vector<std::string> effects;          ///< on the application (R8.6)
   std::map<std::string, std::uint64_t> rows; ///< by local table, if they were counted
 };
 
@@ -25,6 +26,7 @@ void print_findings(const plan& planned, findings found, const invocation& args)
   if (args.json())
     return print_json(json::object{{"tables", planned.tables.size()},
                                    {"notes", json_list(found.notes)},
+                                   {"effects", json_list(found.effects)},
                                    {"decisions", json_list(found.decisions)},
                                    {"grants", json_list(grants)},
                                    {"statements", json_list(planned.missing_columns)},
@@ -47,6 +49,7 @@ void print_findings(const plan& planned, findings found, const invocation& args)
   }
   if (!lines.empty()) print_table(std::cout, columns, lines);
   print_lines("notes:", found.notes);
+  print_lines("your application can notice this:", found.effects);
   print_statements(planned.missing_columns);
   print_lines("an administrator of the database must run:", grants);
   print_lines(painted(colour::red, "to be decided:"), found.decisions);
@@ -84,12 +87,14 @@ struct consents {
     for (auto obstacle : planned.problems) {
       using enum problem::kind;
       obstacle.consent.clear(); // there is no file yet
-      found.decisions.push_back(obstacle.text()
-                                + (obstacle.type == unlisted_functions ? "add --allow-functions"
-                                   : obstacle.type == unlisted_triggers ? "add --allow-triggers"
-                                   : obstacle.type == overwritten_column
-                                       ? ", with --except TABLE.COLUMN"
-                                       : ""));
+      found.decisions.push_back(
+          obstacle.text()
+          + (obstacle.type == unlisted_functions   ? "add --allow-functions"
+             : obstacle.type == unlisted_triggers  ? "add --allow-triggers"
+             : obstacle.type == time_zone          ? "add --column-zone, such as Asia/Shanghai"
+             : obstacle.type == type               ? ", with --except TABLE.COLUMN"
+             : obstacle.type == overwritten_column ? ", with --except TABLE.COLUMN"
+                                                   : ""));
     }
     return {};
   }
@@ -103,6 +108,9 @@ void declare_columns(command& to, column_choices& choices) {
             "TABLE.COLUMN: send its differences, so that additions never conflict");
   to.option("--as-text", choices.as_text.given,
             "TABLE.COLUMN: share the database's text of its values, whatever its type");
+  to.option("--type", choices.types.given,
+            "TABLE.COLUMN=int64, float64 or decimal:SCALE, if its type leaves that open; "
+            "numeric=decimal:4 applies to all such columns");
   to.option("--owner", choices.owner,
             "In tables with this column, its value says which node writes the row");
 }
@@ -221,6 +229,12 @@ public:
       lists_["these generate keys. A partner's sequences follow; if partners insert too, use "
              "--writers"]
           .push_back(name);
+    if (const auto* key = present.key.size() == 1 ? present.find(present.key.front()) : nullptr;
+        has_partners_ && key != nullptr && key->kind == column_kind::number && !key->is_serial
+        && !key->default_sql.empty() && !constant_default(*key))
+      lists_["a default computes the keys of these, and serial_keys has no effect on it; make "
+             "sure that two writers never get the same"]
+          .push_back(name);
     if (has_partners_ && !table.has_owner)
       lists_["each writer may change every row here, which can conflict; --owner gives each "
              "row one writer"]
@@ -324,7 +338,8 @@ result<void> check_rows(const table_binding& binding, local_database& local,
   return {};
 }
 
-/// Adds the tables to the file, and returns the text of their contract.
+/// Adds the tables to the file, and returns the text of their contract; none if each table
+/// waits for a decision.
 result<std::string> draft_adoption(adopt_options& options, examined& both, findings& found) {
   auto& file = options.file;
   auto& local = both.local;
@@ -363,12 +378,13 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
     taken.push_back(tables.emplace_back(std::move(*table)).name);
   }
   TALLYMESH_CHECK(options.tables.check_used("--tables"));
-  TALLYMESH_CHECK(choices.check_used());
+  // The choices for a table that waits for a decision may not have been looked at.
+  TALLYMESH_CHECK(found.decisions.empty() ? choices.check_used() : result<void>());
+  if (tables.empty() && !found.decisions.empty()) return std::string();
   if (tables.empty())
-    return make_error(errc::bad_config,
-                      "the database has no table that could be shared"
-                          + (found.decisions.empty() ? "" : ": " + found.decisions.front()));
-  if (!choices.owner.empty() && std::ranges::none_of(tables, &table_draft::has_owner))
+    return make_error(errc::bad_config, "the database has no table that could be shared");
+  if (!choices.owner.empty() && found.decisions.empty()
+      && std::ranges::none_of(tables, &table_draft::has_owner))
     return make_error(errc::bad_config,
                       "--owner: no table with a key has the column " + choices.owner);
   found.notes.push_back((rights.readers.empty()
@@ -405,8 +421,12 @@ outcome adopt(adopt_options options, const invocation& args) {
         "the mesh has a contract " + options.contract
             + " already; choose another name with --contract, or run `tally sync join "
             + options.contract + "`");
-  findings found;
+  findings found{.effects = both.local.sql().visible_effects()};
   TALLYMESH_TRY(const auto source, draft_adoption(options, both, found));
+  if (source.empty()) {
+    print_findings({}, found, args);
+    return exit_code::differs;
+  }
   const auto path =
       (std::filesystem::path(file.path).parent_path() / (options.contract + ".lua")).string();
   auto contract = check_contract(source, path);
@@ -443,7 +463,7 @@ outcome adopt(adopt_options options, const invocation& args) {
 // --- join
 
 struct join_options : first_options {
-  std::string contract, on_conflict = "wait";
+  std::string contract, on_conflict = "wait", column_zone;
 };
 
 /// What could keep rows of the chain out of a table that exists.
@@ -478,6 +498,10 @@ outcome join_contract(join_options options, const invocation& args) {
   auto& file = options.file;
   TALLYMESH_TRY(const auto rule,
                 choice_in<conflict_rule>("--on-conflict", options.on_conflict));
+  if (!options.column_zone.empty() && !configs::is_time_zone(options.column_zone))
+    return make_error(errc::bad_config,
+                      "--column-zone is " + options.column_zone
+                          + ", expected a zone such as Asia/Shanghai, +08:00 or Z");
   TALLYMESH_TRY(auto both, options.open(options.contract));
   TALLYMESH_TRY(const auto contract, both.chain.contract_of(options.contract));
   if (!contract)
@@ -499,8 +523,8 @@ outcome join_contract(join_options options, const invocation& args) {
                                            + contract->name + " that " + file.path
                                            + " lacks; see `tally account explain`");
   for (auto& table : std::span(file.tables).subspan(earlier_tables))
-    table.on_conflict = rule;
-  findings found;
+    std::tie(table.on_conflict, table.zone) = std::tie(rule, options.column_zone);
+  findings found{.effects = both.local.sql().visible_effects()};
   if (file.range != earlier_range)
     found.notes.push_back("this database will generate only keys that are "
                           + std::to_string(file.range.offset) + " plus a multiple of "
@@ -751,6 +775,8 @@ void add_adoption(command& parent) {
   joining->declare(join_command);
   join_command.option("--except", joining->choices.except.given,
                       "TABLE or TABLE.COLUMN: keep it local");
+  join_command.option("--column-zone", joining->column_zone,
+                      "Time zone of columns and fields that have none, such as Asia/Shanghai");
   join_command.option("--on-conflict", joining->on_conflict,
                       "wait for a person, or who wins: chain, local");
   join_command.on_run([joining](const invocation& args) {

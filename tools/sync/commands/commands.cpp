@@ -523,7 +523,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   const bool has_report = check && check->look();
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto catalog, survey_catalog(file, local, state));
-  const auto steps = plan_removal(local.sql(), state, catalog, options.with_mirrors);
+  const auto steps = plan_removal(file, local.sql(), state, catalog, options.with_mirrors);
   if (steps.empty() && !args.json())
     std::cout << "this database is not set up, so nothing was removed\n";
   json::array done;

@@ -46,10 +46,11 @@ struct local_column {
   std::string base_type{};     ///< `type`, or that of its domain
   std::vector<std::string> choices{}; ///< of an enum
   std::string default_sql{};
-  bool is_serial = false;    ///< the database numbers new rows
-  std::string sequence{};    ///< in PostgreSQL: the SQL name of the one that does it
-  std::string identity{};    ///< in PostgreSQL: it stays when the column is renamed
-  key_generator generator{}; ///< only read for a plan
+  bool is_serial = false;          ///< the database numbers new rows
+  std::string sequence{};          ///< in PostgreSQL: the SQL name of the one that does it
+  std::string identity{};          ///< in PostgreSQL: it stays when the column is renamed
+  bool is_always_numbered = false; ///< in PostgreSQL: an UPDATE cannot set it
+  key_generator generator{};       ///< only read for a plan
 };
 
 struct local_index {
@@ -111,7 +112,8 @@ struct local_table {
   bool is_partitioned = false;
   std::string failed_precondition{}; ///< why its triggers would miss changes
   std::string fingerprint{};         ///< changes when rows could have changed without a trigger
-  bool is_empty = false;             ///< only set where TRUNCATE leaves no other trace
+  bool hides_truncate = false;       ///< it fires no trigger, and does not change `fingerprint`
+  bool is_empty = false;             ///< only set where TRUNCATE fires no trigger
   bool is_foreign = false;           ///< it belongs to a user whom we have no reason to trust
   /// Statements that give us the rights; empty if we have them.
   std::string read_grant{}, write_grant{};

@@ -42,9 +42,10 @@ struct database_traits {
   bool commits_definitions = false; ///< CREATE and ALTER end a transaction
   bool captures_cascades = true;    ///< the actions of foreign keys fire triggers
   bool passes_keys = true; ///< a serial column goes on after the greatest key that was inserted
-  bool knows_transactions = true;     ///< triggers know which changes belong to one
-  bool loads_from_snapshot = false;   ///< R7.8
-  bool can_skip_foreign_keys = false; ///< for single statements; some of them can be invisible
+  bool knows_transactions = true;      ///< triggers know which changes belong to one
+  bool loads_from_snapshot = false;    ///< R7.8
+  bool loads_in_one_statement = false; ///< a load of several would lock its rows (R8.5)
+  bool can_skip_foreign_keys = false;  ///< for single statements; some of them can be invisible
 };
 
 /// Our tables, in the order in which they are created. tally_state comes last, because it shows
@@ -146,11 +147,11 @@ public:
   virtual std::string drop_index(const local_table& on_table,
                                  const std::string& name) const = 0;
 
-  /// Gives a new table to the user of the session, also if an administrator creates it.
-  /// `is_private`: and takes away what others get by default.
-  virtual statements take_table(const std::string& /*sql_name*/, bool /*is_private*/) const {
-    return {};
-  }
+  /// Before our tables are created, and afterwards.
+  virtual statements before_service_tables() const { return {}; }
+  virtual statements after_service_tables() const { return {}; }
+  /// For a table that becomes shared: whoever may not read it must not read our tables either.
+  virtual statements limit_readers(const std::string& /*sql_name*/) const { return {}; }
 
   // --- Serial keys
 
@@ -159,6 +160,8 @@ public:
   // --- Triggers
 
   virtual trigger_set triggers(const capture& source) const = 0;
+  /// For people: where this database cannot hide the capture from the application (R8.6).
+  virtual std::vector<std::string> visible_effects() const { return {}; }
   /// Drops the table's triggers and creates the new ones, so that no change is missed.
   virtual statements replace_triggers(const local_table& present,
                                       const trigger_set& required) const = 0;
@@ -189,6 +192,14 @@ std::unique_ptr<dialect> postgresql_dialect(std::vector<std::string> search_path
 /// `user`: NAME@HOST.
 std::unique_ptr<dialect> mysql_dialect(database::product product, const std::string& user);
 std::unique_ptr<dialect> sqlite_dialect();
+
+/// dialect::row_json has one of these before the name of a column whose value it cannot give.
+inline const std::string no_unicode_mark = "tally_no_unicode:",
+                         too_long_mark = "tally_too_long:";
+
+/// Why no field keeps the meaning of the column's values, so that a person must choose one.
+/// Empty for most columns.
+std::string why_type_is_open(const local_column& column);
 
 /// The type of a field that takes each value of the column, and no others as far as it can
 /// tell. `is_link`: it has keys that a database has generated.

@@ -135,6 +135,22 @@ field required_field(database::product product, const local_column& column, bool
 
 } // namespace
 
+std::string why_type_is_open(const local_column& column) {
+  const sql_type type(column.base_type);
+  const bool is_dynamic = column.kind == column_kind::dynamic;
+  if (is_dynamic && (type.name.empty() || type.name == "any"))
+    return "has no type, so it can hold numbers and texts";
+  if (!is_dynamic && type.name == "oid")
+    return "can refer to large objects, which are not shared";
+  if (!is_dynamic && type.name == "money")
+    return "has amounts whose text depends on the locale";
+  const bool is_decimal = is_dynamic ? type.has("dec") || type.has("numeric")
+                                     : type.name == "numeric" || type.name == "decimal";
+  if (is_decimal && decimal_field(type).kind == field_kind::text)
+    return "has numbers without a fixed scale, or with over 38 digits";
+  return {};
+}
+
 field field_for(database::product product, const local_column& column, bool is_link) {
   auto type = required_field(product, column, is_link);
   type.optional = column.is_nullable;

@@ -78,6 +78,7 @@ public:
       : dialect("mysql", {.product = product,
                           .commits_definitions = true,
                           .captures_cascades = false,
+                          .loads_in_one_statement = true,
                           .can_skip_foreign_keys = true}),
         is_mariadb_(product == database::product::mariadb), user_(quoted_account(user)),
         // Other collations take "a" and "A", or "a" and "a ", for the same key.
@@ -94,13 +95,11 @@ public:
   }
 
   std::string row_json(const capture& source, const std::string& row) const override {
-    return "json_object("
-           + join(source.columns,
-                  [&](const local_column& each) {
-                    return text(each.name) + ", "
-                           + exact_text(each, row + "." + identifier(each.name));
-                  })
-           + ")";
+    const auto member = [&](const local_column& column) {
+      const auto value = row + "." + identifier(column.name);
+      return json_member(column, value, exact_text(column, value));
+    };
+    return "json_object(" + join(source.columns, member) + ")";
   }
 
   std::string tagged_value(const local_column& column) const override {
@@ -150,7 +149,8 @@ public:
     if (found.triggers.empty()) return found;
     // Only some users may see the id.
     const auto ids = first_column_of(session, fill("innodb_table_id", arguments));
-    found.fingerprint += row["created"] + (ids && !ids->empty() ? ids->front() : "");
+    found.hides_truncate = !ids || ids->empty();
+    found.fingerprint += row["created"] + (found.hides_truncate ? "" : ids->front());
     TALLYMESH_TRY(const auto first_row, rows_of(session, fill("has_rows", arguments)));
     found.is_empty = first_row.empty();
     return found;
@@ -336,15 +336,29 @@ public:
     return all;
   }
 
+  std::vector<std::string> visible_effects() const override {
+    std::vector<std::string> all{
+        "with any trigger, the server reports 0 to the client as the id that an UPDATE has set "
+        "by "
+        "LAST_INSERT_ID(n); SELECT LAST_INSERT_ID() stays right",
+        "writes fail while their session has SET insert_id",
+        "like any ALTER TABLE, creating the triggers can end a transaction with a deadlock. "
+        "Writers "
+        "then wait while the present rows are copied",
+        "a TRUNCATE is reported as a difference, and not sent. In a table without a key, it "
+        "can take "
+        "until the daily comparison unless this user has the right PROCESS"};
+    if (is_mariadb_)
+      all.emplace_back(
+          "MariaDB 10.11 can refuse writes to tables with triggers under LOCK TABLES "
+          "(error 1442); dump data with --skip-add-locks");
+    return all;
+  }
+
   statements replace_triggers(const local_table& present,
                               const trigger_set& required) const override {
-    const auto guard = derived_name(present.name) + "_use_delete_not_truncate";
-    const sql_arguments arguments{{"table", table(present.name)},
-                                  {"guard", guard},
-                                  {"columns", join(present.key, identifier)}};
-    statements all{fill("drop_table", {{"table", guard}})};
-    if (!required.names.empty() && !present.key.empty())
-      append(all, script("create_truncate_guard", arguments));
+    const sql_arguments arguments{{"table", table(present.name)}};
+    statements all;
     const auto drop = [&](const std::string& name) {
       all.push_back(fill("drop_trigger", {{"trigger", identifier(name)}}));
     };
@@ -355,7 +369,8 @@ public:
                                        : script("lock_for_triggers", arguments));
     std::ranges::for_each(present.triggers, drop);
     append(all, required.create);
-    append(all, script("unlock_tables"));
+    append(all, required.names.empty() ? script("unlock_after_removal")
+                                       : script("unlock_after_triggers"));
     return all;
   }
 
@@ -499,6 +514,27 @@ private:
     return trigger;
   }
 
+  /// Two arguments of json_object. R8.2: a value that cannot be captured gets a mark, and
+  /// fails no statement.
+  std::string json_member(const local_column& column, const std::string& value,
+                          std::string content) const {
+    auto label = text(column.name);
+    const auto mark_if = [&](const std::string& condition, const std::string& mark) {
+      label = "if(" + condition + ", " + text(mark + column.name) + ", " + label + ")";
+    };
+    if (!column.charset.empty() && !column.charset.starts_with("utf8")
+        && column.charset != "latin1")
+      mark_if(fill("lacks_unicode", {{"value", value}}), no_unicode_mark);
+    if (column.type.starts_with("medium") ? column.kind != column_kind::number
+                                          : column.type.starts_with("long")) {
+      const auto is_too_long = fill("is_too_long", {{"value", value}});
+      mark_if(is_too_long, too_long_mark);
+      content = "if(" + is_too_long + ", convert(crc32(" + value + ") using utf8mb4), "
+                + content + ")";
+    }
+    return label + ", " + content;
+  }
+
   /// What all parts of a table's triggers need.
   sql_arguments trigger_arguments(const capture& source) const {
     sql_arguments arguments{{"table_name", text(source.table.name)},
@@ -588,13 +624,13 @@ private:
       if (path.deletes) deleting.push_back("tally_hit.tally_" + number);
     }
     const auto new_member = [&](const local_column& column) {
-      auto content = exact_text(column, "tally_row." + identifier(column.name));
+      auto value = "tally_row." + identifier(column.name), content = exact_text(column, value);
       for (std::size_t i = 0; i < ways.size(); ++i)
         if (const auto assigned = ways[i].assigned.find(column.name);
             assigned != ways[i].assigned.end())
           content = "if(tally_hit.tally_" + std::to_string(i) + ", "
                     + exact_text(column, assigned->second) + ", " + content + ")";
-      return text(column.name) + ", " + content;
+      return json_member(column, value, content);
     };
     const bool has_root = child.table.sql_name == root.table.sql_name;
     return fill("cascaded_rows",

@@ -71,6 +71,11 @@ public:
     define("search_path", join(search_path_, identifier));
     define("own_schema", quoted(search_path_.front()));
     define("outbox_literal", quoted(table("tally_outbox")));
+    define("our_tables", "array[" + join(service_tables, [&](const auto& name) {
+                           return quoted(table(name));
+                         }) + "]");
+    define("cluster_function", table("tally_cluster") + "()");
+    define("first_number_function", table("tally_first_number") + "()");
   }
 
   std::string table(std::string_view name) const override {
@@ -346,14 +351,14 @@ public:
            + table(dot == name.npos ? name : on_table.name.substr(0, dot + 1) + name);
   }
 
-  statements take_table(const std::string& sql_name, bool is_private) const override {
-    auto all = script("take_table", {{"table", sql_name}});
-    if (is_private)
-      append(all, script("make_private",
-                         {{"revoke_all",
-                           revoke_from_others(fill("table_privileges",
-                                                   {{"table_literal", quoted(sql_name)}}))}}));
-    return all;
+  statements before_service_tables() const override {
+    return script("create_numbering",
+                  {{"cluster_body", quoted(fill("cluster_body"))},
+                   {"first_number_body", quoted(fill("first_number_body"))}});
+  }
+  statements after_service_tables() const override { return {block("set_readers", {})}; }
+  statements limit_readers(const std::string& sql_name) const override {
+    return {block("limit_readers", {{"table_literal", quoted(sql_name)}})};
   }
 
   trigger_set triggers(const capture& source) const override {
@@ -361,13 +366,12 @@ public:
     const auto partitioner = source.table.is_partitioned ? source.table.owner : "";
     const auto name = trigger_name(source.table.name, body + attributes + partitioner),
                function = table(name) + "()";
-    const auto privileges =
-        fill("function_privileges", {{"function_literal", quoted(function)}});
-    trigger_set all{.create = script("create_capture_function",
-                                     {{"function", function},
-                                      {"output_settings", attributes},
-                                      {"body", quoted(body)},
-                                      {"revoke_all", revoke_from_others(privileges)}})};
+
+    trigger_set all{.create =
+                        script("create_capture_function", {{"function", function},
+                                                           {"output_settings", attributes},
+                                                           {"body", quoted(body)}})};
+    all.create.push_back(block("revoke_function", {{"function_literal", quoted(function)}}));
     if (!partitioner.empty())
       all.create.push_back(
           fill("allow_new_partitions", {{"function", function}, {"owner", partitioner}}));
@@ -428,9 +432,9 @@ private:
     return fill("output_of_value", {{"value", value}});
   }
 
-  /// The literal for a DO. `privileges`: a query for object, acl and owner.
-  std::string revoke_from_others(const std::string& privileges) const {
-    return quoted(fill("revoke_from_others", {{"privileges", privileges}}));
+  /// The statement that runs a section in PL/pgSQL.
+  std::string block(std::string_view section, const sql_arguments& arguments) const {
+    return fill("run_block", {{"body", quoted(fill(section, arguments))}});
   }
 
   /// R6.3
@@ -477,28 +481,42 @@ private:
                                   + user_ + " bypassrls";
   }
 
+  /// `column`: a row of describe_columns. Empty if it has none.
+  result<std::string> sequence_in(database::session& session, const text_row& column) const {
+    const auto names = quoted_texts(column["default_sql"]);
+    if (!column["sequence"].empty() || !column["default_sql"].starts_with("nextval(")
+        || names.size() != 1)
+      return column["sequence"];
+    TALLYMESH_TRY(const auto found,
+                  first_column_of(
+                      session, fill("find_sequence", {{"name", quoted(names.front())},
+                                                      {"schemas", text_array(search_path_)}})));
+    return found.empty() ? "" : found.front();
+  }
+
   result<void> describe_columns(database::session& session, const std::string& oid,
                                 local_table& table) const {
     TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_columns", {{"oid", oid}})));
     for (const auto& row : rows) {
       const auto kind = kind_in_postgresql(row["type_name"], row["category"]);
-      table.columns.push_back(
-          {.name = row["name"],
-           .type = row["type"],
-           .kind = kind,
-           .comment = row["comment"],
-           .is_generated = row.is_true("is_generated"),
-           .is_in_view = row.is_true("is_in_view"),
-           .is_nullable = row.is_true("is_nullable"),
-           .is_unique = row.is_true("is_unique"),
-           .equals = row["equals"].empty() ? catalog_equals : row["equals"],
-           .position = row["version"],
-           .base_type = row["base_type"],
-           .choices = quoted_texts(row["choices"]),
-           .default_sql = row["default_sql"],
-           .is_serial = !row["sequence"].empty() && kind == column_kind::number,
-           .sequence = row["sequence"],
-           .identity = row["column_id"]});
+      TALLYMESH_TRY(const auto sequence, sequence_in(session, row));
+      table.columns.push_back({.name = row["name"],
+                               .type = row["type"],
+                               .kind = kind,
+                               .comment = row["comment"],
+                               .is_generated = row.is_true("is_generated"),
+                               .is_in_view = row.is_true("is_in_view"),
+                               .is_nullable = row.is_true("is_nullable"),
+                               .is_unique = row.is_true("is_unique"),
+                               .equals = row["equals"].empty() ? catalog_equals : row["equals"],
+                               .position = row["version"],
+                               .base_type = row["base_type"],
+                               .choices = quoted_texts(row["choices"]),
+                               .default_sql = row["default_sql"],
+                               .is_serial = !sequence.empty() && kind == column_kind::number,
+                               .sequence = sequence,
+                               .identity = row["column_id"],
+                               .is_always_numbered = row.is_true("is_always_numbered")});
     }
     return {};
   }
@@ -607,7 +625,17 @@ result<std::unique_ptr<dialect>> postgresql_dialect(database::session& session) 
   // A schema that is created later must not hide the tables that we have.
   const auto home = std::ranges::find_first_of(path, homes);
   if (home != path.end()) std::rotate(path.begin(), home, home + 1);
-  return postgresql_dialect(std::move(path), schemas.front()["user_name"]);
+  auto opened = postgresql_dialect(std::move(path), schemas.front()["user_name"]);
+  if (const auto& encoding = schemas.front()["encoding"];
+      encoding == "UTF8" || encoding == "LATIN1")
+    return opened;
+  if (const auto created = session.execute(sql.fill("create_readable_function")); !created)
+    return make_error(errc::bad_config,
+                      created.error().context
+                          + "; a database that is not in UTF8 needs a temporary function, so "
+                            "grant TEMPORARY on it to this user");
+  opened->define("readable", "pg_temp.tally_readable");
+  return opened;
 }
 
 } // namespace tallymesh::tally::sync

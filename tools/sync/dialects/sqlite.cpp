@@ -210,6 +210,14 @@ public:
     return all;
   }
 
+  std::vector<std::string> visible_effects() const override {
+    return {
+        "the file is switched to WAL mode, so a copy of it needs the file -wal too",
+        "SQLite refuses to drop a column that a trigger names; first remove it from the file",
+        "total_changes() also counts the rows that triggers write",
+        "SQLite 3.38 to 3.41 can write to shared tables only with trusted_schema"};
+  }
+
   statements replace_triggers(const local_table& present,
                               const trigger_set& required) const override {
     statements all;

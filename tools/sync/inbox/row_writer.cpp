@@ -317,6 +317,11 @@ private:
     std::stable_partition(left.begin(), left.end(), [&](auto i) {
       return goals_[i].binding->fires_triggers && !goals_[i].exists;
     });
+    std::vector<std::size_t> renumbered; // no UPDATE can set such a column
+    std::ranges::copy_if(left, std::back_inserter(renumbered), [&](auto i) {
+      return writes_column(goals_[i], &local_column::is_always_numbered);
+    });
+    TALLYMESH_CHECK(take_out(renumbered));
     if (!fires_triggers_) { // most batches need no second look
       const auto before = goals_;
       TALLYMESH_TRY(const auto reason, local_.attempt([&]() -> result<void> {
@@ -511,6 +516,15 @@ private:
     return {};
   }
 
+  /// Whether it is an update of a column with this property.
+  static bool writes_column(const goal& row, bool local_column::*property) {
+    return is(row, row_write::kind::update)
+           && std::ranges::any_of(row.outdated, [&](const auto& name) {
+                const auto* shared = row.binding->column_of(name);
+                return shared != nullptr && !shared->column.is_key && shared->column.*property;
+              });
+  }
+
   /// Deletes rows, to insert them again with their new values, where nothing else can notice
   /// it.
   result<void> take_out(const std::vector<std::size_t>& left) {
@@ -520,11 +534,10 @@ private:
           std::ranges::count(replica_.foreign_keys(), row.binding->table.sql_name,
                              &foreign_key::parent_table)
           > 0;
-      const auto is_unique = [&](const auto& name) {
-        return row.binding->column_of(name) && row.binding->column_of(name)->column.is_unique;
-      };
-      if (!is(row, row_write::kind::update) || std::ranges::none_of(row.outdated, is_unique)
-          || row.binding->fires_triggers || (is_parent && !replica_.skips_foreign_keys()))
+      const bool helps = writes_column(row, &local_column::is_unique)
+                         || writes_column(row, &local_column::is_always_numbered);
+      if (!helps || row.is_taken_out || row.binding->fires_triggers
+          || (is_parent && !replica_.skips_foreign_keys()))
         continue;
       TALLYMESH_CHECK(replica_.read_catalog({row.binding}));
       const auto read_and_remove = [&]() -> result<void> {

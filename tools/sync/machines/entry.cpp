@@ -296,8 +296,25 @@ std::optional<std::uint64_t> created_ms_of(std::string_view id, const std::strin
   return time_ms;
 }
 
-std::set<row_key> moved_keys(const unit& entries) {
+std::set<row_key> doubled_keys(const unit& entries) {
   std::set<row_key> keys;
+  std::map<std::pair<std::string, row_key>, const row_image*> inserted; // by transaction
+  for (const auto* change : entries) {
+    if (change->table == nullptr || !change->table->has_deferred_key) continue;
+    const auto row = change->before ? inserted.find({change->transaction, change->before->key})
+                                    : inserted.end();
+    if (row != inserted.end()
+        && (!change->after || change->before->values != row->second->values))
+      keys.insert(change->before->key);
+    if (change->after && (row != inserted.end() || change->action == entry_action::insert))
+      inserted[{change->transaction, change->key}] = &*change->after;
+  }
+  keys.erase(row_key()); // it cannot be read
+  return keys;
+}
+
+std::set<row_key> moved_keys(const unit& entries) {
+  auto keys = doubled_keys(entries);
   for (const auto* change : entries)
     if (!change->old_key.empty()) each_key(*change, [&](const auto& key) { keys.insert(key); });
   return keys;
@@ -311,7 +328,7 @@ bool has_overlapping_moves(const unit& entries) {
     left.insert(change->old_key);
     if (!left.contains(change->key)) taken.insert(change->key);
   }
-  return false;
+  return !doubled_keys(entries).empty();
 }
 
 std::optional<unsendable> build_steps(const unit& entries,

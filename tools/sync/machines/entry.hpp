@@ -120,7 +120,10 @@ std::string merged_id_of(const unit& entries, const std::string& instance);
 /// The time in such an id. Nothing if it is not one of this instance.
 std::optional<std::uint64_t> created_ms_of(std::string_view id, const std::string& instance);
 
-/// The keys whose rows `build_steps` must know, because the unit moves rows to other keys.
+/// R6.5: the keys that a transaction may have inserted before it removed their earlier row.
+std::set<row_key> doubled_keys(const unit& entries);
+/// The keys whose rows `build_steps` must know: these, and those between which the unit moves
+/// rows.
 std::set<row_key> moved_keys(const unit& entries);
 /// Whether a row gets a key that another one gives up later. Such a unit cannot be split.
 bool has_overlapping_moves(const unit& entries);

@@ -89,6 +89,7 @@ struct captured_table {
   bool may_store = true;
   bool is_keyless = false; ///< the local table has no key, and each insert is a new row (R7.5)
   bool retires = false;    ///< the chain's table does (R1.6)
+  bool has_deferred_key = false; ///< within a transaction, two local rows can have one key
 };
 
 /// A delete that empties a table of fewer rows does not pause.

@@ -263,6 +263,7 @@ private:
     const bool only_adds = std::ranges::any_of(entries, &entry::is_addition)
                            && std::ranges::all_of(entries, has_no_condition);
     return !hot.is_closed && std::ranges::all_of(entries, is_plain) && !only_adds
+           && doubled_keys(entries).empty()
            && (hot.place ? out_[*hot.place].entries.size() : 0) + entries.size()
                   <= max_merged_entries
            && hot.size_bytes + bytes_of(entries) <= max_merged_bytes;

@@ -62,6 +62,30 @@ database::cell float_literal(const std::string& text, bool is_single, bool is_sq
                        .ptr}};
 }
 
+/// "2026-11-05 16:30:00.000" in the zone; UTC if there is none.
+std::string wall_time(const std::string& utc, const std::string& zone) {
+  auto text = utc.substr(0, utc.size() - 1);
+  if (!zone.empty() && zone != "Z")
+    if (const auto parsed = configs::parse_time(utc, configs::day_order::ymd))
+      text = configs::from_utc(parsed->civil, zone).civil.text();
+  std::ranges::replace(text, 'T', ' ');
+  return text;
+}
+
+/// The reverse. A time that the clocks of the zone skip or repeat stays, so its row is
+/// rejected.
+std::string utc_time(const std::string& wall, const std::string& zone) {
+  const auto parsed = configs::parse_time(wall, configs::day_order::ymd);
+  const auto utc = parsed ? configs::to_utc(*parsed, zone) : parsed.error();
+  return wall_time((utc ? utc->text() : wall) + "Z", "");
+}
+
+/// Whether the field has the time on a clock, and the column an instant.
+bool shows_wall_time(const field_binding& binding) {
+  return binding.field->kind == field_kind::local_datetime && !binding.rule.zone.empty()
+         && binding.column.kind == column_kind::datetime;
+}
+
 database::cell captured_cell(const field_binding& binding, const json::value& input) {
   if (input.is_null()) return {};
   const auto whole = shown(input);
@@ -75,6 +99,8 @@ database::cell captured_cell(const field_binding& binding, const json::value& in
   case column_kind::dynamic:
     return dynamic_cell(binding, input);
   case column_kind::boolean:
+    if (binding.field->kind == field_kind::int64 && !binding.rule.values)
+      return number_cell(text == "t" ? 1 : 0);
     return {cell_type::boolean, text == "t" ? "true" : "false"};
   case column_kind::padded_text:
     return database::text_cell(text.substr(0, text.find_last_not_of(' ') + 1));
@@ -91,6 +117,9 @@ database::cell captured_cell(const field_binding& binding, const json::value& in
     return database::time_cell(cell_type::local_datetime, text);
   case column_kind::datetime:
     if (text.ends_with("+00")) text.remove_suffix(3);
+    if (shows_wall_time(binding))
+      return database::time_cell(cell_type::local_datetime,
+                                 wall_time(std::string(text) + "Z", binding.rule.zone));
     return database::time_cell(cell_type::datetime, text);
   default:
     return database::text_cell(text);
@@ -103,6 +132,24 @@ result<value> read_field(const field_binding& binding, const database::cell& loc
   row.types = {local.type};
   TALLYMESH_TRY(const auto text, read_cell({binding.rule, 0}, binding.field->kind, row));
   return text ? typed_value(*binding.field, *text) : value();
+}
+
+/// The field's value in a row from dialect::row_json. Nothing if its column is not there.
+std::optional<result<value>> read_member(const field_binding& binding, const json::value& row) {
+  if (binding.column.name.empty()) return read_field(binding, {});
+  if (const auto* content = member(row, binding.column.name))
+    return read_field(binding, captured_cell(binding, *content));
+  auto names = binding.former_columns;
+  names.push_back(binding.column.name);
+  for (const auto& name : names) {
+    if (const auto* content = member(row, name))
+      return read_field(binding, captured_cell(binding, *content));
+    if (member(row, no_unicode_mark + name))
+      return make_error(errc::malformed, "it has a character without a Unicode value");
+    if (member(row, too_long_mark + name))
+      return make_error(errc::malformed, "it has more than 1 MiB, and a row at most 256 KiB");
+  }
+  return std::nullopt;
 }
 
 /// Reverses the translation and the implied decimals of a rule.
@@ -140,16 +187,6 @@ void add_differences(const table_binding& binding, entry& change) {
   }
 }
 
-/// "2026-11-05 16:30:00.000" in the zone; UTC if there is none.
-std::string wall_time(const std::string& utc, const std::string& zone) {
-  auto text = utc.substr(0, utc.size() - 1);
-  if (!zone.empty() && zone != "Z")
-    if (const auto parsed = configs::parse_time(utc, configs::day_order::ymd))
-      text = configs::from_utc(parsed->civil, zone).civil.text();
-  std::ranges::replace(text, 'T', ' ');
-  return text;
-}
-
 } // namespace
 
 database::cell cell_for(const field_binding& binding, const value_map& row) {
@@ -172,6 +209,7 @@ database::cell cell_for(const field_binding& binding, const value_map& row) {
                          is_dynamic);
   if (kind == field_kind::local_datetime && column == column_kind::local_datetime)
     std::ranges::replace(text, 'T', ' ');
+  if (shows_wall_time(binding)) return {cell_type::text, utc_time(text, binding.rule.zone)};
   if (kind == field_kind::datetime && column == column_kind::datetime)
     return {cell_type::text, wall_time(text, "")};
   if (kind == field_kind::datetime
@@ -224,12 +262,9 @@ row_image table_binding::read(std::string_view row_json) const {
   const auto local = parse_exactly(row_json);
   if (!local) return {.problem = local.error().context};
   for (const auto& binding : fields) {
-    const auto* content = member(*local, binding.column.name);
-    for (const auto& former : binding.former_columns)
-      if (content == nullptr) content = member(*local, former);
-    if (content == nullptr && !binding.column.name.empty()) continue;
-    auto typed =
-        read_field(binding, content ? captured_cell(binding, *content) : database::cell());
+    auto found = read_member(binding, *local);
+    if (!found) continue;
+    auto& typed = *found;
     if (typed) {
       image.values.emplace_back(binding.field->name, std::move(*typed));
       continue;

@@ -38,6 +38,8 @@ void each_table_member(auto& state, const auto& visit) {
   visit("compared_ms", state.verified.compared_ms);
   visit("fingerprint", state.verified.fingerprint);
   visit("restore_seen", state.verified.restore_seen);
+  visit("witness", state.verified.witness.key);
+  visit("witness_entry", state.verified.witness.entry);
 }
 
 /// The same for tally_columns.

@@ -121,6 +121,10 @@ void handle(table_state& state, const events::restore_noticed& event) {
   state.verified.restore_seen = event.operation;
 }
 
+void handle(table_state& state, const events::witness_chosen& event) {
+  state.verified.witness = event.row;
+}
+
 /// A suspicion that arises during the comparison must stay, so the present one moves aside.
 void handle(table_state& state, const events::comparison_began&) {
   auto& verified = state.verified;

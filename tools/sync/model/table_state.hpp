@@ -63,6 +63,14 @@ struct reserved_entries {
   bool operator==(const reserved_entries&) const = default;
 };
 
+/// R8.3: a row that a TRUNCATE would remove.
+struct witness {
+  std::string key{};       ///< row_key::hex; empty if the table had no rows
+  std::uint64_t entry = 0; ///< of the outbox: the row was there after this one
+
+  bool operator==(const witness&) const = default;
+};
+
 /// R6.1: whether the table is known to equal the chain.
 struct verification {
   std::string suspicion{}; ///< why it must be compared
@@ -72,6 +80,8 @@ struct verification {
   std::uint64_t differences = 0, compared_ms = 0;
   std::string fingerprint{};  ///< of the catalog at the last look
   std::string restore_seen{}; ///< the operation that has shown a restore
+
+  sync::witness witness{};
 
   bool operator==(const verification&) const = default;
 };
@@ -178,6 +188,9 @@ struct catalog_seen {
 struct restore_noticed {
   std::string operation;
 };
+struct witness_chosen {
+  witness row;
+};
 struct comparison_began {};
 struct comparison_ended {
   std::uint64_t differences = 0; ///< without those that are accepted
@@ -195,7 +208,8 @@ using table_event = std::variant<
     table_events::receiving_ended, table_events::reloaded, table_events::missing_rows_inserted,
     table_events::caught_up, table_events::rows_kept, table_events::mesh_recovered,
     table_events::suspected, table_events::catalog_seen, table_events::restore_noticed,
-    table_events::comparison_began, table_events::comparison_ended>;
+    table_events::witness_chosen, table_events::comparison_began,
+    table_events::comparison_ended>;
 
 /// It is idempotent, because each step can be repeated after a crash.
 table_state transition(table_state state, const table_event& event);

@@ -103,7 +103,9 @@ result<void> decode_captured(entry& change, const outbox_row& stored,
   if (binding == nullptr || !binding->settings.sends()
       || binding->settings.chain != stored.target)
     return unreadable_entry(stored.local_table + " is no longer captured for " + stored.target);
-  if (stored.arguments.empty() && stored.expect.empty())
+  const bool needs_old_row = change.action == entry_action::update || change.is_delete();
+  if ((needs_old_row && stored.expect.empty())
+      || (!change.is_delete() && stored.arguments.empty()))
     return unreadable_entry(
         "the trigger could not read this change; discard it, and run `tally sync verify`");
   if (!stored.expect.empty()) change.before = binding->read(stored.expect);

@@ -79,7 +79,8 @@ sender_driver::sender_driver(const settings& file, const plan& planned, local_da
     : plan_(planned), local_(local), chain_(chain),
       machine_({state.instance, file.is_atomic, file.max_deletes,
                 local.sql().traits.knows_transactions},
-               state.deletes_sent) {}
+               state.deletes_sent),
+      truncates_(planned, local, chain, state) {}
 
 result<sending::end_round> sender_driver::round() {
   for (std::optional<sending::event> next = sending::round_started{}; next;)
@@ -123,6 +124,7 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
     window.entries.back().is_frozen = chain_.is_frozen(row.target);
   }
   if (rows.empty()) return window;
+  TALLYMESH_CHECK(truncates_.see(window.entries));
   TALLYMESH_CHECK(look_behind(window, request.status));
   TALLYMESH_CHECK(look_at_deletes(window));
   TALLYMESH_CHECK(find_blockers(window));
@@ -378,9 +380,12 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
   // Most entries end like this, and then need less work.
   std::map<std::uint64_t, std::vector<std::uint64_t>> executed_at;
   std::vector<std::uint64_t> erased;
-  std::set<const captured_table*> discarded;
+  std::set<const captured_table*> discarded, loaded_late;
   for (const auto& update : request.updates) {
     if (update.status == entry_status::discarded) discarded.insert(update.changed->table);
+    if (update.status == entry_status::done && update.changed->action == entry_action::load
+        && update.changed->decision != decision::none)
+      loaded_late.insert(update.changed->table);
     if (update.is_erased) erased.push_back(update.changed->number);
     if (update.status == entry_status::done && update.reason == name_of(entry_status::done))
       executed_at[update.height].push_back(update.changed->number);
@@ -398,6 +403,13 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
       if ((!binding.receives || binding.rules.is_keyless)
           && discarded.contains(&binding.rules)) {
         TALLYMESH_CHECK(local_.suspect(binding.settings.local, "changes of it were discarded"));
+      }
+    // A change that ran beside the load can have a lower number, and has then not waited for
+    // it.
+    for (const auto& binding : plan_.tables)
+      if (loaded_late.contains(&binding.rules)) {
+        TALLYMESH_CHECK(
+            local_.suspect(binding.settings.local, "rows of its initial load were sent later"));
       }
     if (request.deletes) {
       TALLYMESH_CHECK(

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "tools/sync/machines/sender.hpp"
-#include "tools/sync/survey.hpp"
+#include "tools/sync/outbox/truncate_watch.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -15,6 +15,9 @@ public:
 
   /// Errors: those of the database and the gateway.
   result<sending::end_round> round();
+
+  /// Between two rounds.
+  result<void> look_for_truncates() { return truncates_.check(); }
 
   const sending::sender& machine() const { return machine_; }
 
@@ -43,6 +46,7 @@ private:
   local_database& local_;
   chain_view& chain_;
   sending::sender machine_;
+  truncate_watch truncates_;
   bool may_be_paused_ = true;
   /// By id, for operations without an outcome whose entries were already old at that time.
   std::map<std::string, std::uint64_t> first_sent_ms_;

@@ -10,6 +10,33 @@ problem mapping_problem(std::string cause) {
   return {problem::kind::mapping, std::move(cause)};
 }
 
+/// Whether values arrive with their meaning, as they are or by a conversion of table_binding.
+bool can_hold(column_kind column, contracts::field_kind field) {
+  using enum contracts::field_kind;
+  const bool is_time = field == datetime || field == local_datetime,
+             is_text = field == text || field == one_of || field == json || field == uuid;
+  switch (column) {
+  case column_kind::dynamic:
+    return true;
+  case column_kind::bytes:
+    return field == bytes;
+  case column_kind::boolean:
+    return field == boolean || field == int64;
+  case column_kind::number:
+  case column_kind::float4:
+  case column_kind::float8:
+    return !is_time && field != date && field != bytes && field != uuid;
+  case column_kind::date:
+    return is_text || field == date;
+  case column_kind::local_datetime:
+    return is_text || is_time || field == date;
+  case column_kind::datetime:
+    return is_text || is_time;
+  default:
+    return field != bytes;
+  }
+}
+
 class column_binder {
 public:
   column_binder(plan_builder& builder, table_binding& binding, bool is_in_catalog)
@@ -145,6 +172,7 @@ private:
         std::ranges::count(declared_.key, field - declared_.fields.data()) > 0;
     for (const auto& [former, meaning] : recorded_)
       if (meaning == field->name) shared.former_columns.push_back(former);
+    if (auto found = check_type(shared)) return found;
     if (auto found = choose_zone(shared)) return found;
     if (auto found = check_rights(shared)) return found;
     if (auto found = check_reversible(shared)) return found;
@@ -152,19 +180,43 @@ private:
     return {};
   }
 
+  /// A mapping, or a file that a person has written, can mean another reading.
+  first_problem check_type(const field_binding& shared) const {
+    if (!binding_.settings.map.empty()
+        || !is_listed(builder_.file.joined, binding_.contract->name)
+        || can_hold(shared.column.kind, shared.field->kind))
+      return {};
+    return problem{
+        problem::kind::type,
+        "the column " + shared.column.name + " (" + shared.column.type
+            + ") cannot hold the values of " + shared.field->type_text() + "; give it the type "
+            + builder_.sql.column_for(declared_, *shared.field).type + ", or do not share it"};
+  }
+
   first_problem choose_zone(field_binding& shared) const {
+    using contracts::field_kind;
     auto& zone = shared.rule.zone;
     if (zone.empty()) zone = binding_.settings.zone;
-    if (!zone.empty() || shared.column.kind != column_kind::local_datetime
-        || shared.field->kind != contracts::field_kind::datetime)
+    const auto& name = shared.column.name;
+    const bool column_lacks_zone = shared.column.kind == column_kind::local_datetime
+                                   && shared.field->kind == field_kind::datetime,
+               field_lacks_zone = shared.column.kind == column_kind::datetime
+                                  && shared.field->kind == field_kind::local_datetime;
+    if (!zone.empty() || !(column_lacks_zone || field_lacks_zone)) return {};
+    if (is_created_ && column_lacks_zone) {
+      zone = "Z";
+      builder_.note(binding_, "the column " + name
+                                  + " has times in UTC, which the application must "
+                                    "write too; for another zone, join with --column-zone, or "
+                                    "set `zone` before the first row arrives");
       return {};
-    if (!is_created_)
-      return problem{problem::kind::time_zone,
-                     "the column " + shared.column.name
-                         + " has no time zone; add one to its [[table]], such as zone = "
-                           "\"Asia/Shanghai\""};
-    zone = "Z";
-    return {};
+    }
+    return problem{problem::kind::time_zone,
+                   (column_lacks_zone ? "the column " + name + " has no time zone"
+                                      : "the column " + name
+                                            + " has instants, but its field has no time zone")
+                       + ". For that of these times, ",
+                   "zone = \"Asia/Shanghai\""};
   }
 
   first_problem check_rights(const field_binding& shared) const {

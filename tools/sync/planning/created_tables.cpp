@@ -63,7 +63,7 @@ std::map<std::string, std::string> indexes_of(const dialect& sql,
 
 result<statements> create_service_tables(const dialect& sql,
                                          const std::map<std::string, local_table>& present) {
-  statements all;
+  auto all = sql.before_service_tables();
   for (const auto& name : service_tables) {
     const auto& table = present.at(name);
     auto definition = sql.script("create_" + name);
@@ -79,8 +79,9 @@ result<statements> create_service_tables(const dialect& sql,
         return statement.starts_with("create index " + index + " ");
       });
     append(all, definition);
-    append(all, sql.take_table(table.sql_name, true));
+    append(all, sql.script("take_table", {{"table", table.sql_name}}));
   }
+  append(all, sql.after_service_tables());
   return all;
 }
 
@@ -147,7 +148,8 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
   auto all =
       sql.script("create_table", {{"table", table.sql_name},
                                   {"definitions", join(parts, std::identity(), ",\n  ")}});
-  append(all, sql.take_table(table.sql_name, false));
+  append(all, sql.script("take_table", {{"table", table.sql_name}}));
+  append(all, sql.limit_readers(table.sql_name));
   if (const auto label = label_text(*binding.declared, ""); !label.empty())
     append(all, sql.script("comment_on_table",
                            {{"table", table.sql_name}, {"comment", sql.text(label)}}));

@@ -32,6 +32,7 @@ struct problem {
     dependent_object, ///< a foreign key or a view
     mapping,          ///< between columns and fields
     key,
+    type, ///< the column cannot hold the values of its field
     time_zone,
     serial_keys,
     unsafe_trigger,

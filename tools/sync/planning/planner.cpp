@@ -61,10 +61,21 @@ void select_tables(plan_builder& builder) {
   }
 }
 
-set_up_step remove_triggers(const dialect& sql, const catalog_snapshot& catalog,
-                            const std::string& table) {
-  return {step_kind::replace_triggers, "remove the triggers of " + table,
-          sql.replace_triggers(catalog.application_tables.at(table), {})};
+/// R8.7. The table has keys of other ranges by now, so a sequence cannot simply go back.
+set_up_step remove_triggers(const settings& file, const dialect& sql,
+                            const catalog_snapshot& catalog, const std::string& name) {
+  const auto& table = catalog.application_tables.at(name);
+  set_up_step step{step_kind::replace_triggers, "remove the triggers of " + name,
+                   sql.replace_triggers(table, {})};
+  for (const auto& column : table.columns)
+    if (!column.sequence.empty() && file.range.step > 1
+        && column.generator.increment == file.range.step)
+      step.description += ", and leave its sequence with the increment "
+                          + std::to_string(file.range.step)
+                          + ". To change that, run: alter sequence " + column.sequence
+                          + " increment by 1; select setval(" + sql.quoted(column.sequence)
+                          + ", max(" + identifier(column.name) + ")) from " + table.sql_name;
+  return step;
 }
 
 void plan_former_tables(plan_builder& builder) {
@@ -76,7 +87,7 @@ void plan_former_tables(plan_builder& builder) {
           }))
         continue;
       auto& step = builder.out.set_up.emplace_back(
-          sends ? remove_triggers(builder.sql, builder.input.catalog, name)
+          sends ? remove_triggers(builder.file, builder.sql, builder.input.catalog, name)
                 : set_up_step{step_kind::record,
                               "leave " + name + " as it is; it is no longer a mirror",
                               {}});
@@ -165,6 +176,10 @@ void plan_triggers(plan_builder& builder, const capture& source) {
       set_up_step{step_kind::replace_triggers, "create triggers on " + source.table.name,
                   sql.replace_triggers(binding.table, needed),
                   sql.script("grant_for_triggers", binding.arguments(sql))});
+  if (!builder.is_loaded(binding)) {
+    const auto revokes = sql.limit_readers(binding.table.sql_name);
+    step.sql.insert(step.sql.begin(), revokes.begin(), revokes.end());
+  }
   if (std::ranges::any_of(present,
                           [](const auto& name) { return name.ends_with("_before_delete"); })
       && !sql.traits.captures_cascades)
@@ -194,27 +209,49 @@ void plan_all_triggers(plan_builder& builder) {
     binding.table.fingerprint += triggers_of_parents[binding.settings.local];
 }
 
-/// All new tables start from one snapshot, which includes the changes captured before it. Each
-/// row gets an entry in the outbox, or only reserves one (R7.8).
+bool reserves_entries(const dialect& sql, const table_binding& binding) {
+  return sql.traits.loads_from_snapshot && can_load_from_snapshot(binding);
+}
+
+/// Each row gets an entry in the outbox, or only reserves one (R7.8).
+statements queue_rows(const dialect& sql, const std::vector<const table_binding*>& tables) {
+  if (sql.traits.loads_in_one_statement) {
+    const auto rows = [&](const auto* binding) {
+      return sql.fill("rows_to_load", binding->arguments(sql));
+    };
+    const auto names = [&](const auto* binding) {
+      return sql.text_list(std::array{binding->settings.local, binding->settings.chain});
+    };
+    return sql.script("load_in_one_statement",
+                      {{"rows_of_tables", join(tables, rows, "\n  union all ")},
+                       {"targets", join(tables, names)}});
+  }
+  statements all;
+  for (const auto* binding : tables) {
+    const auto arguments = binding->arguments(sql, {{"order", load_order(sql, *binding)}});
+    all.push_back(reserves_entries(sql, *binding) ? sql.fill("reserve_entries", arguments)
+                                                  : sql.fill("load_into_outbox", arguments));
+    all.push_back(sql.fill("drop_loaded_changes", arguments));
+  }
+  return all;
+}
+
+/// All new tables start from one snapshot, which includes the changes captured before it.
 void plan_initial_load(plan_builder& builder) {
   const auto& sql = builder.sql;
   std::vector<const table_binding*> tables;
   for (const auto& binding : builder.out.tables)
     if (binding.settings.sends() && !builder.is_loaded(binding)) tables.push_back(&binding);
   if (tables.empty()) return;
-  auto all = sql.script("begin_load");
-  for (const auto* binding : parents_first(tables)) {
-    const bool reserves = sql.traits.loads_from_snapshot && can_load_from_snapshot(*binding);
-    const auto next = reserves                    ? sending_phase::snapshot
-                      : binding->rules.is_keyless ? sending_phase::matching
-                                                  : sending_phase::live;
-    const auto arguments = binding->arguments(sql, {{"order", load_order(sql, *binding)}});
+  auto all = sql.traits.loads_in_one_statement ? sql.script("begin") : sql.script("begin_load");
+  for (const auto* binding : tables) {
+    const auto next = reserves_entries(sql, *binding) ? sending_phase::snapshot
+                      : binding->rules.is_keyless     ? sending_phase::matching
+                                                      : sending_phase::live;
     append(all, builder.change_table(binding->settings.local,
                                      table_events::load_queued{binding->settings.chain, next}));
-    all.push_back(reserves ? sql.fill("reserve_entries", arguments)
-                           : sql.fill("load_into_outbox", arguments));
-    all.push_back(sql.fill("drop_loaded_changes", arguments));
   }
+  append(all, queue_rows(sql, parents_first(tables)));
   all.push_back("commit");
   const auto names = join(tables, [](const auto* binding) { return binding->settings.local; });
   builder.out.set_up.push_back(
@@ -236,7 +273,7 @@ void plan_backfill(plan_builder& builder, const table_binding& binding,
   set_up_step step{step_kind::read_rows, {}, sql.script("begin")};
   if (binding.rules.may_store) {
     step.description = "put the values of " + name + "." + column.name + " into the outbox";
-    step.sql.push_back(sql.fill("backfill_column", arguments));
+    append(step.sql, sql.script("backfill_column", arguments));
   }
   append(step.sql, builder.change_table(name, table_events::backfill_queued{recorded}));
   append(step.sql, {sql.fill("note_last_backfilled", arguments), "commit"});
@@ -316,12 +353,14 @@ void set_versions(plan& planned, const std::string& account) {
       described += joined({field->name, column.name, column.type, rule.constant, rule.zone});
     binding.load_version = derived_name(described);
     (binding.receives ? loaded : all) += binding.load_version;
-    all += binding.contract->source.hex() + (binding.range ? "serial" : "");
+    all += binding.contract->source.hex() + (binding.range ? "serial" : "")
+           + (binding.rules.has_deferred_key ? "deferred" : "")
+           + (binding.table.hides_truncate ? "watched" : "");
     if (!binding.receives || !binding.settings.sends()) continue;
     for (const auto& column : binding.table.columns)
       all += column.name
              + std::to_string(column.is_nullable + 2 * column.is_unique
-                              + 4 * column.updates_itself);
+                              + 4 * column.updates_itself + 8 * column.is_always_numbered);
     all += joined(names_in(binding.table.deferred_constraints))
            + (binding.fires_triggers ? "triggers" : "");
   }
@@ -383,8 +422,9 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
   return std::move(planned);
 }
 
-std::vector<set_up_step> plan_removal(const dialect& sql, const sync_state& state,
-                                      const catalog_snapshot& catalog, bool with_mirrors) {
+std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
+                                      const sync_state& state, const catalog_snapshot& catalog,
+                                      bool with_mirrors) {
   std::vector<set_up_step> steps;
   if (!state.is_set_up()) return steps; // tables with our names can be the application's
   const auto drop = [&](const std::string& name, const std::string& sql_name) {
@@ -392,7 +432,16 @@ std::vector<set_up_step> plan_removal(const dialect& sql, const sync_state& stat
                      sql.script("drop_table", {{"table", sql_name}})});
   };
   for (const auto& name : state.tables_with(table_role::application))
-    steps.push_back(remove_triggers(sql, catalog, name));
+    steps.push_back(remove_triggers(file, sql, catalog, name));
+  for (const auto& [name, table] : state.tables)
+    if (table.is_created)
+      steps.push_back(
+          {step_kind::record, "leave " + name + ", which was created for the application", {}});
+  if (sql.traits.product == database::product::sqlite)
+    steps.push_back(
+        {step_kind::record,
+         "leave the file in WAL mode. To change that, run: pragma journal_mode = delete",
+         {}});
   for (const auto& name : state.tables_with(table_role::mirror)) {
     const auto& table = catalog.own_tables.at(name);
     if (!with_mirrors || table.columns.empty()) continue;

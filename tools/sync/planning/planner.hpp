@@ -39,10 +39,11 @@ struct plan_input {
 /// Errors: bad_config, if the database belongs to another mesh, or a name of ours is taken.
 result<plan> make_plan(const settings& file, const dialect& sql, const plan_input& input);
 
-/// Removes the triggers and the tables of the synchronisation itself. Empty before the set-up.
-/// `catalog`: with all tables of the state.
-std::vector<set_up_step> plan_removal(const dialect& sql, const sync_state& state,
-                                      const catalog_snapshot& catalog, bool with_mirrors);
+/// Removes the triggers and the tables of the synchronisation itself, and names what stays.
+/// Empty before the set-up. `catalog`: with all tables of the state.
+std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
+                                      const sync_state& state, const catalog_snapshot& catalog,
+                                      bool with_mirrors);
 
 /// Changes with everything of the account that decides its rights.
 std::string account_identity(const client::session& self);

@@ -60,6 +60,15 @@ private:
             account_name() + " may not read " + chain + "; see `tally account explain`"};
   }
 
+  bool has_deferred_key() const {
+    const auto is_in_key = std::bind_front(is_listed, key_columns(binding_));
+    const auto is_immediate_key = [&](const local_index& index) {
+      return index.is_unique && std::ranges::all_of(index.columns, is_in_key);
+    };
+    return !binding_.table.deferred_constraints.empty()
+           && std::ranges::none_of(binding_.table.all_indexes, is_immediate_key);
+  }
+
   /// What the machines must know about it.
   void set_rules() {
     const auto& declared = *binding_.declared;
@@ -72,7 +81,8 @@ private:
         .has_constraints = !declared.references.empty() || !declared.unique.empty(),
         .may_store = covered_in_part(declared.storers, actor),
         .is_keyless = binding_.settings.sends() && is_keyless(declared),
-        .retires = declared.retire.has_value()};
+        .retires = declared.retire.has_value(),
+        .has_deferred_key = has_deferred_key()};
     for (const auto number : declared.key)
       rules.key.push_back(declared.fields[number].name);
     for (const auto number : declared.counters)

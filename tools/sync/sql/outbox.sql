@@ -28,8 +28,8 @@ local_table, target, action, arguments, expect, transaction_id, is_split
 status between {status} and {status} order by status, number limit {count}
 
 -- name: entry_columns
-number, local_table, target, action, arguments, expect, transaction_id, operation_id, request, row_key, old_key,
-  decision, is_split, attempts, height, {created_ms} as created_ms
+number, local_table, target, action, {readable}(arguments) as arguments, {readable}(expect) as expect, transaction_id,
+  operation_id, request, row_key, old_key, decision, is_split, attempts, height, {created_ms} as created_ms
 
 -- name: newest_entry
 select max(number) from {tally_outbox}
@@ -101,7 +101,8 @@ update {tally_outbox} set {pending_again} where status = 'waiting'
 -- name: key_columns
 -- The rows are needed only until the sender has stored the keys.
 number, local_table, action, row_key, old_key,
-  case when row_key is null then arguments end as new_row, case when row_key is null then expect end as old_row
+  case when row_key is null then {readable}(arguments) end as new_row,
+  case when row_key is null then {readable}(expect) end as old_row
 
 -- name: captured_keys
 select {key_columns} from {tally_outbox} where ({condition}) and local_table is not null order by number
@@ -129,6 +130,9 @@ where local_table is not null and operation_id in {operations} and height betwee
 
 -- name: is_captured_since
 number > {last} and {is_captured_here}
+
+-- name: is_change_since
+number > {last} and local_table = {table_name} and (row_key is null or row_key = {key} or old_key = {key})
 
 -- name: knows_operation
 select 1 from {tally_outbox} where operation_id = {operation} and ({is_unsent} or height = {height}) limit 1

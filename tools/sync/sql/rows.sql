@@ -1,7 +1,10 @@
 -- What is done with the tables of the application, and with mirrors. {row} is a JSON object with the shared columns.
 
 -- name: read_rows
-select {row} as row_json from {table} tally_row
+select {readable}({row}) as row_json from {table} tally_row
+
+-- name: read_first_row
+{read_rows} limit 1
 
 -- name: lock_matching_rows
 {read_rows} where {condition} {lock_for_update}
@@ -73,6 +76,9 @@ for update
 -- name: lock_for_delete
 -- name: lock_parent
 -- name: overriding
+-- name: readable
+-- name: relax_conversions
+-- name: restore_conversions
 -- name: pass_key
 -- name: limit_idleness
 -- name: allow_idleness

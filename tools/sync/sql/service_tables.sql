@@ -12,7 +12,7 @@
   sending varchar(16), reserved_rows bigint, first_reserved bigint, last_reserved bigint,
   receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
   suspicion {long_text}, comparing {long_text}, skipped {long_text}, differences bigint, accepted {long_text},
-  compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32)){table_options};
+  compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32), witness {long_text}, witness_entry bigint){table_options};
 
 -- name: create_tally_columns
 -- One row for each column that is shared, or once was.
@@ -23,7 +23,7 @@
 
 -- name: create_tally_outbox
 {create_service_table} {tally_outbox} (
-  number {serial_key}, created_at {created_at},
+  number {outbox_key}, created_at {created_at},
   target varchar(200), action varchar(16), arguments {long_text}, expect {long_text}, transaction_id varchar(100),
   status varchar(16) not null default 'pending', reason varchar(64), detail {long_text}, height bigint,
   chain_row {long_text}, local_table varchar(128), operation_id varchar(32), request {long_text},
@@ -76,12 +76,16 @@ create index {index} on {table} ({columns})
 create table if not exists
 -- name: name_text
 {key_text}
+-- name: outbox_key
+{serial_key}
 -- name: table_options
 -- name: outbox_options
 -- name: serial_attribute
 -- name: prepare_database
 -- name: clean_up_database
+-- name: record_numbering
 -- name: create_schema
+-- name: take_table
 -- name: comment_on_table
 -- name: comment_on_column
 -- name: grant_for_triggers

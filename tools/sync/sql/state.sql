@@ -42,8 +42,10 @@ delete from {tally_outbox}
 where status = 'pending' and operation_id is null and local_table = {table_name} and target = {target}
 
 -- name: backfill_column
+{relax_conversions};
 insert into {tally_outbox} (local_table, target, action, arguments)
-select {table_name}, {target}, 'backfill', {row} from {table} tally_row where not ({column} is null)
+select {table_name}, {target}, 'backfill', {row} from {table} tally_row where not ({column} is null);
+{restore_conversions};
 
 -- name: note_last_backfilled
 update {tally_columns} set last_backfilled = (select coalesce(max(number), 0) from {tally_outbox})

@@ -9,6 +9,8 @@ drop trigger {trigger}
 -- name: lock_for_triggers
 -- No change may pass between the old triggers and the new ones.
 lock tables {table} write, tally_outbox write;
+-- A trigger keeps the mode in which it was created.
+{relax_conversions};
 drop trigger if exists tally_outbox_guard;
 -- R5.2: a temporary table can take the name of the outbox, but cannot have a trigger. So the capture first inserts a row
 -- that this trigger of the real outbox refuses, with an error of its own.
@@ -17,19 +19,17 @@ create trigger tally_outbox_guard before insert on tally_outbox for each row
 
 -- name: lock_for_removal
 lock tables {table} write
--- name: unlock_tables
+-- name: unlock_after_triggers
+{restore_conversions};
+unlock tables;
+-- name: unlock_after_removal
 unlock tables
-
--- name: create_truncate_guard
--- TRUNCATE fires no trigger. An empty table that refers to this one makes it fail.
-create table {guard} engine = InnoDB select {columns} from {table} where false;
-alter table {guard} add foreign key ({columns}) references {table} ({columns});
 
 -- name: capture_body
 capture: begin
   declare new_row, old_row longtext {exact_collation};
-  -- If a column is gone, the application goes on, and the outbox shows the loss.
-  declare exit handler for 1054 {insert_entry_without_rows};
+  -- If a column is gone, or the row is longer than max_allowed_packet, the application goes on, and the outbox shows the loss.
+  declare exit handler for 1054, 1301 {insert_entry_without_rows};
   -- insert_id would choose the number of the entry.
   if @@session.insert_id <> 0 then
     signal sqlstate '45000' set message_text = 'tally sync cannot capture with insert_id';
@@ -50,6 +50,14 @@ capture: begin
   end if;
   {release_staged}
 end
+
+-- name: is_too_long
+-- No operation can hold it, and its JSON could be longer than max_allowed_packet.
+length({value}) > 1048576
+
+-- name: lacks_unicode
+-- The server writes a question mark for such a character.
+char_length(replace(convert({value} using utf8mb4), '?', '')) <> char_length(replace({value}, '?', ''))
 
 -- name: insert_entry_without_rows
 insert into tally_outbox ({captured_columns}) values ({table_name}, {target}, {action}, null, null, null, 0)
@@ -94,7 +102,7 @@ if(@@in_transaction = 0, now(6), (select sum(variable_value) from information_sc
 
 -- name: staging_body
 begin
-  declare exit handler for 1054, 1146 {insert_entry_without_rows};
+  declare exit handler for 1054, 1146, 1301 {insert_entry_without_rows};
   set {last_staged} = null;
   if @@foreign_key_checks and ({cascades}) then
     {set_transaction}

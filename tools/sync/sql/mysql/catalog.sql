@@ -64,7 +64,6 @@ select ordinal_position as place, constraint_name as name, table_schema as child
   column_name as child_column, referenced_column_name as parent_column, database() as own_schema
 from information_schema.key_column_usage
 where referenced_table_name is not null and database() in (table_schema, referenced_table_schema)
-  and table_name not like '%use_delete_not_truncate'
 order by table_schema, table_name, constraint_name, ordinal_position
 
 -- name: foreign_keys_from_other_databases

@@ -34,6 +34,28 @@ set @tally_applying = 1, foreign_key_checks = 1
 -- name: skip_foreign_keys
 set foreign_key_checks = 0
 
+-- name: relax_conversions
+-- R8.2: in a strict mode, a character without a Unicode value would fail the statement that captures it.
+set @tally_mode = @@sql_mode, sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'
+-- name: restore_conversions
+set sql_mode = @tally_mode
+
+-- name: rows_to_load
+select {table_name}, {target}, 'load', 'loading', {row}, null from {table} tally_row
+
+-- name: load_in_one_statement
+-- R8.5: at REPEATABLE READ, this would lock the rows that it reads, and could deadlock with the application. At READ
+-- COMMITTED it locks none, but only one statement has one snapshot. So it also notes the changes that this snapshot has.
+{relax_conversions};
+insert into tally_outbox (local_table, target, action, status, arguments, height)
+  select local_table, target, 'load', 'covered', if(false, arguments, null), number from tally_outbox
+  where status = 'pending' and operation_id is null and (local_table, target) in ({targets})
+  union all {rows_of_tables};
+{restore_conversions};
+delete covered from tally_outbox note straight_join tally_outbox covered on covered.number = note.height
+  where note.status = 'covered';
+delete from tally_outbox where status = 'covered';
+
 -- name: lock_for_update
 for update nowait
 -- name: lock_for_delete

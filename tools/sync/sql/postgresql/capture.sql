@@ -8,11 +8,19 @@ create function {function} returns trigger language plpgsql
   security definer set search_path = {own_search_path} set row_security = off{output_settings} as {body};
 alter function {function} owner to {user};
 revoke all on function {function} from public;
-do {revoke_all};
 
--- name: function_privileges
-select 'function ' || oid::regprocedure as object, proacl as acl, proowner as owner from pg_proc
-  where oid = {function_literal}::regprocedure
+-- name: revoke_function
+-- Default privileges can have given it to others.
+declare
+  command text;
+begin
+  for command in
+    select distinct format('revoke all on function %s from %I', oid::regprocedure, {role_name})
+    from pg_proc, aclexplode(proacl) where oid = {function_literal}::regprocedure and grantee <> proowner
+  loop
+    execute command;
+  end loop;
+end
 
 -- name: allow_new_partitions
 -- Each new partition gets the triggers, which needs this right.

@@ -30,7 +30,8 @@ has_schema_privilege(relnamespace, 'usage') and has_table_privilege(r.oid, 'sele
 (select {oid}::oid union select relid::oid from pg_partition_tree({oid}::oid))
 
 -- name: user_schemas
-select pg_catalog.unnest(pg_catalog.current_schemas(false)) as schema_name, current_user as user_name
+select pg_catalog.unnest(pg_catalog.current_schemas(false)) as schema_name, current_user as user_name,
+  pg_catalog.current_setting('server_encoding') as encoding
 
 -- name: use_own_search_path
 set search_path = {own_search_path}
@@ -78,6 +79,7 @@ select distinct p.oid::regproc::text from (
 select attname as name, format_type(atttypid, atttypmod) as type, coalesce(b.typname, t.typname) as type_name,
   t.typcategory as category, coalesce(format_type(b.oid, t.typtypmod), format_type(atttypid, atttypmod)) as base_type,
   col_description(attrelid, attnum) as comment, attgenerated <> '' as is_generated, not attnotnull as is_nullable,
+  attidentity = 'a' as is_always_numbered,
   exists ({dependents} and classid = 'pg_rewrite'::regclass) as is_in_view,
   exists (select from pg_index where indrelid = attrelid and (indisunique or indisexclusion) and (attnum = any(indkey)
     or exists ({dependents} and classid = 'pg_class'::regclass and objid = indexrelid))) as is_unique,
@@ -100,6 +102,14 @@ from pg_attribute join pg_type t on t.oid = atttypid left join pg_type b on b.oi
 where attnum > 0 and not attisdropped and attrelid = {oid} order by attnum
 -- name: dependents
 select from pg_depend where refobjid = attrelid and refobjsubid = attnum
+
+-- name: find_sequence
+-- By its name in a default such as nextval('name'::text), which the catalog does not record as a dependency.
+select (select sql_name from {relations} r where r.oid = c.oid)
+from pg_class c join pg_namespace n on n.oid = relnamespace, parse_ident({name}, false) parts
+where relkind = 'S' and relname = parts[cardinality(parts)]
+  and nspname::text = any(case when cardinality(parts) = 1 then {schemas} else array[parts[cardinality(parts) - 1]] end)
+order by array_position({schemas}, nspname::text) limit 1
 
 -- name: describe_indexes
 -- One row for each part of each index.

@@ -35,6 +35,33 @@ set datestyle = 'ISO, YMD';
 set bytea_output = 'hex';
 set extra_float_digits = 3;
 
+-- name: create_readable_function
+-- In most encodings, some texts cannot be converted to UTF-8, and one of them would fail a whole query. This function lasts
+-- as long as the session. In a row as JSON, it marks such a column, so that only this row is refused.
+create function pg_temp.tally_readable(content text) returns text language plpgsql strict as $$
+  declare
+    member record;
+    members text[];
+  begin
+    perform convert_to(content, 'UTF8');
+    return content;
+  exception when character_not_in_repertoire or untranslatable_character then
+    begin
+      for member in select * from json_each_text(content::json) loop
+        begin
+          perform convert_to(member.value, 'UTF8');
+          members := members || array[member.key, member.value];
+        exception when character_not_in_repertoire or untranslatable_character then
+          members := members || array['tally_no_unicode:' || member.key, md5(member.value)];
+        end;
+      end loop;
+      perform convert_to(json_object(members)::text, 'UTF8');
+      return json_object(members);
+    exception when data_exception then
+      return 'not in UTF-8';
+    end;
+  end $$
+
 -- Transactions
 
 -- name: begin_snapshot
@@ -88,28 +115,6 @@ create schema if not exists {schema} authorization {user}
 -- An administrator may have created it.
 alter table {table} owner to {user}
 
--- name: make_private
-do {revoke_all}
-
--- name: table_privileges
--- Also of its sequence.
-select c.oid::regclass::text as object, relacl as acl, relowner as owner from pg_class c
-  where c.oid = {table_literal}::regclass or c.oid in (
-    select objid from pg_depend where deptype = 'i' and classid = 'pg_class'::regclass and refobjid = {table_literal}::regclass)
-
--- name: revoke_from_others
--- Takes away what others have got by default privileges.
-declare
-  command text;
-begin
-  for command in
-    select distinct format('revoke all on %s from %s', object, case grantee when 0 then 'public' else grantee::regrole::text end)
-    from ({privileges}) objects, aclexplode(acl) where grantee <> owner
-  loop
-    execute command;
-  end loop;
-end
-
 -- name: comment_on_table
 comment on table {table} is {comment}
 -- name: comment_on_column
@@ -142,7 +147,7 @@ from (
 -- name: reserve_entries
 update {tally_tables} set (reserved_rows, first_reserved, last_reserved) = (
   select count(*), min(number), max(number) from (
-    select nextval((select pg_get_serial_sequence({outbox_literal}, 'number')::regclass)) as number from {table}) reserved)
+    select {next_entry_number} as number from {table}) reserved)
 where local_table = {table_name}
 
 -- name: lock_for_load
@@ -156,7 +161,7 @@ select number from {tally_outbox} where number between {first} and {last}
 select 1 from {tally_outbox} where status in ('loading', 'waiting', 'refused', 'conflict') and local_table = {table_name} limit 1
 
 -- name: changes_since_reservation
-select expect, arguments from {tally_outbox}
+select {readable}(expect) as expect, {readable}(arguments) as arguments from {tally_outbox}
 where status = 'pending' and operation_id is null and decision is null and action not in ('load', 'backfill')
   and local_table = {table_name} and target = {target}
 order by number

@@ -1,0 +1,38 @@
+// R8.3: notices a TRUNCATE that fires no trigger and leaves no trace in the catalog. Each such
+// table has a witness: one of its rows. If that is gone without a delete, or is inserted again,
+// the table is compared with the chain. Errors are those of the database and the gateway. The
+// sender's thread.
+#pragma once
+
+#include "tools/sync/survey.hpp"
+
+namespace tallymesh::tally::sync {
+
+class truncate_watch {
+public:
+  /// The references must outlive it.
+  truncate_watch(const plan& planned, local_database& local, chain_view& chain,
+                 const sync_state& state);
+
+  /// For entries before they are sent, in their order.
+  result<void> see(std::span<const entry> entries);
+  /// Looks for each witness, and replaces those that are gone.
+  result<void> check();
+
+private:
+  struct watched_table {
+    const table_binding* binding = nullptr;
+    sync::witness witness;
+  };
+
+  result<void> check(watched_table& table);
+  result<bool> has_vanished(const watched_table& table);
+  result<void> choose(watched_table& table, witness row);
+
+  const plan& plan_;
+  local_database& local_;
+  chain_view& chain_;
+  std::map<const captured_table*, watched_table> tables_;
+};
+
+} // namespace tallymesh::tally::sync
