@@ -1,7 +1,10 @@
 #include "contracts/execution/engine.hpp"
 
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/transaction_host.hpp"
 #include "contracts/model/table_change.hpp"
+#include "contracts/rows/digests.hpp"
 
 #include <algorithm>
 #include <set>
@@ -157,6 +160,53 @@ result<void, refusal> replace_aliases(transaction& tx, const table& table, value
   return {};
 }
 
+/// Takes the members "sha256(FIELD)" out of a condition, and returns them by field.
+result<value_map, refusal> take_digests(transaction& tx, const table& table,
+                                        value_map& expected, const value_map& owners) {
+  value_map digests;
+  for (const auto& [name, content] : expected)
+    if (const auto field = digested_field(name)) digests.emplace_back(*field, content);
+  if (digests.empty()) return digests;
+  std::erase_if(expected,
+                [](const auto& member) { return digested_field(member.first).has_value(); });
+  std::ranges::sort(digests, {}, &value_map::value_type::first);
+  TALLYMESH_CHECK(replace_aliases(tx, table, digests));
+  TALLYMESH_CHECK(check_may_see(tx, table, digests, owners));
+  for (const auto& [name, content] : digests) {
+    const auto* declared = table.find_field(name);
+    if (declared == nullptr) return refuse(outcome::unknown_field, name);
+    if (!has_digest(*declared) || content.as<std::string>() == nullptr)
+      return refuse(outcome::wrong_type, name);
+  }
+  return digests;
+}
+
+result<void, refusal> check_digests(transaction& tx, const value_map& row,
+                                    const value_map& digests) {
+  constexpr std::uint64_t copies_per_sha256 = 4; // what hashing a byte costs
+  for (const auto& [name, expected] : digests) {
+    const auto* stored = find(row, name);
+    const auto content = stored != nullptr ? digested_bytes(*stored) : std::nullopt;
+    if (!content) return refuse(outcome::conflict, name);
+    TALLYMESH_CHECK(tx.charge(copies_per_sha256 * prices.byte * (64 + content->size())));
+    if (plain_sha256(*content).hex() != *expected.as<std::string>())
+      return refuse(outcome::conflict, name);
+  }
+  return {};
+}
+
+/// It needs no right to read: erasures are public, and any store shows whether its row exists.
+result<void, refusal> check_not_erased(transaction& tx, const table& table, const bytes& key) {
+  TALLYMESH_TRY(const auto present, tx.held(table, key));
+  if (present.row) return {};
+  TALLYMESH_TRY(const auto erasure,
+                tx.get(erased_rows_table, {erased_row_id(table.full_name, key)}));
+  if (erasure
+      && std::cmp_greater_equal(number_in(*erasure, "height"), present.last_change.height))
+    return refuse(outcome::conflict, table.name);
+  return {};
+}
+
 /// `key`: a row or the values of a key.
 template <class Key>
 result<void, refusal> check_expected(transaction& tx, const table& table, bytes_view expect,
@@ -164,10 +214,15 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   value_map no_fields;
   TALLYMESH_TRY(auto expected, decode_argument(expect, "expect"));
   const auto* word = expected.as<std::string>();
+  if (word != nullptr && *word == "not_erased") {
+    TALLYMESH_TRY(const auto encoded, key_of(table, key));
+    return check_not_erased(tx, table, encoded);
+  }
   auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
   if (fields == nullptr
       || (word != nullptr && *word != "absent" && *word != "present" && *word != "new"))
     return refuse(outcome::malformed_arguments, "expect");
+  TALLYMESH_TRY(const auto digests, take_digests(tx, table, *fields, owners));
   TALLYMESH_CHECK(replace_aliases(tx, table, *fields));
   TALLYMESH_CHECK(check_may_see(tx, table, *fields, owners));
   TALLYMESH_TRY(const auto values, convert_expected(table, *fields));
@@ -179,12 +234,12 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
     return refuse(outcome::retired, table.name);
   if (present.row.has_value() != must_exist || is_reused)
     return refuse(outcome::conflict, table.name);
-  if (values.empty()) return {};
+  if (values.empty() && digests.empty()) return {};
   TALLYMESH_TRY(const auto row, tx.decoded(*present.row));
   for (const auto& [name, each] : values)
     if (const auto* stored = find(row, name); stored ? *stored != each : !each.is_null())
       return refuse(outcome::conflict, name);
-  return {};
+  return check_digests(tx, row, digests);
 }
 
 /// Puts the sums of the stored values and those of `add` into `row`.

@@ -2,6 +2,7 @@
 
 #include "contracts/encryption/arguments.hpp"
 #include "contracts/lua/loading/explain_access.hpp"
+#include "contracts/rows/digests.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/json_keys.hpp"
 #include "messages/encoding/encoding.hpp"
@@ -232,6 +233,38 @@ result<void> typed_fields(const contracts::table& table, const json::object& fie
   return {};
 }
 
+bool is_condition_word(const json::value& given) {
+  return given == "absent" || given == "present" || given == "new" || given == "not_erased";
+}
+
+/// Old values, and digests of old values.
+result<void> typed_expectations(const contracts::table& table, const json::object& given,
+                                value_map& out) {
+  const auto is_digest = [](const auto& member) {
+    return contracts::digested_field(member.key()).has_value();
+  };
+  if (std::ranges::none_of(given, is_digest)) return typed_fields(table, given, false, out);
+  json::object values;
+  for (const auto& member : given)
+    if (!is_digest(member)) values.insert(member);
+  TALLYMESH_CHECK(typed_fields(table, values, false, out));
+  for (const auto& member : given) {
+    if (!is_digest(member)) continue;
+    TALLYMESH_TRY(const auto* field,
+                  written_field(table, *contracts::digested_field(member.key())));
+    const auto* hex = member.value().if_string();
+    if (!has_digest(*field) || hex == nullptr || hex->size() != 64
+        || hex->find_first_not_of("0123456789abcdef") != hex->npos)
+      return make_refusal(
+          outcome::wrong_type,
+          "sha256(" + field->name
+              + ") must be 64 lower-case hexadecimal digits, for a field of the "
+                "type text, bytes or json that is not encrypted");
+    put(out, std::string(member.key()), std::string(*hex));
+  }
+  return {};
+}
+
 result<void> typed_members(const std::vector<contracts::field>& members,
                            const std::string& owner, const json::object& given,
                            bool blank_is_missing, value_map& out);
@@ -440,20 +473,20 @@ private:
   /// An empty text stays a text, because it must be equal to what is stored.
   result<value> typed_condition(const json::value* expect, const value_map& row) const {
     if (expect == nullptr || expect->is_null()) return value();
-    TALLYMESH_CHECK(check_right(table_->readers, "use expect, which needs the right to read",
-                                table_->name, &row));
-    if (const auto* word = expect->if_string();
-        word && (*word == "absent" || *word == "present" || *word == "new"))
-      return value(std::string(*word));
+    if (*expect != "not_erased")
+      TALLYMESH_CHECK(check_right(table_->readers, "use expect, which needs the right to read",
+                                  table_->name, &row));
+    if (is_condition_word(*expect)) return value(std::string(expect->get_string()));
     if (!expect->is_object())
       return make_refusal(
           outcome::malformed_arguments,
-          R"("expect" must be an object with old values, "absent", "present" or "new")");
+          R"("expect" must be an object with old values, "absent", "present", "new" or "not_erased")");
     value_map values;
-    if (const auto typed = typed_fields(*table_, expect->get_object(), false, values); !typed)
+    if (const auto typed = typed_expectations(*table_, expect->get_object(), values); !typed)
       return within("expect", typed.error());
     for (const auto& [number, readers] : table_->hidden)
-      if (const auto& name = table_->fields[number].name; find(values, name) != nullptr)
+      if (const auto& name = table_->fields[number].name;
+          find(values, name) != nullptr || find(values, "sha256(" + name + ")") != nullptr)
         TALLYMESH_CHECK(check_right(readers, "expect a value of the hidden field",
                                     table_->name + "." + name, &row));
     return value(std::move(values));
@@ -523,12 +556,11 @@ private:
     if (!rows || rows->empty() || rows->size() > max_set_rows)
       return make_refusal(outcome::malformed_arguments,
                           "a set must be an array of 1 to 1000 rows or keys");
-    if (expect_ && !expect_->is_null() && *expect_ != "absent" && *expect_ != "present"
-        && *expect_ != "new"
+    if (expect_ && !expect_->is_null() && !is_condition_word(*expect_)
         && !(expect_->is_array() && expect_->get_array().size() == rows->size()))
       return make_refusal(
           outcome::malformed_arguments,
-          R"("expect" must be "absent", "present", "new", or an array with a condition for each row)");
+          R"("expect" must be "absent", "present", "new", "not_erased", or an array with a condition for each row)");
     TALLYMESH_TRY(const bool is_atomic, read_flag("atomic", true));
     TALLYMESH_CHECK(read_flag("independent", !is_atomic));
     TALLYMESH_CHECK(read_columns(fields));

@@ -368,6 +368,43 @@ BOOST_AUTO_TEST_CASE(adding_and_expecting_need_the_right_to_see_the_field_under_
   }
 }
 
+BOOST_AUTO_TEST_CASE(a_digest_stands_for_an_old_value_and_needs_the_same_right) {
+  install(shop(1, "n = int64, memo = optional(text{max=9})", "hide = { memo = {'hq'} }"));
+  const auto replace = [&](const char* name, std::string_view old) {
+    return perform("store", {{"expect", make_row({{name, plain_sha256(as_bytes(old)).hex()}})},
+                             {"row", make_row({{"id", 1L}, {"memo", "new"}})}});
+  };
+  store({{"id", 1L}, {"n", 0L}});
+  BOOST_TEST(replace("sha256(memo)", "") == "conflict memo"); // it has no value
+  store({{"id", 1L}, {"memo", "old"}});
+
+  BOOST_TEST(replace("sha256(memo)", "other") == "conflict memo");
+  BOOST_TEST(replace("sha256(n)", "0") == "wrong_type n");
+  BOOST_TEST(replace("sha256(memo)", "old") == "done");
+  node = "coop";
+  BOOST_TEST(replace("sha256(memo)", "new") == "forbidden memo");
+}
+
+BOOST_AUTO_TEST_CASE(a_store_can_refuse_to_bring_an_erased_row_back_without_the_right_to_read) {
+  install(shop(1, "n = int64"));
+  const auto overwrite = [&](std::int64_t n) {
+    node = "east";
+    const auto done =
+        perform("store", {{"expect", "not_erased"}, {"row", make_row({{"id", 1L}, {"n", n}})}});
+    node = "hq";
+    return done;
+  };
+  BOOST_TEST(overwrite(1) == "done");
+  BOOST_TEST(perform("delete", {{"key", value_list{1L}}}) == "done");
+  BOOST_TEST(overwrite(2) == "done");
+
+  BOOST_TEST(perform("erase", {{"key", value_list{1L}}, {"reason", "asked"}}) == "done");
+  BOOST_TEST(overwrite(3) == "conflict items");
+
+  store({{"id", 1L}, {"n", 4L}});
+  BOOST_TEST(overwrite(5) == "done");
+}
+
 BOOST_AUTO_TEST_CASE(a_renamed_field_keeps_its_values_and_its_alias_until_that_is_removed) {
   const std::string renamed = "index = { {'pay'} }, renamed = { wage = 'pay' }";
   install(shop(1, "wage = int64", "index = { {'wage'} }"));

@@ -34,7 +34,7 @@ def _listed(key: Any) -> list[Any]:
 class Operation:
     """A change. However often it is submitted within 35 days, it is executed once, because it keeps its `id`.
 
-    `table` is "contract.table". A key is one value, or a tuple. `expect` is "absent", "present", "new", or a
+    `table` is "contract.table". A key is one value, or a tuple. `expect` is a word such as "absent", or a
     mapping with old values. Pass an `id` only to repeat an operation, for example after a restart.
     """
 
@@ -134,8 +134,8 @@ class Table:
             return [self.condition(each) for each in given]
         if isinstance(given, Mapping):
             return canonical_fields(self.fields, given, self.name)
-        if given not in (None, "absent", "present", "new"):
-            raise InvalidValueError("malformed_arguments", 'expect must be "absent", "present", "new" or old values')
+        if given not in (None, "absent", "present", "new", "not_erased"):
+            raise InvalidValueError("malformed_arguments", 'expect must be a word such as "absent", or old values')
         return given
 
 

@@ -84,7 +84,7 @@ public final class Operation {
     return new Operation(contract, action, more, chosenId);
   }
 
-  /** A new operation with the condition "absent", "present" or "new". */
+  /** A new operation with the condition "absent", "present", "new" or "not_erased". */
   public Operation expecting(String state) { return with("expect", state); }
 
   /** A new operation that needs these old values. */

@@ -82,8 +82,8 @@ final class Request {
 
   private Object condition(Schema.Table table, Object given) {
     if (given instanceof Map) return fields(table, given);
-    if (Arrays.asList(null, "absent", "present", "new").contains(given)) return given;
-    if (!(given instanceof List)) throw new InvalidValueException("malformed_arguments", "expect must be \"absent\", \"present\", \"new\" or old values");
+    if (Arrays.asList(null, "absent", "present", "new", "not_erased").contains(given)) return given;
+    if (!(given instanceof List)) throw new InvalidValueException("malformed_arguments", "expect must be \"absent\", \"present\", \"new\", \"not_erased\" or old values");
     List<Object> conditions = new ArrayList<>(Json.list(given));
     conditions.replaceAll(each -> condition(table, each));
     return conditions;
