@@ -88,14 +88,14 @@ a_table_is_captured() {
 
   db "begin; update orders set note = 'lost' where id = '1'; update orders set amount = 1000 where id = '2'; commit"
   once 1
-  db "update orders set note = 'later' where id = '1'"
+  db "update orders set amount = 4 where id = '1'"
   db "update orders set note = 'free' where id = '3'"
   once 1
   out_satisfies '.refused == 2 and .waiting == 1' '.entries | map(.detail | test("too_much")) == [true]'
   chain_has orders 'map(.note)[:3] == [null, "y", "free"]'
   on 0 discard "$(first_stuck)" --only
   once 1 # the amount that was given up is a difference
-  chain_has orders 'map(.note)[:3] == ["later", "y", "free"]'
+  chain_has orders 'map(.note)[:3] == ["lost", "y", "free"] and .[0].amount == "4.00"'
 
   if is sqlite; then db "insert or replace into orders values ('3', 2, 'replaced', 0)"; else db "update orders set note = 'replaced' where id = '3'"; fi
   once 1

@@ -338,3 +338,91 @@ a_new_number_in_an_identity_column_arrives() {
   sends_nothing
   db_gives 'select quantity, cost from items' '5|7'
 }
+
+# --- What holds up what
+
+scenario a_refused_transaction_does_not_hold_up_what_overwrites_its_fields
+a_refused_transaction_does_not_hold_up_what_overwrites_its_fields() {
+  create_orders
+  create_items
+  fill_items 2
+  init 0 --both-ways orders=trade.orders --both-ways items=trade.items
+  once
+  db "begin; insert into orders (id, amount) values ('large', 1000); update items set quantity = 2; commit"
+  once 1
+  db "begin; insert into orders (id, amount) values ('small', 1); update items set quantity = 3 where id = 1; commit"
+  db "update items set name = 'depends' where id = 2" # another field, so it needs the quantity first
+  once 1
+  out_satisfies '.superseded == 1 and .waiting == 1'
+  chain_gives 'select id from trade.orders' small
+  chain_gives 'select name, quantity from trade.items order by id' 'item|3' 'item|1'
+  on 1 status
+  out_has 'superseded:'
+  on 0 discard "$(first_stuck)" --only
+  db "delete from orders where id = 'large'"
+  once
+  both_give 'select name, quantity from items order by id' 'item|3' 'depends|2'
+}
+
+scenario a_long_text_can_be_edited
+a_long_text_can_be_edited() {
+  db "create table pages (id int primary key, body $(is mariadb && echo mediumtext || echo text));
+    insert into pages values (1, $(is sqlite && echo 'hex(zeroblob(80000))' || echo "repeat('0', 160000)"))"
+  init 0 --both-ways pages=trade.pages
+  once
+  db "update pages set body = replace(body, '0', '1')"
+  once
+  chain_gives 'select length(body), substr(body, 1, 1) from trade.pages' '160000|1'
+  db "update pages set body = replace(body, '1', '2')"
+  put pages '{"id":1,"body":"theirs"}'
+  once 1
+  out_satisfies '.conflicts == 1'
+}
+
+scenario a_counter_adds_on_its_first_insert_and_on_replace
+a_counter_adds_on_its_first_insert_and_on_replace() {
+  local id=0 rule
+  db 'create table visits (id int primary key, n int not null)'
+  init 0 --both-ways visits=trade.visits
+  once
+  for rule in wait local; do
+    set_in_file on_conflict "\"$rule\""
+    put visits "{\"id\":$((++id)),\"n\":5}"
+    db "insert into visits values ($id, 5)"
+    once
+    both_give "select n from visits where id = $id" 10
+  done
+  put visits '{"id":1,"n":17}'
+  if is postgresql; then db 'delete from visits where id = 1; insert into visits values (1, 11)'; else db 'replace into visits values (1, 11)'; fi
+  once
+  both_give 'select n from visits where id = 1' 18
+}
+
+scenario a_row_that_is_loaded_again_does_not_add_its_sum mariadb
+a_row_that_is_loaded_again_does_not_add_its_sum() {
+  db 'create table visits (id int primary key, n int not null)'
+  init 0 --both-ways visits=trade.visits
+  put visits '{"id":1,"n":5}'
+  once
+  db 'truncate visits; insert into visits values (1, 5)'
+  once
+  both_give 'select n from visits' 5
+}
+
+scenario a_change_is_superseded_only_by_one_that_succeeds postgresql mariadb
+a_change_is_superseded_only_by_one_that_succeeds() {
+  create_orders
+  create_items
+  fill_items 1
+  init 0 --both-ways orders=trade.orders --both-ways items=trade.items
+  once
+  for quantity in 2 3; do
+    db "begin; insert into orders (id, amount) values ('large$quantity', 1000); update items set quantity = $quantity; commit"
+    once 1
+  done
+  out_satisfies '.superseded == 0'
+  on 0 discard "$(db "select max(number) from tally_outbox where local_table = 'orders'")" --yes
+  on 0 discard "$(first_stuck)" --only
+  once 1 # the orders are differences
+  both_give 'select quantity from items' 2
+}

@@ -35,6 +35,8 @@ return {
       fee = optional(decimal{scale=2}), state = optional(one_of{"open", "closed"}) } },
     people = open{ key = { "id" }, fields = { id = id, phone = text{max=20}, age = int64 }, read = { role("clerk", "level1"), "admin@hq" } },
     counters = open{ key = { "id" }, fields = { id = int64, n = int64 } },
+    visits = open{ key = { "id" }, fields = { id = int64, n = int64 }, counters = { "n" } },
+    pages = open{ key = { "id" }, fields = { id = int64, body = text{max=200000} } },
     marks = open{ key = { "id" }, fields = { id = text{max=32}, counter = int64 } },
     items = items(),
     parts = items(),

@@ -42,6 +42,18 @@ changes_keep_their_order_when_a_dump_moves_to_another_server() {
   db_gives "select count(*) from tally_outbox where action = 'insert'" 0
 }
 
+# As after a restore on a server that was itself restored from an older image.
+scenario changes_keep_their_order_when_the_log_has_become_shorter postgresql
+changes_keep_their_order_when_the_log_has_become_shorter() {
+  create_items
+  share_items 1
+  db 'update items set quantity = 2'
+  db "insert into tally_outbox (number, status) values (1::bigint << 43, 'done')"
+  once
+  db 'update items set quantity = 3'
+  db_gives 'select action from tally_outbox order by number desc limit 1' update
+}
+
 dump_as() { "$postgres_bin/pg_dump" -h "$scratch/pg" -U "$1" erp > /dev/null; }
 
 scenario a_role_that_reads_all_tables_can_still_make_a_backup postgresql
@@ -61,6 +73,21 @@ a_role_that_reads_all_tables_can_still_make_a_backup() {
   lines '[[table]]' 'chain = "trade.parts"' 'local = "parts"' 'direction = "capture"' 'columns = ["id"]' >> sync.toml
   once
   db_user=backup expect 1 db 'select * from tally_outbox'
+}
+
+scenario the_outbox_shows_no_role_more_than_the_tables_do postgresql
+the_outbox_shows_no_role_more_than_the_tables_do() {
+  new_users tenant backup monitor
+  create_items
+  db 'alter table items enable row level security; grant select on items to tenant, backup'
+  as_administrator db 'alter role backup bypassrls'
+  share_items 1
+  db_user=tenant expect 1 db 'select * from tally_outbox'
+  db_user=backup expect 0 db 'select * from tally_outbox'
+  db 'revoke select on items from backup; grant select on tally_outbox to monitor'
+  once
+  db_user=backup expect 1 db 'select * from tally_outbox'
+  db_user=monitor expect 0 db 'select * from tally_outbox'
 }
 
 scenario upgrade_scripts_succeed mariadb
@@ -91,6 +118,11 @@ a_truncate_is_reported() {
   once
   db 'truncate items; insert into items values (7, 7, 10, 0)' # as it is on the chain
   is_reported_until_repaired
+  db 'insert into items values (8, 8, 0, 0)'
+  once
+  db 'delete from items where id = 7; truncate items; insert into items values (9, 9, 0, 0)'
+  is_reported_until_repaired
+
 }
 
 scenario a_character_without_unicode_stops_only_its_row postgresql mariadb

@@ -111,12 +111,41 @@ void world::check_order(database& db, const entry& change) {
 void world::check_counters(database& db, const unit& entries, const records& before) {
   std::map<row_id, int> added;
   std::set<row_id> replaced;
+  const bool moves = std::ranges::any_of(
+      entries, [](const entry* change) { return !change->old_key.empty(); });
   for (const auto* change : entries) {
     const auto& write = db.data.outbox.at(change->number).write;
     received_.insert(write.serial);
     added[write.to] += write.added();
     if (is_ledger_) totals_[write.to] += write.added();
-    if (write.from != write.to || !write.before->cells[stock])
+    // R7.9: an insert adds to a row that only others have had, and never to one with its own
+    // sum.
+    if (change->action == entry_action::insert && before.contains(write.to)
+        && !replaced.contains(write.to) && write.after->cells[stock] && !moves) {
+      const auto& history = chain_.history[write.to];
+      auto created =
+          std::ranges::find_if(history.rbegin(), history.rend(), [&](const version& old) {
+            return !old.before && old.operation != change->operation;
+          });
+      const bool has_own_sum =
+          std::any_of(history.rbegin(), created + 1, [&](const version& old) {
+            return old.operation != change->operation
+                   && created_ms_of(old.operation, db.options.instance);
+          });
+      const bool adds = !change->steps.front().add.empty();
+      const bool is_raced = created->height > prepared_at_.at(change->operation);
+      require(is_raced
+                  || (adds ? !has_own_sum
+                           : has_own_sum || created->height <= db.data.cursor
+                                 || overwriting_.contains(write.serial)),
+              "R7.9", db, write.to, "has an insert that doubles or replaces additions");
+      if (adds) note(db.name, "inserts into counter of", write.to);
+      if (adds)
+        added[write.to] += write.after->cells[stock];
+      else
+        replaced.insert(write.to);
+
+    } else if (write.from != write.to || !write.before->cells[stock])
       replaced.insert({write.from, write.to});
   }
   for (const auto& [row, sum] : added) {
@@ -189,12 +218,10 @@ void world::check_executed(database& db, const unit& entries, const records& bef
   for (const auto& [serial, path] : paths) {
     const auto [from, to] = path;
     if (!chain_.rows.contains(to)) continue;
-    const auto erased_at = chain_.erased_at[to];
+
     const auto* last = chain_.version_at(to, chain_.height - 1);
-    if (last != nullptr && last->is_erasure && !created.contains(to)) {
-      require(erased_at > prepared_at, "R4.2", db, to, "is sent again after its erasure");
-      note(db.name, "overwrite overtakes erasure", to);
-    }
+    require(last == nullptr || !last->is_erasure || created.contains(to), "R4.2", db, to,
+            "is sent again after its erasure");
     const auto is_newer_row = [&](const version& change) {
       return !change.before && change.height > prepared_at && change.height < chain_.height;
     };
@@ -251,7 +278,13 @@ void world::check_row(database& db, row_id row, const record& old) {
 
   if (!now || now->serial != old.serial) {
     note(db.name, is_erased ? "erases row" : "deletes row", row);
+    require(!is_erased || has_copy([&](auto& copy) { return copy == old; })
+                || facts.has_erasure_event || facts.is_repaired
+                || old.serial != facts.inserted_serial
+                || facts.inserted_at_height < chain_.erased_at[row],
+            "R1.5", db, row, "is removed by a catch-up for an older erasure");
     if (is_erased) return;
+
     const bool is_deleted = is_news([](auto& change) { return !change.after; });
     require(
         !now

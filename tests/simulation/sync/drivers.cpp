@@ -150,6 +150,23 @@ sending::window_read world::read(database& db, const sending::read_window& reque
   return window;
 }
 
+static chain_row::origin origin_of_counters(const database& db,
+                                            const std::vector<version>& history) {
+  using enum chain_row::origin;
+  auto change = history.rbegin();
+  for (;; ++change) {
+    if (created_ms_of(change->operation, db.options.instance)) return also_here;
+    if (!change->before) break;
+  }
+  const auto is_held_insert = [&](const auto& held) {
+    return id_of(held.second.key) == change->row && held.second.fields.contains("id");
+  };
+  return !db.receives(change->row) || change->height > db.data.cursor
+                 || std::ranges::any_of(db.data.inbox, is_held_insert)
+             ? only_others
+             : also_here;
+}
+
 sending::chain_inspected world::inspect(database& db, const sending::inspect_chain& request) {
   using enum sending::store_effect;
   sending::chain_inspected answer{.height = chain_.height};
@@ -168,6 +185,9 @@ sending::chain_inspected world::inspect(database& db, const sending::inspect_cha
     answer.rows[key] = db.sees(id_of(key))
                            ? chain_.fetch(id_of(key), chain_.height, fields, true)
                            : chain_row();
+  for (const auto& key : request.counted)
+    if (answer.rows.at(key).state == presence::present)
+      answer.rows.at(key).counted = origin_of_counters(db, chain_.history[id_of(key)]);
   return answer;
 }
 
@@ -266,6 +286,15 @@ void world::step_applier(database& db) {
           && chain_.version_at(row, db.batch.height)->height
                  <= db.data.rights_changed_at.value_or(db.data.cursor))
         found.state = presence::unknown;
+      const auto is_discarded_insert = [&](const auto& stored) {
+        const auto& change = stored.second;
+        return change.status == entry_status::discarded && change.write.to == row
+               && change.write.from != row && change.stored.action != entry_action::load
+               && change.captured_at >= chain_.erased_at[row];
+      };
+      if (found.state == presence::erased
+          && std::ranges::any_of(db.data.outbox, is_discarded_insert))
+        fetched.inserted_again.insert(asked.key);
     }
     answer(std::move(fetched));
   };
@@ -298,6 +327,11 @@ static row_change change_of(const database& db, const version& event, bool is_er
     if (!is_erased) change.before.emplace_back(name, old);
   }
   if (event.after) change.values = after;
+  change.is_new |= std::ranges::any_of(db.data.outbox, [&](auto& row) {
+    const auto& own = row.second.stored;
+    return own.operation == event.operation && own.action == entry_action::insert
+           && own.key == change.key;
+  });
   return change;
 }
 
@@ -410,8 +444,10 @@ void world::commit(database& db, const applying::commit& request) {
   data.undo.insert(db.applying.undo.begin(), db.applying.undo.end());
   for (const auto& key : request.erased)
     data.undo.erase(id_of(key));
-  for (const auto& event : db.batch.events)
+  for (const auto& event : db.batch.events) {
     if (event.is_erasure) data.to_purge.insert(event.row);
+    data.facts[event.row].has_erasure_event |= event.height <= chain_.erased_at[event.row];
+  }
   for (const auto number : request.resolved)
     data.inbox.erase(number);
   for (const auto& change : request.held) {

@@ -48,9 +48,10 @@ static sending::receipt::outcome execute_step(const step& change, records& rows,
   using enum sending::receipt::outcome;
   const auto row = row_of(change);
   const auto old = lookup(rows, row);
-  if (!change.expect.is_null()) {
+  if (!change.expect.is_null() && change.expect != value("not_erased")) {
     if (hides && is_restricted(row)) return refused;
-    if (old.has_value() == (change.expect == value("absent"))) return conflict;
+    if (old.has_value() == (change.expect == value("absent") || change.expect == value("new")))
+      return conflict;
     const auto* expected = change.expect.as<value_map>();
     if (expected != nullptr && with_fields(*old, *expected) != *old) return conflict;
   }
@@ -68,6 +69,13 @@ static sending::receipt::outcome execute_step(const step& change, records& rows,
   return done;
 }
 
+bool chain_model::allows(const step& change, const records& now) {
+  const auto row = row_of(change);
+  if (now.contains(row) || history[row].empty()) return true;
+  return change.expect != value("new")
+         && (change.expect != value("not_erased") || !history[row].back().is_erasure);
+}
+
 sending::receipt chain_model::execute(const std::string& id, const std::vector<step>& steps,
                                       bool hides) {
   using enum sending::receipt::outcome;
@@ -78,7 +86,9 @@ sending::receipt chain_model::execute(const std::string& id, const std::vector<s
   for (std::size_t i = 0; i < steps.size(); ++i) {
     const auto row = row_of(steps[i]);
     const auto old = lookup(changed, row);
-    if (const auto result = execute_step(steps[i], changed, has_references, hides);
+    if (const auto result = allows(steps[i], changed)
+                                ? execute_step(steps[i], changed, has_references, hides)
+                                : conflict;
         result != done)
       return answer = {.result = result, .height = height, .step = i + 1};
     if (const auto now = lookup(changed, row); now != old)

@@ -83,6 +83,8 @@ struct chain_model {
   bool has_references = false, has_cost = false;
 
   sending::receipt execute(const std::string& id, const std::vector<step>& steps, bool hides);
+  /// Conditions that depend on the history of the row.
+  bool allows(const step& change, const records& now);
   void erase(row_id row);
   bool had(row_id row, const record& content, column_set columns);
   const version* version_at(row_id row, std::uint64_t at);
@@ -118,6 +120,7 @@ struct outbox_row {
   local_write write;
   entry_status status = entry_status::pending;
   std::uint64_t last_dependent = 0; ///< if the sender has discarded it
+  std::uint64_t captured_at = 0;    ///< the height of the chain
   bool is_stuck() const {
     return status >= entry_status::waiting && status <= entry_status::conflict;
   }
@@ -129,9 +132,11 @@ struct row_facts {
   std::uint64_t settled = 0; ///< changes of the chain up to here justify no more writes
   column_set given_up;       ///< by a person, or by on_conflict = "chain"
   bool is_repaired = false, may_catch_up = false, may_delete = false, may_cascade = false;
-  bool is_excused = false;       ///< a person or an uncaptured write has made it differ
-  int inserted_serial = 0;       ///< of the last row that an application has put here
-  std::uint64_t inserted_at = 0; ///< the cursor at that time
+  bool is_excused = false;              ///< a person or an uncaptured write has made it differ
+  int inserted_serial = 0;              ///< of the last row that an application has put here
+  std::uint64_t inserted_at = 0;        ///< the cursor at that time
+  std::uint64_t inserted_at_height = 0; ///< of the chain; 0 if it had another key before
+  bool has_erasure_event = false;       ///< since then, or still in the inbox
 };
 
 /// What is committed in a database. A backup has all of it.

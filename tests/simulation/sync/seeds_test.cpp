@@ -32,6 +32,7 @@ constexpr const char* required_situations[] = {"adds a field",
                                                "holds referenced",
                                                "holds rejected",
                                                "holds waiting",
+                                               "inserts into counter of",
                                                "is restored",
                                                "loading",
                                                "merges a load from entry",
@@ -86,6 +87,11 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
 BOOST_AUTO_TEST_CASE(a_purged_move_does_not_count_as_sent) {
   counters reached;
   BOOST_TEST(run_seed(6276, reached) == "");
+}
+
+BOOST_AUTO_TEST_CASE(a_retried_transaction_does_not_wait_for_one_that_waits_for_it) {
+  counters reached;
+  BOOST_TEST(run_seed(6400, reached) == "");
 }
 
 BOOST_AUTO_TEST_CASE(a_seed_decides_the_whole_run) {

@@ -198,6 +198,8 @@ void world::settle() {
 
 record world::new_record(row_id row) {
   record content{.serial = ++serial_};
+  if (chance(15))
+    return {{10, 0, 0, 0, 0, 100 * new_value()}, content.serial}; // as an upsert of a counter
   for (const auto field : {amount, code, cost, extra})
     content.cells[field] = field == amount || chance(70) ? new_value() : 0;
   if (chance(90)) content.cells[stock] = 100 * new_value();
@@ -337,12 +339,14 @@ void world::application_commits(database& db, transaction& session) {
   commit_rows(ended, db.data.rows, db.data.notes);
   for (const auto& row : ended.entries) {
     const auto& [serial, from, to, before, after, parent_entry] = row.write;
-    db.data.outbox[row.stored.number] = row;
+    (db.data.outbox[row.stored.number] = row).captured_at = chain_.height;
     note(db.name, "application commits", name_of(row.stored.action), "entry", row.stored.number,
          "of", row.stored.transaction + ":", from, before, "->", to, after);
     if (!after || from == to) continue;
     db.data.facts[to].inserted_serial = after->serial;
     db.data.facts[to].inserted_at = db.data.cursor;
+    db.data.facts[to].inserted_at_height = before ? 0 : chain_.height;
+    db.data.facts[to].has_erasure_event &= db.has_in_inbox(to);
   }
 }
 
@@ -393,6 +397,7 @@ void world::decide_entries(database& db, bool discards_all) {
     change.operation.clear();
     change.decision = choice;
     if (choice != decision::discard) change.height = 0;
+    db.release_waiting();
   }
 }
 

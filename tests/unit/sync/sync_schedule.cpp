@@ -117,7 +117,7 @@ BOOST_AUTO_TEST_CASE(a_load_is_halved_if_too_large_and_goes_row_by_row_if_refuse
     const auto effects =
         machine.handle(chain_inspected{std::vector(4, store_effect::created), {}});
     const auto& sent = std::get<submit>(effects.back()).operations;
-    BOOST_TEST(sent.at(0).entries.at(0)->steps.at(0).expect.to_text() == "absent");
+    BOOST_TEST(sent.at(0).entries.at(0)->steps.at(0).expect.to_text() == "new");
     machine.handle(receipts_received{std::vector(sent.size(), receipt{result})});
     return sent.size();
   };

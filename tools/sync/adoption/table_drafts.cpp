@@ -311,7 +311,7 @@ result<std::optional<contracts::field>> chosen_type(const std::string& table,
   if (type) type->optional = column.is_nullable;
   if (type || why.empty()) return type;
   const auto number =
-      column.kind == column_kind::other
+      column.base_type == "oid"
           ? ""
           : "--type " + name
                 + (column.type.empty() ? "=int64 (or float64, bytes), "

@@ -320,7 +320,7 @@ result<void> check_rows(const table_binding& binding, local_database& local,
         bar.update(++rows);
         const auto row = binding.read(local.sql().restored(values["row_json"].value_or("")));
         const auto why = misfit_of(binding, row);
-        if (why.empty())
+        if (why.empty() && !binding.declared->encrypted.empty())
           large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
         if (!why.empty() && ++refused <= max_named)
           misfits.push_back(table
@@ -332,9 +332,10 @@ result<void> check_rows(const table_binding& binding, local_database& local,
   if (refused > max_named)
     misfits.push_back(table + ": " + counted(refused - max_named, "more row", "more rows"));
   if (large > 0)
-    found.notes.push_back(table + ": " + counted(large, "row has", "rows have")
-                          + " more than 128 KiB. An update sends old and new values, and may "
-                            "not fit into an operation");
+    found.notes.push_back(
+        table + ": " + counted(large, "row has", "rows have")
+        + " more than 128 KiB. An update sends old and new encrypted values, and may "
+          "not fit into an operation");
   return {};
 }
 

@@ -99,7 +99,7 @@ public:
     }
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
-    TALLYMESH_CHECK(local_.execute("record_numbering"));
+    TALLYMESH_CHECK(local_.run_all(local_.sql().record_numbering()));
     TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_, chain_));
     if (was_recovered)
       log_line("the mesh was recovered: sending lost changes again, and loading all tables");
@@ -364,6 +364,7 @@ private:
     if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
       return make_error(errc::expired, "contracts, rights or tables have changed");
     TALLYMESH_CHECK(note_fingerprints(local_, newest_plan_));
+    TALLYMESH_CHECK(local_.run_all(local_.sql().limit_readers()));
     TALLYMESH_CHECK(sender_->look_for_truncates());
     TALLYMESH_CHECK(index_paused_entries(local_, plan_));
     TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));

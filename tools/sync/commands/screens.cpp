@@ -1,5 +1,6 @@
 #include "tools/sync/commands/screens.hpp"
 
+#include "contracts/rows/digests.hpp"
 #include <iostream>
 
 namespace tallymesh::tally::sync {
@@ -28,8 +29,11 @@ void print_values(const status::stuck_entry& stuck) {
   if (is_conflict)
     columns.push_back({stuck.on_chain.is_null() ? "chain (no such row)" : "chain"});
   std::vector<std::vector<cell>> lines;
-  for (const auto& [name, content] : named->get_object()) {
-    lines.push_back({"  " + std::string(name), shown_at(old, name), shown_at(row, name)});
+  for (const auto& [given, content] : named->get_object()) {
+    const auto name = contracts::digested_field(given).value_or(std::string(given));
+    const bool is_long = old != nullptr && member(*old, "sha256(" + name + ")") != nullptr;
+    lines.push_back(
+        {"  " + name, is_long ? "(a long value)" : shown_at(old, name), shown_at(row, name)});
     if (is_conflict) lines.back().emplace_back(shown_at(&stuck.on_chain, name));
   }
   print_table(std::cout, columns, lines);
@@ -48,6 +52,7 @@ json::object status_json(const settings& file, const status& now, const process_
     out[name_of(state)] = now.count(state);
   out["pending"] = now.pending();
   out["not_atomic"] = now.split;
+  out["superseded"] = now.superseded;
   out["held"] = now.count(inbox_status::waiting);
   out["paused_from_chain"] = now.count(inbox_status::paused);
   out["referenced"] = now.count(inbox_status::referenced);
@@ -114,6 +119,10 @@ void print_summary(const settings& file, const status& now, const process_view& 
   if (now.split > 0)
     std::cout << "not atomic:     " << grouped(now.split)
               << " changes, whose transactions were too large or not known\n";
+  if (now.superseded > 0 && now.is_stuck())
+    std::cout << "superseded:     " << counted(now.superseded, "change", "changes")
+              << " of transactions that wait; later ones have overwritten these fields, and "
+                 "gone on\n";
   if (now.copies > 0)
     std::cout << "can be undone:  "
               << counted(now.copies, "deleted or overwritten row",

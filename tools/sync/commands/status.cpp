@@ -36,6 +36,7 @@ static result<void> read_outbox(local_database& local, bool with_finished, statu
     if (const auto state = enum_named<entry_status>(row["status"]))
       now.outbox[*state] = row.number("entries");
     now.split += row.number("split");
+    now.superseded += row.number("superseded");
   }
   const auto next =
       now.count(entry_status::loading) > 0 ? entry_status::loading : entry_status::pending;

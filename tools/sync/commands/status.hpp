@@ -42,7 +42,7 @@ struct status {
   std::optional<std::uint64_t> height; ///< none if no table receives
   std::map<entry_status, std::uint64_t> outbox;
   std::map<inbox_status, std::uint64_t> inbox;
-  std::uint64_t oldest_pending_ms = 0, split = 0, copies = 0;
+  std::uint64_t oldest_pending_ms = 0, split = 0, superseded = 0, copies = 0;
   std::vector<stuck_entry> stuck;                    ///< the first ones
   std::vector<stuck_row> stuck_rows;                 ///< the first ones
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why

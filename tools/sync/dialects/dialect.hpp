@@ -150,8 +150,10 @@ public:
   /// Before our tables are created, and afterwards.
   virtual statements before_service_tables() const { return {}; }
   virtual statements after_service_tables() const { return {}; }
-  /// For a table that becomes shared: whoever may not read it must not read our tables either.
-  virtual statements limit_readers(const std::string& /*sql_name*/) const { return {}; }
+  /// At each start. Afterwards, new entries have higher numbers than all in the outbox.
+  virtual statements record_numbering() const { return {}; }
+  /// Whoever may no longer read all shared tables loses the right that we gave it to ours.
+  virtual statements limit_readers() const { return {}; }
 
   // --- Serial keys
 

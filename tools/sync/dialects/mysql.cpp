@@ -82,11 +82,12 @@ public:
                           .can_skip_foreign_keys = true}),
         is_mariadb_(product == database::product::mariadb), user_(quoted_account(user)),
         // Other collations take "a" and "A", or "a" and "a ", for the same key.
-        exact_(is_mariadb_ ? "character set utf8mb4 collate utf8mb4_nopad_bin"
-                           : "character set utf8mb4 collate utf8mb4_0900_bin"),
+        collation_(is_mariadb_ ? "utf8mb4_nopad_bin" : "utf8mb4_0900_bin"),
+        exact_("character set utf8mb4 collate " + collation_),
         innodb_(is_mariadb_ ? "information_schema.innodb_sys_" : "information_schema.innodb_") {
     define("user", user_);
     define("exact_collation", exact_);
+    define("exact_collation_name", collation_);
     define("innodb", innodb_);
     define("transaction_number",
            is_mariadb_ ? fill("mariadb_transaction_number") : fill("mysql_transaction_number"));
@@ -338,16 +339,14 @@ public:
 
   std::vector<std::string> visible_effects() const override {
     std::vector<std::string> all{
-        "with any trigger, the server reports 0 to the client as the id that an UPDATE has set "
-        "by "
-        "LAST_INSERT_ID(n); SELECT LAST_INSERT_ID() stays right",
+        "with any trigger, the server reports 0 to the client as the id that an UPDATE has "
+        "set by LAST_INSERT_ID(n); SELECT LAST_INSERT_ID() stays right",
+        "with any trigger, a REPLACE that changes nothing counts 2 affected rows instead of 1",
         "writes fail while their session has SET insert_id",
         "like any ALTER TABLE, creating the triggers can end a transaction with a deadlock. "
-        "Writers "
-        "then wait while the present rows are copied",
+        "Writers then wait while the present rows are copied",
         "a TRUNCATE is reported as a difference, and not sent. In a table without a key, it "
-        "can take "
-        "until the daily comparison unless this user has the right PROCESS"};
+        "can take until the daily comparison unless this user has the right PROCESS"};
     if (is_mariadb_)
       all.emplace_back(
           "MariaDB 10.11 can refuse writes to tables with triggers under LOCK TABLES "
@@ -647,7 +646,7 @@ private:
 
   const bool is_mariadb_;
   const std::string user_; ///< quoted
-  const std::string exact_, innodb_;
+  const std::string collation_, exact_, innodb_;
 };
 
 } // namespace

@@ -356,9 +356,15 @@ public:
                   {{"cluster_body", quoted(fill("cluster_body"))},
                    {"first_number_body", quoted(fill("first_number_body"))}});
   }
-  statements after_service_tables() const override { return {block("set_readers", {})}; }
-  statements limit_readers(const std::string& sql_name) const override {
-    return {block("limit_readers", {{"table_literal", quoted(sql_name)}})};
+  statements after_service_tables() const override {
+    return {block("set_readers", {}), block("record_numbering", {})};
+  }
+  statements record_numbering() const override { return {block("record_numbering", {})}; }
+  statements limit_readers() const override { return {block("limit_readers", {})}; }
+
+  std::vector<std::string> visible_effects() const override {
+    return {"consumers of logical decoding that ask for messages get an empty one with the "
+            "prefix \"tally\" for each captured row"};
   }
 
   trigger_set triggers(const capture& source) const override {

@@ -79,9 +79,12 @@ public:
 
   std::string row_json(const capture& source, const std::string& row) const override {
     const auto member = [&](const local_column& column) {
+      const auto value = row + "." + identifier(column.name);
       return fill("json_member",
                   {{"label", text(tallymesh::text::json_quoted(column.name) + ":")},
-                   {"value", row + "." + identifier(column.name)}});
+                   {"value", value},
+                   {"text", column.type.empty() ? fill("marked_json_text", {{"value", value}})
+                                                : fill("json_text", {{"value", value}})}});
     };
     return "('{' || " + join(source.columns, member, "\n    || ',' || ") + " || '}')";
   }
@@ -215,6 +218,8 @@ public:
         "the file is switched to WAL mode, so a copy of it needs the file -wal too",
         "SQLite refuses to drop a column that a trigger names; first remove it from the file",
         "total_changes() also counts the rows that triggers write",
+        "with any trigger, last_insert_rowid() can have another value after an INSERT has "
+        "failed",
         "SQLite 3.38 to 3.41 can write to shared tables only with trusted_schema"};
   }
 

@@ -504,10 +504,12 @@ result<void> applier_driver::suspect_keyless(std::span<const chain_event> events
   return {};
 }
 
-/// The operations among these that carry changes which were captured here.
-result<std::set<std::string>>
+/// The operations among these that carry changes which were captured here, with the keys that
+/// they insert.
+result<std::map<std::string, std::set<row_key>>>
 applier_driver::own_operations(std::span<const chain_event> events) {
-  std::set<std::string> candidates, found;
+  std::set<std::string> candidates;
+  std::map<std::string, std::set<row_key>> found;
   for (const auto& event : events)
     if (is_local(plan_.receiver_of(event.table)) && event.author == chain_.self.account)
       candidates.insert(event.operation);
@@ -518,7 +520,8 @@ applier_driver::own_operations(std::span<const chain_event> events) {
                                        {"first", height_of(events.front())},
                                        {"last", height_of(events.back())}}));
   for (const auto& row : rows)
-    found.insert(chain_.self.account + " " + row["operation_id"]);
+    found[chain_.self.account + " " + row["operation_id"]].insert(
+        row_key::from_text(row["inserted_key"]));
   return found;
 }
 
@@ -536,6 +539,8 @@ applier_driver::local_changes(std::span<const chain_event> events) {
     if (!change) continue;
     change->is_own = change->action != change_action::erase
                      && local_operations.contains(change->transaction);
+    if (change->is_own && local_operations.at(change->transaction).contains(change->key))
+      change->is_new = true; // here, even if the chain had a row with this key
     if (event.independent) change->transaction = event.operation + " " + event.id; // R2.6
     changes.push_back(std::move(*change));
   }
@@ -750,6 +755,13 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
   auto last_sign_of_life = clock::now();
   for (const auto& row : request.rows) {
     TALLYMESH_TRY(fetched.rows[row.key], fetch_row(row));
+    if (fetched.rows[row.key].state == chain_row::presence::erased) {
+      TALLYMESH_TRY(const bool is_inserted,
+                    local_.exists("has_discarded_insert",
+                                  {{"key", local_.sql().text(row.key.to_text())}}));
+      if (is_inserted) fetched.inserted_again.insert(row.key);
+    }
+
     if (clock::now() - last_sign_of_life < 10s) continue;
     last_sign_of_life = clock::now();
     TALLYMESH_CHECK(local_.execute("keep_alive"));

@@ -52,7 +52,8 @@ private:
   result<void> apply_page(std::chrono::milliseconds wait);
   result<void> check_for_new_rights(std::span<const chain_event> events);
   result<std::vector<row_change>> local_changes(std::span<const chain_event> events);
-  result<std::set<std::string>> own_operations(std::span<const chain_event> events);
+  result<std::map<std::string, std::set<row_key>>>
+  own_operations(std::span<const chain_event> events);
   result<void> write_mirrors(std::span<const chain_event> events);
   result<void> suspect_keyless(std::span<const chain_event> events);
   result<std::vector<row_change>> held_parents(const std::set<row_key>& keys);

@@ -1,3 +1,3 @@
-add_library(tallymesh_sync_machines STATIC applier.cpp entry.cpp guards.cpp schedule.cpp sender.cpp)
+add_library(tallymesh_sync_machines STATIC applier.cpp entry.cpp guards.cpp schedule.cpp sender.cpp superseding.cpp)
 tallymesh_target(tallymesh_sync_machines)
 target_link_libraries(tallymesh_sync_machines PUBLIC tallymesh_messages)

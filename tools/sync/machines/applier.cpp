@@ -143,6 +143,7 @@ void applier::on(rows_fetched answer) {
   for (auto& [key, fetched] : answer.rows) {
     auto& row = batch_.tasks.at(key);
     row.fetched = std::move(fetched);
+    row.is_inserted_again = answer.inserted_again.contains(key);
     // R1.2: the row has come back while its delete waited, and the account could not see that.
     if (row.change.is_delete() && row.fetched.state == chain_row::presence::present) {
       row.change.was_erased = row.change.action == change_action::erase;
@@ -271,7 +272,8 @@ void applier::plan_missing(task& row, const local_row& local) {
   const bool catches_up = row.change.action == change_action::catch_up;
   const bool repairs = row.change.action == change_action::repair;
   if (row.change.was_erased
-      || ((catches_up || repairs) && state == chain_row::presence::erased))
+      || (((catches_up && !row.is_inserted_again) || repairs)
+          && state == chain_row::presence::erased))
     row.change.action = change_action::erase;
   else if (state == chain_row::presence::deleted
            && (repairs || (catches_up && chain_had(row.fetched, local.values))))

@@ -63,6 +63,8 @@ struct inbox_read {
 
 struct rows_fetched {
   std::map<row_key, chain_row> rows; ///< `values` and `past` have only shared fields
+  /// Erased ones that the application has inserted again, and whose insert was discarded.
+  std::set<row_key> inserted_again{};
 };
 
 struct rows_locked {
@@ -143,8 +145,9 @@ private:
     std::set<std::string> transactions{};
     std::size_t order = 0; ///< of its last change
     bool catches_up = false;
-    bool has_erasure = false; ///< also if a later change has replaced it
-    bool has_unsent = false;  ///< an erasure goes ahead of a local change
+    bool has_erasure = false;       ///< also if a later change has replaced it
+    bool is_inserted_again = false; ///< see rows_fetched
+    bool has_unsent = false;        ///< an erasure goes ahead of a local change
     chain_row fetched{};
     std::optional<row_write> write{};
     std::optional<inbox_status> held{}; ///< stays for the rest of the batch

@@ -85,7 +85,37 @@ step backfill_step(const entry& change) {
   return store_step(*change.table, change.after->values, or_present(std::move(expected)));
 }
 
-std::optional<step> step_in_place(const entry& change) {
+/// R7.9: the other fields are only compared, unless the table overwrites.
+step adding_insert_step(const entry& change) {
+  const auto& table = *change.table;
+  auto store = unconditional_store(change);
+  store.add = first_additions(change);
+  const auto is_added = [&](const auto& field) { return table.counters.contains(field.first); };
+  auto expected = change.overwrites() ? value_map() : expected_values(table, *change.after);
+  std::erase_if(*store.arguments.as<value_map>(), is_added);
+  std::erase_if(expected, is_added);
+  store.expect = or_present(std::move(expected));
+  return store;
+}
+
+/// So that an operation has room for the new value. Short ones stay readable for people.
+void shorten_condition(const captured_table& table, step& change) {
+  constexpr std::size_t max_value_bytes = 4096;
+  auto* expected = change.expect.as<value_map>();
+  if (expected == nullptr) return;
+  for (auto& [name, old] : *expected) {
+    const auto content = old.as<bytes>()         ? bytes_view(*old.as<bytes>())
+                         : old.as<std::string>() ? as_bytes(*old.as<std::string>())
+                                                 : bytes_view();
+    if (content.size() <= max_value_bytes || !table.with_digest.contains(name)) continue;
+    old = plain_sha256(content).hex();
+    name = "sha256(" + name + ")";
+  }
+  std::ranges::sort(*expected, {}, &value_map::value_type::first);
+}
+
+/// `theirs`: the row on the chain, if it is known and no earlier step changes it.
+std::optional<step> step_in_place(const entry& change, const chain_row& theirs) {
   const auto& table = *change.table;
   if (!change.after)
     return delete_step(
@@ -94,6 +124,13 @@ std::optional<step> step_in_place(const entry& change) {
   if (change.action == entry_action::backfill)
     return change.after->values.size() > table.key.size() ? std::optional(backfill_step(change))
                                                           : std::nullopt;
+  if (!first_additions(change).empty()) {
+    const auto way = way_to_insert(change, theirs);
+    return way == insert_way::add
+               ? adding_insert_step(change)
+               : store_step(table, change.after->values,
+                            way == insert_way::create ? "absent" : "present");
+  }
   if (change.overwrites()) return overwriting_step(change);
   if (change.before) return update_step(change);
   return store_step(table, change.after->values, "absent");
@@ -338,17 +375,55 @@ std::optional<unsendable> build_steps(const unit& entries,
   if (!entries.front()->is_captured) return std::nullopt;
   const auto moved = moved_keys(entries);
   move_planner moves(on_chain);
+  static const chain_row unknown;
+  std::set<row_key> seen;
   for (auto* change : entries) {
     change->steps.clear();
+    const auto theirs = on_chain.find(change->key);
+    const bool is_known = theirs != on_chain.end() && seen.insert(change->key).second;
     if (!change->old_key.empty() && !change->table->may_read && has_overlapping_moves(entries))
       return refusal_of(*change,
                         "rows take each other's keys, and this account cannot read them");
     if (moved.contains(change->key))
       moves.follow(*change);
-    else if (auto single = step_in_place(*change))
+    else if (auto single = step_in_place(*change, is_known ? theirs->second : unknown))
       change->steps.push_back(std::move(*single));
   }
-  return moves.add_steps();
+  if (auto refusal = moves.add_steps()) return refusal;
+  for (auto* change : entries)
+    for (auto& sent : change->steps)
+      shorten_condition(*change->table, sent);
+  return std::nullopt;
+}
+
+value_map first_additions(const entry& change) {
+  value_map added;
+  if (change.action != entry_action::insert || change.table == nullptr || !change.after
+      || change.table->is_keyless)
+    return added;
+  for (const auto& [name, content] : change.after->values)
+    if (change.table->counters.contains(name) && !content.is_null()
+        && is_known_on_chain(*change.after, name))
+      added.emplace_back(name, content);
+  return added;
+}
+
+/// A database that has had the row has lost it, and now inserts the whole sum again. Even with
+/// on_conflict = "local", an insert must not replace what only others have added.
+insert_way way_to_insert(const entry& change, const chain_row& row) {
+  if (row.state != chain_row::presence::present) return insert_way::create;
+  if (row.counted == chain_row::origin::only_others) {
+    auto others = change.after->values;
+    std::erase_if(others, [&](const auto& field) {
+      return change.table->counters.contains(field.first);
+    });
+    return change.overwrites() || has_values(row, others) ? insert_way::add
+                                                          : insert_way::create;
+  }
+  return change.decision == decision::overwrite
+                 || (change.overwrites() && row.counted == chain_row::origin::also_here)
+             ? insert_way::replace
+             : insert_way::create;
 }
 
 step unconditional_store(const entry& change) {

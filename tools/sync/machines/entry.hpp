@@ -51,7 +51,7 @@ struct step {
   entry_action action = entry_action::store; ///< store, remove or call
   std::string target;                        ///< "contract.table" or "contract.action"
   value arguments; ///< the map of a row or a call, or the list of a key
-  value expect{};  ///< null, "absent", "present", or old values
+  value expect{};  ///< null, a word such as "absent", or old values
   value_map add{}; ///< of a store
 };
 
@@ -136,6 +136,11 @@ struct unsendable {
 /// Sets the steps of captured changes: new values, with the old ones as their condition.
 std::optional<unsendable> build_steps(const unit& entries,
                                       const std::map<row_key, chain_row>& on_chain);
+/// What an insert gives its counters. Empty for other changes.
+value_map first_additions(const entry& change);
+/// R7.9: how such an insert is sent.
+enum class insert_way { create, add, replace };
+insert_way way_to_insert(const entry& change, const chain_row& row);
 /// The store of the whole new row, without a condition.
 step unconditional_store(const entry& change);
 /// The fields to which the change gives another value, or may give one.

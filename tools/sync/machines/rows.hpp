@@ -56,6 +56,8 @@ struct chain_row {
     deleted,
     erased,
   };
+  /// R7.9: whether its counters can have additions of this database.
+  enum class origin { unknown, only_others, also_here };
   presence state = presence::unknown;
   value_map values{};              ///< null for a field without a value; none for `opaque` ones
   field_names opaque{};            ///< hidden from the account, or encrypted for other nodes
@@ -63,6 +65,7 @@ struct chain_row {
   std::string problem{};           ///< why a value cannot be read
   link_ids parents{};              ///< the rows that it refers to
   bool is_of_this_account = false; ///< which has changed it last
+  origin counted = origin::unknown; ///< only if it was asked for
 };
 
 inline bool has_values(const chain_row& row, const value_map& values) {
@@ -89,6 +92,7 @@ struct captured_table {
   bool may_store = true;
   bool is_keyless = false; ///< the local table has no key, and each insert is a new row (R7.5)
   bool retires = false;    ///< the chain's table does (R1.6)
+  field_names with_digest{};     ///< a condition can name their values by a digest
   bool has_deferred_key = false; ///< within a transaction, two local rows can have one key
 };
 

@@ -55,13 +55,17 @@ entry* first_of_row(const unit& entries, const row_key& key) {
       entries, [&](const entry* other) { return other->key == key || other->old_key == key; });
 }
 
-/// R4.2: the row could be erased between the dry run and the store.
-void guard_overwrite(const unit& entries, const entry& change) {
-  auto* first = first_of_row(entries, change.key);
-  if (first == &change && change.table->may_read && change.action != entry_action::insert
-      && change.old_key.empty() && change.steps.size() == 1
-      && change.steps.front().expect.is_null())
-    first->steps.front().expect = "present";
+/// R4.2: the row could be erased between the dry run and the store. `was_found`: by the dry
+/// run. Then its counters are added to, so it must not be deleted meanwhile either.
+void guard_against_erasure(const unit& entries, entry& change, bool was_found) {
+  if (first_of_row(entries, change.key) != &change || change.action == entry_action::insert
+      || !change.old_key.empty() || change.steps.size() != 1)
+    return;
+  auto& expect = change.steps.front().expect;
+  if (expect == value("absent"))
+    expect = "new";
+  else if (expect.is_null())
+    expect = was_found && change.table->may_read ? "present" : "not_erased";
 }
 
 /// R7.1: for a row that was not found, so that there is nothing to add to. If it may only be
@@ -94,6 +98,23 @@ bool is_harmless(const entry& change, const chain_row& row) {
     return true;
   return (change.is_new_row() || change.action == entry_action::backfill) && exists
          && change.after && has_values(row, change.after->values);
+}
+
+/// R7.9: whether the entry is an insert with counters, and the first change of its row.
+bool inserts_counters(const unit& entries, const entry& change) {
+  return !first_additions(change).empty() && first_of_row(entries, change.key) == &change;
+}
+
+/// Whether such an insert was sent in another way than the row on the chain needs.
+bool needs_another_way(const unit& entries, const entry& change, const chain_row& row) {
+  if (!inserts_counters(entries, change) || moved_keys(entries).contains(change.key)
+      || change.steps.size() != 1)
+    return false;
+  const auto& sent = change.steps.front();
+  return way_to_insert(change, row)
+         != (!sent.add.empty()                ? insert_way::add
+             : sent.expect == value("absent") ? insert_way::create
+                                              : insert_way::replace);
 }
 
 } // namespace
@@ -130,10 +151,15 @@ void sender::on(window_read window) {
     taken += entries.size();
     if (is_resent) continue;
     questions.rows.merge(moved_keys(entries));
-    for (const auto* change : entries)
+    for (const auto* change : entries) {
       if (needs_dry_run(*change))
         questions.dry_runs.emplace_back(change->key, unconditional_store(*change));
+      // Most inserts create their rows, so the first attempt does not ask.
+      if (change->attempts > 0 && inserts_counters(entries, *change))
+        questions.counted.insert(change->key);
+    }
   }
+  questions.rows.insert(questions.counted.begin(), questions.counted.end());
   round_.end.has_progress = taken == 0 && window.is_cut && window_ < options_.max_window;
   window_ = taken == 0 ? options_.max_window
                        : std::clamp(4 * taken, options_.min_window, options_.max_window);
@@ -364,11 +390,11 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
       why = change->after->opaque.empty()
                 ? "the chain has this row with other values"
                 : "the chain has this row, and this node cannot compare its encrypted values";
-    if (result == changed || result == unchanged)
-      guard_overwrite(entries, *change);
-    else if (change->overwrites() && !change->table->counters.empty()
-             && !moved_keys(entries).contains(change->key))
+    const bool was_found = result == changed || result == unchanged;
+    if (!was_found && change->overwrites() && !change->table->counters.empty()
+        && first_additions(*change).empty() && !moved_keys(entries).contains(change->key))
       store_whole_counters(entries, *change, result == unknown);
+    guard_against_erasure(entries, *change, was_found);
     if (why == nullptr) continue;
     round_.failures.push_back(
         {entries, entry_status::conflict, "conflict", why, height, change});
@@ -388,9 +414,12 @@ void sender::on(receipts_received answer) {
   }
   if (round_.failures.empty()) return finish();
   inspect_chain questions;
-  for (const auto& failure : round_.failures)
+  for (const auto& failure : round_.failures) {
     for (const auto* change : failure.entries)
       if (!change->key.empty()) questions.rows.insert(expected_key(*change));
+    if (failure.cause != nullptr && inserts_counters(failure.entries, *failure.cause))
+      questions.counted.insert(failure.cause->key);
+  }
   round_.now = phase::explaining;
   flush();
   effects_.emplace_back(std::move(questions));
@@ -428,6 +457,7 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
 
 void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_chain) {
   const bool is_conflict = failure.status == entry_status::conflict;
+
   for (auto* change : failure.entries) {
     const auto found = on_chain.find(expected_key(*change));
     if (found == on_chain.end()) continue;
@@ -435,6 +465,8 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
     if (row.state == chain_row::presence::erased && change->action != entry_action::insert)
       round_.erased.insert(change); // R4.2
     if (change != failure.cause) continue;
+    if (is_conflict && needs_another_way(failure.entries, *change, row))
+      return send_again(failure.entries);
     if (row.state == chain_row::presence::present) failure.on_chain = row.values;
     // The row was deleted after its dry run, which does not stop an overwrite.
     if (is_conflict && row.state == chain_row::presence::deleted && change->overwrites()

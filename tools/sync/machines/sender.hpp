@@ -79,6 +79,7 @@ struct pause_deletes {};
 struct inspect_chain {
   std::vector<std::pair<row_key, step>> dry_runs;
   std::set<row_key> rows;
+  std::set<row_key> counted{}; ///< of `rows`: these need chain_row::counted
 };
 
 /// Stores a new status, with transaction, operation, steps, keys, links, is_split and attempts
@@ -162,6 +163,7 @@ private:
   bool settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
                           std::uint64_t height);
   void judge(const unit& entries, const receipt& answer, bool has_gap);
+
   void explain(outcome failure, const std::map<row_key, chain_row>& on_chain);
   void refuse_as_too_large(outcome refusal);
   void send_again(const unit& entries);

@@ -17,17 +17,25 @@ namespace {
 using contracts::field_kind;
 using database::cell_type;
 
-/// In SQLite's JSON, only floats and bytes have a mark.
+/// In SQLite's JSON, floats and bytes have a mark, and texts in columns without a type.
 database::cell dynamic_cell(const field_binding& binding, const json::value& input) {
   if (member(input, "hex")) return {cell_type::bytes, to_lower(text_at(input, "hex"))};
+  const auto kind = binding.field->kind;
+  // A column without a type keeps '5' and 5.0, and the partner's would have 5.
+  if (binding.column.type.empty() && binding.rule.as <= configs::reading_as::text
+      && !binding.rule.values) {
+    if (member(input, "text") && (kind == field_kind::int64 || binding.field->is_float()))
+      return database::text_cell(text_at(input, "text") + " (text)");
+    if (member(input, "float") && kind == field_kind::int64)
+      return database::text_cell(text_at(input, "float") + " (real)");
+  }
   if (member(input, "float") && binding.field->is_float()) {
     auto text = text_at(input, "float");
     if (text.ends_with("e+999")) text = text.starts_with('-') ? "-Inf" : "Inf";
     return database::text_cell(text);
   }
   if (member(input, "float")) return database::float_cell(text_at(input, "float"), true);
-  const auto text = shown(input);
-  const auto kind = binding.field->kind;
+  const auto text = member(input, "text") ? text_at(input, "text") : shown(input);
   if (kind == field_kind::int64 || kind == field_kind::decimal || kind == field_kind::boolean)
     if (auto number = database::decimal_cell(text); number.type == cell_type::number)
       return number;
@@ -95,6 +103,11 @@ database::cell captured_cell(const field_binding& binding, const json::value& in
     return database::text_cell(
         contracts::canonical_text({.kind = field_kind::float32}, text).value_or(whole));
   if (is_verbatim(binding)) return database::text_cell(text);
+  if (binding.column.base_type == "money" && binding.field->kind != field_kind::text) {
+    auto amount = whole; // "-$1,234.50", in the locale C
+    std::erase_if(amount, [](char c) { return c == '$' || c == ','; });
+    return database::decimal_cell(amount);
+  }
   switch (binding.column.kind) {
   case column_kind::dynamic:
     return dynamic_cell(binding, input);

@@ -34,8 +34,13 @@ result<selected_entries> entries_in(local_database& local, const selection& entr
 
 result<std::uint64_t> mark_entries(local_database& local, const std::string& condition,
                                    decision choice) {
-  return local.run(local.sql().fill(
-      "decide_entries", {{"condition", condition}, {"decision", constant(choice)}}));
+  TALLYMESH_TRY(
+      const auto count,
+      local.run(local.sql().fill("decide_entries",
+                                 {{"condition", condition}, {"decision", constant(choice)}})));
+  // These could otherwise wait for the entries that wait for them (R7.2).
+  TALLYMESH_CHECK(count > 0 ? local.execute("release_waiting") : result<void>());
+  return count;
 }
 
 result<void> note_kept_rows(local_database& local) {

@@ -66,6 +66,7 @@ cell_row outbox_cells(const sending::entry_update& update, std::uint64_t newest)
           text_or_null(steps_text(change.steps)),
           text_or_null(stored_key(change)),
           text_or_null(change.old_key.to_text()),
+
           number_cell(change.is_split ? 1 : 0),
           number_cell(change.attempts),
           text_or_null(holds_others ? join(change.provides, std::identity(), " ") : ""),
@@ -83,6 +84,7 @@ sender_driver::sender_driver(const settings& file, const plan& planned, local_da
       truncates_(planned, local, chain, state) {}
 
 result<sending::end_round> sender_driver::round() {
+  end_ = {.has_progress = true}; // if entries are folded, the round ends there
   for (std::optional<sending::event> next = sending::round_started{}; next;)
     for (const auto& effect : machine_.handle(std::move(*next))) {
       TALLYMESH_TRY(
@@ -125,9 +127,14 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   }
   if (rows.empty()) return window;
   TALLYMESH_CHECK(truncates_.see(window.entries));
+  if (const auto replaced = replaced_rows(window.entries);
+      sql.traits.knows_transactions && !replaced.empty()) {
+    TALLYMESH_CHECK(local_.transaction([&] { return fold(replaced); }));
+    return std::nullopt;
+  }
+  TALLYMESH_CHECK(find_blockers(window));
   TALLYMESH_CHECK(look_behind(window, request.status));
   TALLYMESH_CHECK(look_at_deletes(window));
-  TALLYMESH_CHECK(find_blockers(window));
   TALLYMESH_CHECK(find_stuck_links(window));
   return window;
 }
@@ -170,17 +177,49 @@ result<void> sender_driver::look_at_deletes(sending::window_read& window) {
 }
 
 result<void> sender_driver::find_blockers(sending::window_read& window) {
+  constexpr std::size_t max_stuck_entries = 2000;
+  superseded_by_.clear();
   TALLYMESH_TRY(const bool has_stuck, local_.exists("has_stuck_entries"));
-  if (!has_stuck) return {};
   std::set<row_key> keys;
   for (const auto& change : window.entries)
-    each_key(change, [&](const row_key& key) { keys.insert(key); });
+    if (has_stuck) each_key(change, [&](const row_key& key) { keys.insert(key); });
   if (keys.empty()) return {};
-  TALLYMESH_TRY(const auto found,
-                local_.select("stuck_keys", {{"keys", local_.sql().key_list(keys)}}));
-  for (const auto& row : found)
+  const sql_arguments arguments{{"keys", local_.sql().key_list(keys)}};
+  TALLYMESH_TRY(const auto found, local_.select("stuck_keys", arguments));
+  std::size_t count = 0, size = 0;
+  for (const auto& row : found) {
+    count += row.number("entries");
+    size += row.number("size_bytes");
     for (const auto& key : {row["row_key"], row["old_key"]})
       window.earlier.keys.try_emplace(row_key::from_text(key), row.number("first_entry"));
+  }
+  if (count == 0 || count > max_stuck_entries || size > max_window_bytes) return {};
+  std::vector<stuck_entry> stuck;
+  TALLYMESH_CHECK(
+      local_.each_row("stuck_entries", arguments, [&](database::session::row values) {
+        const auto row = outbox_row::from(local_.sql(), values);
+        auto change = decode_entry(row, plan_.of_local(row.local_table), nullptr);
+        change.key = row_key::from_text(row.key); // also of an entry that cannot be decoded
+        change.old_key = row_key::from_text(row.old_key);
+        stuck.push_back({std::move(change), values["is_cause"] == "1"});
+      }));
+  const auto way = pass_stuck_entries(stuck, window.entries);
+  for (const auto& key : way.free_rows)
+    window.earlier.keys.erase(key);
+  for (const auto& [earlier, later] : way.superseded)
+    superseded_by_[later] = earlier;
+  return {};
+}
+
+/// Within a transaction. The earlier entry may have been paused meanwhile.
+result<void> sender_driver::fold(const std::vector<superseding>& replaced) {
+  for (const auto& [earlier, later] : replaced) {
+    const sql_arguments arguments{{"earlier", earlier}, {"later", later}};
+    TALLYMESH_TRY(const auto ended,
+                  local_.run(local_.sql().fill("end_replaced_entry", arguments)));
+    TALLYMESH_CHECK(ended == 0 ? result<void>()
+                               : local_.execute("take_over_old_row", arguments));
+  }
   return {};
 }
 
@@ -248,7 +287,44 @@ sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& req
   for (const auto& key : request.rows) {
     TALLYMESH_TRY(found.rows[key], newest_row(key, being_erased));
   }
+  for (const auto& key : request.counted)
+    if (auto& row = found.rows.at(key); row.state == chain_row::presence::present) {
+      TALLYMESH_TRY(row.counted, origin_of_counters(key));
+    }
   return found;
+}
+
+/// Only others have added to a row if this account has not changed it since its creation, and
+/// it has not arrived in the local table.
+result<chain_row::origin> sender_driver::origin_of_counters(const row_key& key) {
+  constexpr std::size_t max_changes = 20'000;
+  using enum chain_row::origin;
+  TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
+  auto found = unknown;
+  std::uint64_t created_at = 0, count = 0;
+  TALLYMESH_CHECK(
+      each_change(chain_.node, *declared, key, UINT64_MAX, [&](const api::row_change& change) {
+        if (change.author == chain_.self.account)
+          found = also_here;
+        else if (change.before.json.is_null())
+          found = only_others;
+        created_at = change.height;
+        return found == unknown && ++count < max_changes;
+      }));
+  const auto* binding = plan_.receiver_of(key.table);
+  if (found != only_others || binding == nullptr || !binding->settings.sends()) return found;
+  // In this order, because the applier holds the row in the inbox as it moves its height.
+  TALLYMESH_TRY(const auto state, local_.state());
+  if (created_at > state.local_height.value_or(0)) return only_others;
+  TALLYMESH_TRY(
+      const auto held,
+      local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(std::set{key})}}));
+  const bool is_on_its_way = std::ranges::any_of(held, [&](const text_row& row) {
+    // Only an insert changes the key.
+    return (" " + row["fields"] + " ").find(" " + binding->rules.key.front() + " ")
+           != std::string::npos;
+  });
+  return is_on_its_way ? only_others : also_here;
 }
 
 /// For a dry run that was refused: a partner can have a copy of rows that it may not store.
@@ -398,6 +474,12 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
       TALLYMESH_CHECK(local_.execute(
           "finish_entries", {{"height", height}, {"condition", sql.has_number(numbers)}}));
     }
+    for (const auto& update : request.updates)
+      if (const auto earlier = superseded_by_.find(update.changed->number);
+          earlier != superseded_by_.end() && update.status == entry_status::done) {
+        TALLYMESH_CHECK(local_.execute(
+            "end_superseded_entry", {{"earlier", earlier->second}, {"later", earlier->first}}));
+      }
     TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
     for (const auto& binding : plan_.tables) // the applier notices this for the others
       if ((!binding.receives || binding.rules.is_keyless)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/superseding.hpp"
 #include "tools/sync/outbox/truncate_watch.hpp"
 
 namespace tallymesh::tally::sync {
@@ -33,10 +34,12 @@ private:
   result<void> look_behind(sending::window_read& window, entry_status status);
   result<void> look_at_deletes(sending::window_read& window);
   result<void> find_blockers(sending::window_read& window);
+  result<void> fold(const std::vector<superseding>& replaced);
   result<void> find_stuck_links(sending::window_read& window);
   result<sending::store_effect> effect_by_reading(const row_key& key, const step& store,
                                                   const std::set<row_key>& being_erased);
   result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
+  result<chain_row::origin> origin_of_counters(const row_key& key);
   bool may_be_forgotten(const sending::submit::operation& sent, std::uint64_t now_ms) const;
   result<sending::receipt> look_up(const sending::submit::operation& sent);
   result<sending::receipt> receipt_in(api::result_line response,
@@ -50,6 +53,8 @@ private:
   bool may_be_paused_ = true;
   /// By id, for operations without an outcome whose entries were already old at that time.
   std::map<std::string, std::uint64_t> first_sent_ms_;
+  /// R7.10: for entries of this round, the stuck entry that ends when they are done.
+  std::map<std::uint64_t, std::uint64_t> superseded_by_;
   sending::end_round end_;
 };
 

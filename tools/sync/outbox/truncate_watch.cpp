@@ -50,39 +50,58 @@ result<void> truncate_watch::check() {
 result<void> truncate_watch::check(watched_table& table) {
   const auto& binding = *table.binding;
   const auto& sql = local_.sql();
-  if (const auto key =
-          key_values(*binding.declared, {binding.settings.chain, table.witness.key})) {
-    TALLYMESH_TRY(
-        const bool exists,
-        local_.exists("has_matching_rows", {{"table", binding.table.sql_name},
-                                            {"condition", binding.key_condition(sql, *key)}}));
+  const auto former =
+      key_values(*binding.declared, {binding.settings.chain, table.witness.key});
+  if (former) {
+    TALLYMESH_TRY(const bool exists,
+                  local_.exists("has_matching_rows",
+                                {{"table", binding.table.sql_name},
+                                 {"condition", binding.key_condition(sql, *former)}}));
     if (exists) return {};
-    TALLYMESH_TRY(const bool is_missed, has_vanished(table));
-    TALLYMESH_CHECK(is_missed ? local_.suspect(binding.settings.local, truncate_cause)
-                              : result<void>());
   }
   TALLYMESH_TRY(const auto rows, local_.select("read_first_row", binding.arguments(sql)));
   const auto key = rows.empty() ? "" : binding.read(rows.front()["row_json"]).key.hex;
+  if (former) {
+    // Only a row from before shows that no TRUNCATE has followed the delete of the witness.
+    TALLYMESH_TRY(const bool is_deleted, was_deleted(table));
+    TALLYMESH_TRY(const bool is_new,
+                  key.empty() ? true : is_captured(table, key, [](const entry& change) {
+                    return change.action == entry_action::insert;
+                  }));
+    TALLYMESH_CHECK(!is_deleted || is_new
+                        ? local_.suspect(binding.settings.local, truncate_cause)
+                        : result<void>());
+  }
   TALLYMESH_TRY(const auto newest, key.empty() ? 0 : local_.number("newest_entry"));
   return choose(table, {key, newest});
 }
 
-/// For a witness that is gone: whether neither the application nor the chain has deleted it.
-result<bool> truncate_watch::has_vanished(const watched_table& table) {
+/// Whether the outbox has such a change of this row, since the witness was chosen.
+result<bool> truncate_watch::is_captured(const watched_table& table, const std::string& hex,
+                                         const std::function<bool(const entry&)>& is_such) {
   const auto& binding = *table.binding;
-  const row_key key{binding.settings.chain, table.witness.key};
-  bool is_deleted = false;
+  const row_key key{binding.settings.chain, hex};
   const auto since = local_.sql().fill(
       "is_change_since",
       binding.arguments(local_.sql(), {{"last", table.witness.entry},
                                        {"key", local_.sql().text(key.to_text())}}));
+  bool is_found = false;
   TALLYMESH_CHECK(each_captured(local_, plan_, since, [&](const entry& change) {
-    is_deleted =
-        is_deleted || change.old_key == key || (change.key == key && change.is_delete());
+    is_found = is_found || ((change.key == key || change.old_key == key) && is_such(change));
   }));
-  if (is_deleted || !binding.receives) return !is_deleted;
+  return is_found;
+}
+
+/// Whether the application or the chain has deleted the witness, or changed its key.
+result<bool> truncate_watch::was_deleted(const watched_table& table) {
+  const auto& binding = *table.binding;
+  const row_key key{binding.settings.chain, table.witness.key};
+  TALLYMESH_TRY(const bool is_local, is_captured(table, key.hex, [&](const entry& change) {
+                  return change.old_key == key || change.is_delete();
+                }));
+  if (is_local || !binding.receives) return is_local;
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, key));
-  return last.state < chain_row::presence::deleted;
+  return last.state >= chain_row::presence::deleted;
 }
 
 } // namespace tallymesh::tally::sync

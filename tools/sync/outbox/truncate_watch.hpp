@@ -1,7 +1,7 @@
 // R8.3: notices a TRUNCATE that fires no trigger and leaves no trace in the catalog. Each such
-// table has a witness: one of its rows. If that is gone without a delete, or is inserted again,
-// the table is compared with the chain. Errors are those of the database and the gateway. The
-// sender's thread.
+// table has a witness: one of its rows. The table is compared with the chain if that is
+// inserted again, is gone without a delete, or leaves no older row behind. Errors are those of
+// the database and the gateway. The sender's thread.
 #pragma once
 
 #include "tools/sync/survey.hpp"
@@ -26,7 +26,9 @@ private:
   };
 
   result<void> check(watched_table& table);
-  result<bool> has_vanished(const watched_table& table);
+  result<bool> is_captured(const watched_table& table, const std::string& hex,
+                           const std::function<bool(const entry&)>& is_such);
+  result<bool> was_deleted(const watched_table& table);
   result<void> choose(watched_table& table, witness row);
 
   const plan& plan_;

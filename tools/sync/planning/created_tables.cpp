@@ -149,7 +149,7 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
       sql.script("create_table", {{"table", table.sql_name},
                                   {"definitions", join(parts, std::identity(), ",\n  ")}});
   append(all, sql.script("take_table", {{"table", table.sql_name}}));
-  append(all, sql.limit_readers(table.sql_name));
+  append(all, sql.limit_readers());
   if (const auto label = label_text(*binding.declared, ""); !label.empty())
     append(all, sql.script("comment_on_table",
                            {{"table", table.sql_name}, {"comment", sql.text(label)}}));

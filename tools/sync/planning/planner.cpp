@@ -177,7 +177,7 @@ void plan_triggers(plan_builder& builder, const capture& source) {
                   sql.replace_triggers(binding.table, needed),
                   sql.script("grant_for_triggers", binding.arguments(sql))});
   if (!builder.is_loaded(binding)) {
-    const auto revokes = sql.limit_readers(binding.table.sql_name);
+    const auto revokes = sql.limit_readers();
     step.sql.insert(step.sql.begin(), revokes.begin(), revokes.end());
   }
   if (std::ranges::any_of(present,
@@ -267,7 +267,18 @@ void plan_backfill(plan_builder& builder, const table_binding& binding,
   auto source = binding.capture();
   std::erase_if(source.columns,
                 [&](const auto& other) { return !other.is_key && other.name != column.name; });
+  // At a partner, the default says nothing about a row, and would get ahead of the adopter's
+  // value.
+  const auto preset = constant_default(column);
+  const bool skips_default = preset && is_listed(builder.file.joined, binding.contract->name)
+                             && column.kind != column_kind::other
+                             && !column.base_type.starts_with("json");
+  const auto exception = skips_default
+                             ? sql.fill("is_not_default", {{"column", identifier(column.name)},
+                                                           {"default", sql.text(*preset)}})
+                             : "";
   const auto arguments = binding.arguments(sql, {{"row", sql.row_json(source, "tally_row")},
+                                                 {"exception", exception},
                                                  {"column", identifier(column.name)},
                                                  {"column_name", sql.text(recorded)}});
   set_up_step step{step_kind::read_rows, {}, sql.script("begin")};
@@ -451,9 +462,11 @@ std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
       steps.push_back(
           {step_kind::record, "leave " + name + ", which may belong to the application", {}});
   }
-  steps.push_back({step_kind::drop_tables, {}, sql.script("clean_up_database")});
-  for (const auto& name : service_tables)
-    drop(name, sql.table(name));
+  // At once, because the command cannot be repeated with only some of them.
+  auto all = sql.script("clean_up_database");
+  append(all, sql.script("drop_service_tables"));
+  steps.push_back(
+      {step_kind::drop_tables, "drop " + joined(service_tables), sql.atomically(all)});
   return steps;
 }
 

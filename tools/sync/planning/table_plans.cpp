@@ -1,4 +1,5 @@
 // What one table of the file needs: a mirror, or a table of the application.
+#include "contracts/rows/digests.hpp"
 #include "tools/sync/planning/created_tables.hpp"
 #include "tools/sync/planning/plan_builder.hpp"
 
@@ -34,6 +35,8 @@ public:
     // It misses changes meanwhile, or loses its values.
     if (!binding_.receives || out_.with_load.size() > earlier_steps)
       builder_.record(name_, table_events::invalidated{});
+    if (binding_.receives && state().receiving == receiving_phase::none)
+      builder_.require_load();
     if (binding_.fields.empty()) return;
     set_rules();
     out_.tables.push_back(std::move(binding_));
@@ -91,6 +94,7 @@ private:
     const auto shared = binding_.shared_fields(),
                opaque = opaque_fields(declared, builder_.account, {});
     for (const auto& field : declared.fields) {
+      if (has_digest(field)) rules.with_digest.insert(field.name);
       if (!shared.contains(field.name))
         rules.unmapped.insert(field.name);
       else if (opaque.contains(field.name))

@@ -72,9 +72,33 @@ select count(*) from {tally_outbox} where {is_unconfirmed_delete} and number > {
 select 1 from {tally_outbox} where {is_stuck} limit 1
 
 -- name: stuck_keys
-select row_key, old_key, min(number) as first_entry from {tally_outbox}
-where {is_stuck} and (row_key in {keys} or old_key in {keys})
+select row_key, old_key, min(number) as first_entry, count(*) as entries,
+  sum(coalesce(length(arguments), 0) + coalesce(length(expect), 0)) as size_bytes
+from {tally_outbox} where {is_stuck} and (row_key in {keys} or old_key in {keys})
 group by row_key, old_key order by 3
+
+-- name: stuck_entries
+select {entry_columns}, case when reason in ('transaction', 'earlier_entry') then 0 else 1 end as is_cause
+from {tally_outbox} where {is_stuck} and (row_key in {keys} or old_key in {keys})
+
+-- name: end_superseded_entry
+-- R7.10. It keeps no operation, because that of its transaction can still be decided on.
+update {tally_outbox} set status = 'done', reason = 'superseded', detail = 'see entry {later}', operation_id = null,
+  request = null, links = null
+where number = {earlier} and {is_stuck}
+
+-- name: end_replaced_entry
+-- R7.9
+update {tally_outbox} set status = 'done', reason = 'replaced', detail = 'see entry {later}'
+where number = {earlier} and status = 'pending' and decision is null
+
+-- name: take_over_old_row
+-- MySQL cannot read the table that it updates, except through a derived table with a limit.
+update {tally_outbox}
+set action = 'update', expect = (select expect from (select expect from {tally_outbox} where number = {earlier} limit 1) earlier)
+where number = {later};
+-- An erasure would not find these copies of the values, unless the entry had got its key.
+update {tally_outbox} set arguments = null, expect = null where number = {earlier};
 
 -- name: stuck_links
 -- R7.2. A discarded entry concerns the entries up to last_dependent.
@@ -122,10 +146,20 @@ where local_table in {table_names} and (row_key is null or row_key in {keys} or 
 select {entry_columns} from {tally_outbox}
 where local_table = {table_name} and action in ('load', 'insert') and ({is_unfinished} or status = 'done' and height > {height})
 
+-- name: is_discarded_insert
+-- An erasure gives the entries from before it the reason 'erased'.
+status = 'discarded' and coalesce(reason, '') <> 'erased' and (action = 'insert' or old_key is not null)
+
+-- name: has_discarded_insert
+select 1 from {tally_outbox} where {is_discarded_insert} and row_key = {key} limit 1
+
+-- name: own_operation
+operation_id, case action when 'insert' then row_key end as inserted_key
+
 -- name: own_operations
-select operation_id from {tally_outbox} where local_table is not null and operation_id in {operations} and {is_unsent}
+select {own_operation} from {tally_outbox} where local_table is not null and operation_id in {operations} and {is_unsent}
 union
-select operation_id from {tally_outbox}
+select {own_operation} from {tally_outbox}
 where local_table is not null and operation_id in {operations} and height between {first} and {last}
 
 -- name: is_captured_since
@@ -179,8 +213,11 @@ select max(number) from (select number, created_at from {tally_outbox} where {ol
 where {age_ms} >= {keep_ms}
 
 -- name: delete_old_entries
--- The applier knows its own changes by their entries, so those above its height stay.
+-- The applier knows its own changes by their entries, so those above its height stay. So does what shows that a row
+-- which differs is the application's own (R1.5).
 delete from {tally_outbox} where number <= {last} and status = {status} and coalesce(height, 0) <= {height}
+  and not ({is_discarded_insert} and local_table in (
+    select local_table from {tally_tables} where differences > 0 or coalesce(suspicion, comparing, accepted) is not null))
 
 -- Decisions of people, and the status
 
@@ -209,11 +246,14 @@ select count(*) from {tally_outbox} where ({retried}) and not ({decided}) and {i
 -- name: count_deletes_sent_by_retry
 select count(*) from {tally_outbox} where ({decided} or {retried} or {paused}) and {is_delete}
 
+-- name: counts
+status, count(*) as entries, sum(is_split) as split, sum(case reason when 'superseded' then 1 else 0 end) as superseded
+
 -- name: count_entries
-select status, count(*) as entries, sum(is_split) as split from {tally_outbox} group by status
+select {counts} from {tally_outbox} group by status
 
 -- name: count_unfinished_entries
-select status, count(*) as entries, sum(is_split) as split from {tally_outbox} where {is_unfinished} group by status
+select {counts} from {tally_outbox} where {is_unfinished} group by status
 
 -- name: age_of_oldest_entry
 select {age_ms} from {tally_outbox} where {oldest_with_status}

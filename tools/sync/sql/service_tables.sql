@@ -57,7 +57,11 @@ create index tally_history_row_id on {tally_history} (row_id);
 -- name: drop_table
 drop table if exists {table}
 
+-- name: drop_service_tables
+drop table if exists {tally_outbox}, {tally_inbox}, {tally_undo}, {tally_history}, {tally_columns}, {tally_tables}, {tally_state}
+
 -- name: create_table
+
 create table {table} (
   {definitions}){table_options}
 
@@ -83,7 +87,7 @@ create table if not exists
 -- name: serial_attribute
 -- name: prepare_database
 -- name: clean_up_database
--- name: record_numbering
+
 -- name: create_schema
 -- name: take_table
 -- name: comment_on_table

@@ -44,8 +44,12 @@ where status = 'pending' and operation_id is null and local_table = {table_name}
 -- name: backfill_column
 {relax_conversions};
 insert into {tally_outbox} (local_table, target, action, arguments)
-select {table_name}, {target}, 'backfill', {row} from {table} tally_row where not ({column} is null);
+select {table_name}, {target}, 'backfill', {row} from {table} tally_row where not ({column} is null) {exception};
 {restore_conversions};
+
+-- name: is_not_default
+and {column} <> {default}
+
 
 -- name: note_last_backfilled
 update {tally_columns} set last_backfilled = (select coalesce(max(number), 0) from {tally_outbox})

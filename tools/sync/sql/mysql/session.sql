@@ -48,7 +48,7 @@ select {table_name}, {target}, 'load', 'loading', {row}, null from {table} tally
 -- COMMITTED it locks none, but only one statement has one snapshot. So it also notes the changes that this snapshot has.
 {relax_conversions};
 insert into tally_outbox (local_table, target, action, status, arguments, height)
-  select local_table, target, 'load', 'covered', if(false, arguments, null), number from tally_outbox
+  select local_table, target, 'load', 'covered', if(false, arguments, null) collate {exact_collation_name}, number from tally_outbox
   where status = 'pending' and operation_id is null and (local_table, target) in ({targets})
   union all {rows_of_tables};
 {restore_conversions};

@@ -42,9 +42,20 @@ begin
 end
 
 -- name: record_numbering
--- The era stays the same. The next restore then begins another one.
-insert into {tally_state} as stored values ('numbering', concat({first_number_function} >> 44, ' ', {cluster_function}))
-on conflict (name) do update set value = excluded.value where stored.value <> excluded.value
+-- The era stays the same, and the next restore begins another one. But a dump can also come back to a cluster of the same
+-- name with a shorter log. Then the next era begins now, and the sessions must plan their statements again.
+declare
+  era bigint := {first_number_function} >> 44;
+  newest bigint := (select max(number) from {tally_outbox});
+begin
+  if {next_entry_number} <= newest then
+    era := (newest >> 44) + 1;
+    alter function {first_number_function} immutable;
+  end if;
+  insert into {tally_state} values ('numbering', concat(era, ' ', {cluster_function}))
+  on conflict (name) do update set value = excluded.value;
+end
+
 
 -- name: clean_up_database
 drop function if exists {first_number_function}, {cluster_function} cascade

@@ -10,8 +10,15 @@ drop trigger {trigger}
 
 -- name: json_member
 -- json_object takes at most 63 columns, no bytes, and only 15 digits of a float.
-{label} || case typeof({value}) when 'text' then json_quote({value} || '') when 'integer' then {value}
+{label} || case typeof({value}) when 'text' then {text} when 'integer' then {value}
     when 'real' then '{"float":"' || quote({value}) || '"}' when 'blob' then '{"hex":"' || hex({value}) || '"}' else 'null' end
+
+-- name: json_text
+json_quote({value} || '')
+
+-- name: marked_json_text
+-- For a column without a type, which keeps '5' and 5 apart.
+'{"text":' || {json_text} || '}'
 
 -- name: insert_entries
 -- There are no transaction ids, but total_changes grows within a connection.

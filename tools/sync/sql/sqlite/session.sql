@@ -52,3 +52,12 @@ create temp trigger if not exists {trigger} after delete on {table} begin update
 
 -- name: count_deleted_rows
 select deletes as "Value" from temp.tally_counter
+
+-- name: drop_service_tables
+drop table if exists {tally_outbox};
+drop table if exists {tally_inbox};
+drop table if exists {tally_undo};
+drop table if exists {tally_history};
+drop table if exists {tally_columns};
+drop table if exists {tally_tables};
+drop table if exists {tally_state};
