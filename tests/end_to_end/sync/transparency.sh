@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # `run` and lib.sh set these variables
+# shellcheck shell=bash disable=SC2034,SC2154 # shares variables with `run` and lib.sh
 # Rule 8: the application cannot tell that its tables are captured.
 
 scenario the_application_gets_its_own_new_key

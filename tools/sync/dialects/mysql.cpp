@@ -339,14 +339,14 @@ public:
 
   std::vector<std::string> visible_effects() const override {
     std::vector<std::string> all{
-        "with any trigger, the server reports 0 to the client as the id that an UPDATE has "
-        "set by LAST_INSERT_ID(n); SELECT LAST_INSERT_ID() stays right",
+        ("with any trigger, the server reports 0 to the client as the id that an UPDATE has "
+         "set by LAST_INSERT_ID(n); SELECT LAST_INSERT_ID() stays right"),
         "with any trigger, a REPLACE that changes nothing counts 2 affected rows instead of 1",
         "writes fail while their session has SET insert_id",
-        "like any ALTER TABLE, creating the triggers can end a transaction with a deadlock. "
-        "Writers then wait while the present rows are copied",
-        "a TRUNCATE is reported as a difference, and not sent. In a table without a key, it "
-        "can take until the daily comparison unless this user has the right PROCESS"};
+        ("like any ALTER TABLE, creating the triggers can end a transaction with a deadlock. "
+         "Writers then wait while the present rows are copied"),
+        ("a TRUNCATE is reported as a difference, and not sent. In a table without a key, it "
+         "can take until the daily comparison unless this user has the right PROCESS")};
     if (is_mariadb_)
       all.emplace_back(
           "MariaDB 10.11 can refuse writes to tables with triggers under LOCK TABLES "

@@ -218,8 +218,8 @@ public:
         "the file is switched to WAL mode, so a copy of it needs the file -wal too",
         "SQLite refuses to drop a column that a trigger names; first remove it from the file",
         "total_changes() also counts the rows that triggers write",
-        "with any trigger, last_insert_rowid() can have another value after an INSERT has "
-        "failed",
+        ("with any trigger, last_insert_rowid() can have another value after an INSERT has "
+         "failed"),
         "SQLite 3.38 to 3.41 can write to shared tables only with trusted_schema"};
   }
 
