@@ -88,6 +88,8 @@ table_definitions() {
   db "$(db 'show tables' | sed '/^tally_/d; s/.*/show create table `&`;/')" | sed 's/ AUTO_INCREMENT=[0-9]*//; s/\\n/\n/g'
 }
 
+is_backfilled() { [[ $("$tally" sql -o csv "select context from $shared.filestore" 2>&1) == *enigma* ]]; }
+
 roundcube() {
   local side
   unpack_packages roundcube-core
@@ -115,6 +117,7 @@ roundcube() {
   at hq on 0 draft
   vote "$shared-2.lua"
   each_side on 0 accept --yes
+  soon is_backfilled # so the triggers are replaced, which would pause a pending delete (R7.6)
   # These need the new table, the wider column, the new character set, and the new foreign keys.
   at hq db "insert into responses (user_id, name, data) values (1, 'thanks', '谢谢'), (2, 'thanks', 'Thank you');
     update users set language = 'zh_Hans_CN' where user_id = 1; update identities set name = '𠮷' where user_id = 1;
@@ -126,6 +129,6 @@ roundcube() {
   at coop db_gives 'select language, identities.name, context, responses.data
     from users join identities using (user_id) join filestore using (user_id) join responses using (user_id)' 'zh_Hans_CN|𠮷|enigma|谢谢'
   chain_gives "select count(*) from $shared.contactgroupmembers" 1
-  chain_gives "select context from $shared.filestore" enigma # backfilled
+  chain_gives "select context from $shared.filestore" enigma
   stop_syncs
 }
