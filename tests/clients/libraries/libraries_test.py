@@ -5,7 +5,7 @@
     libraries_test.py --python                                   the same without Java
     libraries_test.py JAVA_CLASS_PATH KEY_FILE URL=TOKEN...      real nodes with shop.lua: the account's own, and another
 """
-import http.server, json, os, pathlib, random, socket, ssl, struct, subprocess, sys, tempfile, threading, time, unittest, urllib.parse
+import hashlib, http.server, json, os, pathlib, random, socket, ssl, struct, subprocess, sys, tempfile, threading, time, unittest, urllib.parse
 
 HERE = pathlib.Path(__file__).resolve().parent
 VECTORS = json.loads((HERE.parent / "vectors.json").read_text(encoding="utf-8"))
@@ -405,6 +405,12 @@ class RealNodes(WithProbe):
         doubles = [2.0**each for each in range(-1074, 1024, 11)] + [draw.random() * 10**draw.randint(-6, 16) for _ in range(209)]
         rows = [[1000, format(single, ".120g"), repr(double)] for single, double in zip(singles, doubles)]
         self.assertEqual((answer := self.submit("store", table="samples", fields=["id", "single", "double"], rows=rows)).get("result"), "done", answer)
+
+    def test_a_digest_stands_for_an_old_value(self):
+        self.submit("store", table="samples", row={"id": 12, "name": "old"})
+        change = {"table": "samples", "row": {"id": 12, "name": "next"}, "expect": {"sha256(name)": hashlib.sha256(b"old").hexdigest()}}
+        self.assertEqual((answer := self.submit("store", **change)).get("result"), "done", answer)
+        self.assertFails(self.submit("store", **change), "Conflict")
 
     def test_refusals_have_their_types(self):
         self.submit("store", table="samples", row={"id": 10})

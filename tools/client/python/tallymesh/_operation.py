@@ -133,7 +133,9 @@ class Table:
         if isinstance(given, (list, tuple)):
             return [self.condition(each) for each in given]
         if isinstance(given, Mapping):
-            return canonical_fields(self.fields, given, self.name)
+            digests = {name: each for name, each in given.items() if str(name).startswith("sha256(")}  # the node checks them
+            values = {name: each for name, each in given.items() if name not in digests}
+            return {**canonical_fields(self.fields, values, self.name), **digests}
         if given not in (None, "absent", "present", "new", "not_erased"):
             raise InvalidValueError("malformed_arguments", 'expect must be a word such as "absent", or old values')
         return given
@@ -203,7 +205,7 @@ class Request:
         return typed
 
     def _note_secrets(self, fields: dict[str, Type], row: Any) -> None:
-        if isinstance(row, dict) and any(fields[name].is_encrypted and each is not None for name, each in row.items()):
+        if isinstance(row, dict) and any(declared.is_encrypted and row.get(name) is not None for name, declared in fields.items()):
             self.has_secrets = True
 
     def digest(self, session: Any, valid_until_ms: int) -> bytes:

@@ -80,8 +80,17 @@ final class Request {
     return new ArrayList<>(fields(table, table.named(names, given instanceof List ? Json.list(given) : Collections.singletonList(given))).values());
   }
 
+  /** The node checks the digests among them. */
+  private Map<String, Object> oldValues(Schema.Table table, Map<String, Object> given) {
+    Map<String, Object> values = new LinkedHashMap<>();
+    Map<String, Object> typed = new LinkedHashMap<>();
+    given.forEach((name, each) -> (name.startsWith("sha256(") ? typed : values).put(name, each));
+    typed.putAll(fields(table, values));
+    return typed;
+  }
+
   private Object condition(Schema.Table table, Object given) {
-    if (given instanceof Map) return fields(table, given);
+    if (given instanceof Map) return oldValues(table, Json.map(given));
     if (Arrays.asList(null, "absent", "present", "new", "not_erased").contains(given)) return given;
     if (!(given instanceof List)) throw new InvalidValueException("malformed_arguments", "expect must be \"absent\", \"present\", \"new\", \"not_erased\" or old values");
     List<Object> conditions = new ArrayList<>(Json.list(given));
