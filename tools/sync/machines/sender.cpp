@@ -457,7 +457,6 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
 
 void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_chain) {
   const bool is_conflict = failure.status == entry_status::conflict;
-
   for (auto* change : failure.entries) {
     const auto found = on_chain.find(expected_key(*change));
     if (found == on_chain.end()) continue;

@@ -163,7 +163,6 @@ private:
   bool settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
                           std::uint64_t height);
   void judge(const unit& entries, const receipt& answer, bool has_gap);
-
   void explain(outcome failure, const std::map<row_key, chain_row>& on_chain);
   void refuse_as_too_large(outcome refusal);
   void send_again(const unit& entries);

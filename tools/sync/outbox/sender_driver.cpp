@@ -66,7 +66,6 @@ cell_row outbox_cells(const sending::entry_update& update, std::uint64_t newest)
           text_or_null(steps_text(change.steps)),
           text_or_null(stored_key(change)),
           text_or_null(change.old_key.to_text()),
-
           number_cell(change.is_split ? 1 : 0),
           number_cell(change.attempts),
           text_or_null(holds_others ? join(change.provides, std::identity(), " ") : ""),

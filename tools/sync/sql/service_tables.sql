@@ -61,7 +61,6 @@ drop table if exists {table}
 drop table if exists {tally_outbox}, {tally_inbox}, {tally_undo}, {tally_history}, {tally_columns}, {tally_tables}, {tally_state}
 
 -- name: create_table
-
 create table {table} (
   {definitions}){table_options}
 
@@ -87,7 +86,6 @@ create table if not exists
 -- name: serial_attribute
 -- name: prepare_database
 -- name: clean_up_database
-
 -- name: create_schema
 -- name: take_table
 -- name: comment_on_table
