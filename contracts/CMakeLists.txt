@@ -51,6 +51,7 @@ add_library(tallymesh_contracts STATIC
   execution/erased_rows.cpp
   execution/floors.cpp
   execution/members.cpp
+  execution/row_keys.cpp
   execution/rules_in_force.cpp
   execution/test_runner.cpp
   execution/transaction.cpp

@@ -61,7 +61,8 @@ public:
       const bool is_plain =
           !is_transaction(operation) && !is_attachment(operation.contract, operation.action);
       if (is_plain && has_run && has_changed_all(*executed, rows)) continue;
-      add_rows(batch, operation, position, is_plain && rows == 1);
+      add_rows(batch, operation, position,
+               is_plain && rows == 1 && operation.action != "rekey");
     }
   }
 
@@ -103,11 +104,8 @@ private:
 
 void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch_ptr>& batches,
                          const contracts::contract_set& rules) {
-  for (const auto& each : commit.result->changes) {
-    if (each.table != contracts::erasure::orders_table || each.before || !each.after) continue;
-    const auto order = contracts::erasure::order_of(contracts::stored_row(*each.after));
-    commit.erasures.push_back({order.table, order.key, {order.height, order.position}});
-  }
+  for (const auto& order : contracts::erasure::orders_in(*commit.result))
+    commit.erasures.push_back(history_of(order));
   for (const auto& each : commit.result->receipts) {
     if (!is_erased_refusal(each)) continue;
     commit.mentions.push_back({subject_of_refusals(), 0, each.height});
@@ -116,6 +114,10 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
   mention_finder finder(commit, rules);
   for (const auto& each : batches)
     finder.add(each->content);
+}
+
+storage::history_cursor history_of(const erasure& order) {
+  return {order.table, order.key, {order.height, order.position, order.only_row}};
 }
 
 std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "actors/machines/contract_executor/named_row.hpp"
+#include "messages/results/erasure.hpp"
 #include "storage/batch_store.hpp"
 #include "storage/ledger/ledger.hpp"
 
@@ -32,5 +33,8 @@ bytes subject_of_operation(const account_id& author, const operation_id& id);
 /// the height as their `seq`.
 bytes subject_of_refusals();
 bytes subject_of_refusals(const storage::batch_place& place);
+
+/// The changes that this order erases.
+storage::history_cursor history_of(const erasure& order);
 
 } // namespace tallymesh::contract_executor

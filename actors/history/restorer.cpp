@@ -6,6 +6,7 @@
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/erased_rows.hpp"
+#include "contracts/execution/row_keys.hpp"
 
 namespace tallymesh::history {
 
@@ -39,17 +40,15 @@ void restorer::erase_ordered(execution& result, const contracts::contract_set& r
     const contract_executor::view_tables tables(stored, restoring_failed);
     const contracts::overlay nothing;
     std::map<std::pair<std::string, bytes>, std::uint32_t> own_orders; // their positions
-    for (const auto& each : result.changes)
-      if (each.table == contracts::erasure::orders_table && !each.before && each.after) {
-        const auto order = contracts::erasure::order_of(contracts::stored_row(*each.after));
-        own_orders[{order.table, order.key}] = order.position;
-      }
+    for (const auto& order : contracts::erasure::orders_in(result))
+      if (!order.only_row) own_orders[{order.table, order.key}] = order.position;
     for (auto& each : result.changes) {
       const auto height =
-          contracts::erased_height(rules, nothing, tables, each.table, each.key);
-      if (height < result.height
-          || (height == result.height && each.position > own_orders[{each.table, each.key}]))
-        continue;
+          contracts::erased_height(rules, nothing, tables, each.table, each.key, true);
+      const bool is_ordered =
+          height > result.height
+          || (height == result.height && each.position <= own_orders[{each.table, each.key}]);
+      if (!is_ordered && !contracts::row_keys::is_erased(rules, tables, each)) continue;
       erase_rows(each);
       erase_events(
           *std::ranges::lower_bound(result.receipts, each.position, {}, &receipt::position));

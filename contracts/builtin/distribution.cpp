@@ -302,10 +302,21 @@ bool may_take(const table* table, const value_map& delivery, const actor& actor)
          || may_read(*table, actor, owners_in(*table, *find(delivery, "row_key")->as<bytes>()));
 }
 
+static result<void, refusal> end_transaction(transaction& tx, const value_map& arguments) {
+  const auto& facts = tx.facts();
+  if (!facts.caller.empty()) return refuse(outcome::forbidden, "end_transaction");
+  return tx.put("distribution.transaction_ends",
+                make_row({{"node", std::string(facts.author.node)},
+                          {"account", std::string(facts.author.account)},
+                          {"id", *find(arguments, "id")},
+                          {"operation", to_bytes(facts.operation.raw)}}));
+}
+
 static result<void, refusal> perform(transaction& tx, std::string_view action,
                                      const value_map& arguments) {
   if (action == "confirm") return confirm(tx, arguments);
   if (action == "hand_over") return hand_over(tx, arguments);
+  if (action == "end_transaction") return end_transaction(tx, arguments);
   return refuse(outcome::unknown_action, action);
 }
 

@@ -32,8 +32,17 @@ return {
       -- Also for its recipient, and for who may read that row: a gateway knows.
       hide = { row = { "author" }, record = { "author" }, row_key = { "author" } },
     },
+    -- For each account, the last transaction that it has sent in several operations.
+    transaction_ends = {
+      key = { "node", "account" },
+      fields = { node = node, account = text{max=64}, id = bytes{max=16, min=16},
+                 operation = bytes{max=16, min=16} }, -- so that each call is a change
+      read = everyone,
+    },
   },
   actions = {
+    -- After all operations with this id in part_of have their outcome.
+    end_transaction = { may = everyone, params = { id = bytes{max=16, min=16} } },
     -- By the node itself, for all that its inbox holds from first to last.
     confirm = { may = everyone, params = {
       first = number, last = number, state = one_of{"received", "applied"} } },

@@ -5,6 +5,7 @@
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
+#include "contracts/execution/row_keys.hpp"
 
 #include <algorithm>
 
@@ -38,52 +39,105 @@ static result<bytes, refusal> delete_row(transaction& tx, const table& table,
   TALLYMESH_TRY(const auto held, tx.held(table, row_key));
   if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key))
     return refuse(outcome::not_found, table.name);
+  // The row would live on, although its erasure seems to be done.
+  TALLYMESH_TRY(const bool has_new_key,
+                held.row ? false
+                         : row_keys::has_moved_on(tx, table, row_key, held.last_change));
+  if (has_new_key) return refuse(outcome::wrong_state, "the row has a new key");
   if (held.row) TALLYMESH_CHECK(tx.remove(table, key));
   tx.note_erased(table, row_key);
   return row_key;
 }
 
-static result<void, refusal> order(transaction& tx, const table& table, const value_list& key,
-                                   std::string_view reason, const digest& signers) {
-  TALLYMESH_TRY(auto row_key, delete_row(tx, table, key));
-  TALLYMESH_TRY(const auto number, next_number(tx));
-  const auto& facts = tx.facts();
-  TALLYMESH_CHECK(tx.put(erased_rows_table,
-                         make_row({{"row", erased_row_id(table.full_name, row_key)},
-                                   {"height", static_cast<std::int64_t>(facts.height)}})));
-  tx.count(&effect_counts::erased);
-  return tx.put(orders_table, make_row({{"id", raw(facts.operation)},
-                                        {"node", std::string(facts.author.node)},
-                                        {"number", number},
-                                        {"author", std::string(facts.author.account)},
-                                        {"table", table.full_name},
-                                        {"row_key", std::move(row_key)},
-                                        {"reason", std::string(reason)},
-                                        {"height", static_cast<std::int64_t>(facts.height)},
-                                        {"position", static_cast<std::int64_t>(facts.position)},
-                                        {"ordered_ms", facts.time_ms},
-                                        {"signers", raw_value(signers)},
-                                        {"state", "ordered"}}));
-}
+namespace {
 
-/// Also erases the values that nodes have attached to the row in discrepancies.
-static result<void, refusal> order_with_attachments(transaction& tx, const table& subject,
-                                                    const value_list& key,
-                                                    std::string_view reason) {
+/// Writes the orders of one erasure.
+struct order_writer {
+  transaction& tx;
+  std::string_view reason;
+  digest signers;
+
+  /// For all rows that have had this key. Returns it, encoded.
+  result<bytes, refusal> order_key(const table& table, const value_list& key) const {
+    TALLYMESH_TRY(auto row_key, delete_row(tx, table, key));
+    TALLYMESH_CHECK(
+        tx.put(erased_rows_table, make_row({{"row", erased_row_id(table.full_name, row_key)},
+                                            {"height", height()},
+                                            {"whole_height", height()}})));
+    tx.count(&effect_counts::erased);
+    TALLYMESH_CHECK(order(table, row_key, {}));
+    return row_key;
+  }
+
+  result<void, refusal> order_earlier_key(const table& table,
+                                          const row_keys::earlier_key& earlier) const {
+    TALLYMESH_TRY(const auto now, tx.held(table, earlier.key));
+    // Unless another row has had the key since, a store could bring the erased one back.
+    if (now.last_change == earlier.departure)
+      TALLYMESH_CHECK(tx.put(erased_rows_table,
+                             make_row({{"row", erased_row_id(table.full_name, earlier.key)},
+                                       {"height", height()}})));
+    return order(
+        table, earlier.key,
+        make_row({{"created_height", static_cast<std::int64_t>(earlier.created.height)},
+                  {"created_index", std::int64_t{earlier.created.index}}}));
+  }
+
+  /// For the values that nodes have attached to the row in discrepancies.
+  result<void, refusal> order_attachments(const table& subject, const bytes& key) const {
+    const auto& attachments = *tx.rules().find_table(reconciliation::attachments_table);
+    const auto row = reconciliation::attached_row(key);
+    TALLYMESH_TRY(const auto attached, tx.range(attachments.full_name, {subject.full_name, row},
+                                                tx.rules().mesh().nodes.size()));
+    for (const auto& each : attached)
+      TALLYMESH_CHECK(order_key(attachments, {subject.full_name, row, text_in(each, "node")}));
+    return {};
+  }
+
+private:
+  std::int64_t height() const { return static_cast<std::int64_t>(tx.facts().height); }
+
+  result<void, refusal> order(const table& table, const bytes& key,
+                              const value_map& more) const {
+    TALLYMESH_TRY(const auto number, next_number(tx));
+    const auto& facts = tx.facts();
+    auto row = make_row({{"id", raw(facts.operation)},
+                         {"node", std::string(facts.author.node)},
+                         {"number", number},
+                         {"author", std::string(facts.author.account)},
+                         {"table", table.full_name},
+                         {"row_key", key},
+                         {"reason", std::string(reason)},
+                         {"height", height()},
+                         {"position", static_cast<std::int64_t>(facts.position)},
+                         {"ordered_ms", facts.time_ms},
+                         {"signers", raw_value(signers)},
+                         {"state", "ordered"}});
+    for (const auto& [name, content] : more)
+      put(row, name, content);
+    return tx.put(orders_table, row);
+  }
+};
+
+} // namespace
+
+static result<void, refusal> erase_under_all_keys(transaction& tx, const table& table,
+                                                  const value_list& key,
+                                                  std::string_view reason) {
   TALLYMESH_TRY(const auto signers, record_signers(tx));
-  TALLYMESH_CHECK(order(tx, subject, key, reason, signers));
-  const auto& attachments = *tx.rules().find_table(reconciliation::attachments_table);
-  const auto row = reconciliation::attached_row(*key_of(subject, key));
+  const order_writer orders{tx, reason, signers};
+  TALLYMESH_TRY(const auto row_key, orders.order_key(table, key));
   TALLYMESH_CHECK(tx.allow_long_work());
-  // Other nodes decide how much is attached, so it must not use up the gas of this operation.
-  // The search is paid as usual.
+  // Others decide how much is attached, and how many keys the row has had. So this must not use
+  // up the gas of this operation. The search is paid as usual.
   TALLYMESH_CHECK(tx.charge(prices.walk));
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
-  TALLYMESH_TRY(const auto attached, tx.range(attachments.full_name, {subject.full_name, row},
-                                              tx.rules().mesh().nodes.size()));
-  for (const auto& each : attached)
-    TALLYMESH_CHECK(order(tx, attachments, {subject.full_name, row, text_in(each, "node")},
-                          reason, signers));
+  TALLYMESH_CHECK(orders.order_attachments(table, row_key));
+  TALLYMESH_TRY(const auto earlier_keys, row_keys::erase(tx, table, row_key));
+  for (const auto& earlier : earlier_keys) {
+    TALLYMESH_CHECK(orders.order_earlier_key(table, earlier));
+    TALLYMESH_CHECK(orders.order_attachments(table, earlier.key));
+  }
   return {};
 }
 
@@ -92,7 +146,7 @@ result<void, refusal> erase(transaction& tx, const table& table, const value_lis
   if (reason.empty() || reason.size() > max_reason_bytes)
     return refuse(outcome::out_of_range, "reason");
   const auto before = tx.mark();
-  auto done = order_with_attachments(tx, table, key, reason);
+  auto done = erase_under_all_keys(tx, table, key, reason);
   if (!done) tx.rewind(before); // the calling action may continue
   return done;
 }
@@ -129,7 +183,18 @@ tallymesh::erasure order_of(const value_map& row) {
   x.height = static_cast<block_height>(number_in(row, "height"));
   x.position = static_cast<std::uint32_t>(number_in(row, "position"));
   x.time_ms = number_in(row, "ordered_ms");
+  if (find(row, "created_height") != nullptr)
+    x.only_row = {static_cast<block_height>(number_in(row, "created_height")),
+                  static_cast<std::uint32_t>(number_in(row, "created_index"))};
   return x;
+}
+
+std::vector<tallymesh::erasure> orders_in(const execution& block) {
+  std::vector<tallymesh::erasure> orders;
+  for (const auto& each : block.changes)
+    if (each.table == orders_table && !each.before && each.after)
+      orders.push_back(order_of(stored_row(*each.after)));
+  return orders;
 }
 
 // --- confirmation by the nodes

@@ -20,14 +20,17 @@ constexpr std::uint8_t by_state = 0, by_height = 1, by_id = 2;
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
                               const value_map& arguments);
 
-/// Deletes the row, if it still exists, and orders the erasure of its history. The caller
-/// checks rights. Refusals: not_found (there never was such a row), out_of_range (no reason, or
-/// one that is too long), and those of a delete.
+/// Deletes the row, if it still exists, and orders the erasure of its history, also under its
+/// earlier keys. The caller checks rights. Refusals: not_found (there never was such a row),
+/// wrong_state (it has a new key), out_of_range (no reason, or one that is too long), and those
+/// of a delete.
 result<void, refusal> erase(transaction& tx, const table& table, const value_list& key,
                             std::string_view reason);
 
 /// Decodes a row of `orders_table`.
 tallymesh::erasure order_of(const value_map& row);
+/// The orders that a block has given.
+std::vector<tallymesh::erasure> orders_in(const execution& block);
 
 builtin contract();
 

@@ -16,7 +16,9 @@ return {
                  author = text{max=64}, table = text{max=129}, row_key = bytes{max=255},
                  reason = text{max=1000, min=1}, height = number, position = number,
                  ordered_ms = number, state = one_of{"ordered", "done"},
-                 signers = bytes{max=32, min=32} }, -- a row of mesh.signers
+                 signers = bytes{max=32, min=32}, -- a row of mesh.signers
+                 -- If row_key is an earlier key: the change that has created the erased row.
+                 created_height = optional(number), created_index = optional(number) },
       index = { {"state", "node", "author", "height", "position", "number"},
                 {"height"}, {"id"}, {"table"} },
       read = everyone,
@@ -32,7 +34,17 @@ return {
     -- The last erasure of each row, by a digest of its table and key.
     erased_rows = {
       key = { "row" },
-      fields = { row = bytes{max=32, min=32}, height = number },
+      fields = { row = bytes{max=32, min=32}, height = number,
+                 whole_height = optional(number) }, -- the last one that was not of an earlier key
+      read = {},
+    },
+    -- The keys of each row whose key has changed, and the change by which it has left each.
+    row_keys = {
+      key = { "created_height", "created_index", "row" },
+      fields = { created_height = number, created_index = number, row = bytes{max=32, min=32},
+                 row_key = bytes{max=255}, left_height = number, left_index = number,
+                 keys = number, erased = bool },
+      index = { {"row", "erased", "left_height", "left_index"} },
       read = {},
     },
   },

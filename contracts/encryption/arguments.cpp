@@ -26,6 +26,7 @@ struct argument_finder {
     if (declared == nullptr) return;
     if (action_name == "store" || action_name == "delete")
       return add_native(*declared, action_name == "store", arguments);
+    if (action_name == "rekey") return add_rekey(*declared, arguments);
     const auto* action = declared->find_action(action_name);
     if (action == nullptr) return;
     for (const auto& parameter : action->encrypted) {
@@ -57,6 +58,17 @@ struct argument_finder {
     if (!key) return;
     add_fields(*to, *key, "expect", member_as<value_map>(arguments, "expect"));
     add_fields(*to, *key, "row", row);
+  }
+
+  void add_rekey(const contract& declared, value_map& arguments) {
+    const auto* name = member_as<std::string>(arguments, "table");
+    const auto* to = name ? declared.find_table(*name) : nullptr;
+    const auto* values = member_as<value_list>(arguments, "key");
+    auto* row = member_as<value_map>(arguments, "row");
+    if (to == nullptr || values == nullptr || row == nullptr) return;
+    const auto old_key = key_of(*to, *values), new_key = key_of(*to, *row);
+    if (old_key) add_fields(*to, *old_key, "expect", member_as<value_map>(arguments, "expect"));
+    if (new_key) add_fields(*to, *new_key, "row", row);
   }
 
   /// `fields`: null for keys.

@@ -277,6 +277,13 @@ result<void, refusal> check_may_store(transaction& tx, const table& table,
   return refuse(outcome::forbidden, table.name);
 }
 
+result<void, refusal> check_may_delete(transaction& tx, const table& table,
+                                       const value_map& owners) {
+  TALLYMESH_CHECK(tx.charge_rights(table.deleters));
+  if (may_delete(table, acting(tx.facts()), owners)) return {};
+  return refuse(outcome::forbidden, table.name);
+}
+
 /// Others could find hidden values by trying, since `no_change` would mean a correct guess.
 result<transaction::same_values, refusal> rule_for_same_values(transaction& tx,
                                                                const table& table,
@@ -327,16 +334,50 @@ result<void, refusal> delete_key(transaction& tx, const table& table, bytes_view
   TALLYMESH_TRY(const auto decoded_key, decode_argument(encoded_key, "key"));
   const auto& key = *decoded_key.as<value_list>();
   const auto owners = owners_in(table, key);
-  TALLYMESH_CHECK(tx.charge_rights(table.deleters));
-  if (!may_delete(table, acting(tx.facts()), owners))
-    return refuse(outcome::forbidden, table.name);
+  TALLYMESH_CHECK(check_may_delete(tx, table, owners));
   if (!expected.empty()) TALLYMESH_CHECK(check_expected(tx, table, expected, key, owners));
-  return tx.remove(table, key);
+  TALLYMESH_CHECK(tx.remove(table, key));
+  // A calling contract could take its delete back, and the waiting row would be lost.
+  return tx.facts().caller.empty() ? tx.admit(table, key_of(table, key).value())
+                                   : result<void, refusal>();
 }
 
 result<value, refusal> delete_row(transaction& tx, const contract& contract, map_view given) {
   TALLYMESH_TRY(const auto about, subject_of<value_list>(contract, given, "key"));
   TALLYMESH_CHECK(delete_key(tx, about.where, about.content, about.expected));
+  return value();
+}
+
+/// Under other owners, the author could read the values that the row takes along.
+result<void, refusal> check_may_carry(transaction& tx, const table& table, const value_map& row,
+                                      const value_map& owners) {
+  value_map carried;
+  for (const auto& field : table.fields)
+    if (find(row, field.name) == nullptr) carried.emplace_back(field.name, value());
+  return carried.empty() ? result<void, refusal>() : check_may_see(tx, table, carried, owners);
+}
+
+result<value, refusal> rekey_row(transaction& tx, const contract& contract, map_view given) {
+  map_view::cursor next(given);
+  const auto expected = next.take("expect"), encoded_key = next.take("key"),
+             encoded_row = next.take("row"), name = next.take("table");
+  if (!holds<value_list>(encoded_key) || !holds<value_map>(encoded_row)
+      || !holds<std::string>(name) || next.at() != nullptr)
+    return refuse(outcome::malformed_arguments, "");
+  const auto* table = contract.find_table(as_text(content_of(name)));
+  if (table == nullptr) return refuse(outcome::unknown_table, as_text(content_of(name)));
+  TALLYMESH_TRY(const auto decoded_key, decode_argument(encoded_key, "key"));
+  TALLYMESH_TRY(auto decoded_row, decode_argument(encoded_row, "row"));
+  const auto& key = *decoded_key.as<value_list>();
+  auto& row = *decoded_row.as<value_map>();
+  const auto owners = owners_in(*table, key),
+             new_owners = owners_among(*table, map_view(entries_of(encoded_row)));
+  TALLYMESH_CHECK(check_may_delete(tx, *table, owners));
+  TALLYMESH_CHECK(check_may_store(tx, *table, new_owners));
+  TALLYMESH_CHECK(replace_aliases(tx, *table, row));
+  if (owners != new_owners) TALLYMESH_CHECK(check_may_carry(tx, *table, row, owners));
+  if (!expected.empty()) TALLYMESH_CHECK(check_expected(tx, *table, expected, key, owners));
+  TALLYMESH_CHECK(tx.rekey(*table, key, std::move(row)));
   return value();
 }
 
@@ -546,6 +587,7 @@ result<value, refusal> engine::perform_step(transaction& tx, std::string_view co
   TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
   if (action_name == "store") return store_row(tx, entry->declared, arguments);
   if (action_name == "delete") return delete_row(tx, entry->declared, arguments);
+  if (action_name == "rekey") return rekey_row(tx, entry->declared, arguments);
   const auto decoded = decode<value_map>(arguments.encoding()); // a test can pass anything
   if (!decoded) return refuse(outcome::malformed_arguments, "");
   return run_action(tx, *entry, action_name, *decoded);

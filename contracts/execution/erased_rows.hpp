@@ -15,7 +15,9 @@ value erased_row_id(std::string_view table, bytes_view key);
 
 /// The height of the row's last erasure; 0 if there was none. It reads one short row and
 /// charges no gas, so call it at most once for each row that an operation names or pays for.
+/// `only_whole`: an erasure does not count if this was only an earlier key of its row.
 block_height erased_height(const contract_set& rules, const overlay& over,
-                           const table_source& below, std::string_view table, bytes_view key);
+                           const table_source& below, std::string_view table, bytes_view key,
+                           bool only_whole = false);
 
 } // namespace tallymesh::contracts

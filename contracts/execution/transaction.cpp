@@ -2,6 +2,7 @@
 
 #include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/floors.hpp"
+#include "contracts/execution/row_keys.hpp"
 #include "contracts/rows/index_change.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "messages/results/action_result.hpp"
@@ -428,6 +429,10 @@ result<void, refusal> transaction::check_again(const deferred_check& written) {
 
 result<void, refusal> transaction::check_deferred() {
   deferring_step_.reset();
+  if (!moving_.empty()) {
+    const auto& [target, moving] = *moving_.begin();
+    return refusal{outcome::conflict, rules().find_table(target.first)->name, moving.step};
+  }
   for (const auto& written : std::exchange(deferred_, {}))
     if (const auto met = check_again(written); !met)
       return refusal{met.error().why, met.error().detail, written.step};
@@ -567,6 +572,44 @@ result<void, refusal> transaction::remove(const table& table, std::span<const va
       write(table, std::move(at.key), std::move(at.before), std::nullopt, moved, at.at));
   ++effects_.deleted;
   return {};
+}
+
+result<void, refusal> transaction::rekey(const table& table, std::span<const value> key,
+                                         value_map row) {
+  TALLYMESH_TRY(const auto old_key, key_of(table, key));
+  TALLYMESH_TRY(const auto new_key, key_of(table, row));
+  if (new_key == old_key) return refuse(outcome::malformed_arguments, "key");
+  TALLYMESH_TRY(const auto before, held(table, old_key));
+  if (!before.row) return refuse(outcome::not_found, table.name);
+  if (table.is_append_only) return refuse(outcome::wrong_state, table.name);
+  TALLYMESH_TRY(const auto old_row, decoded(*before.row));
+  TALLYMESH_CHECK(charge(prices.comparison * table.fields.size() * row.size()));
+  for (const auto& field : table.fields) {
+    if (tallymesh::find(row, field.name) != nullptr) continue;
+    const auto* old = tallymesh::find(old_row, field.name);
+    if (old != nullptr && field.is_encrypted) return refuse(outcome::missing_field, field.name);
+    tallymesh::put(row, field.name, old != nullptr ? *old : value()); // null: not its default
+  }
+  TALLYMESH_CHECK(remove(table, key));
+  moving_row moving{std::move(row), before.created, over_.changes() - 1, 0,
+                    deferring_step_.value_or(0)};
+  TALLYMESH_TRY(moving.keys, row_keys::note_departure(*this, table, old_key, before.created,
+                                                      {over_.height(), moving.departure}));
+  TALLYMESH_CHECK(admit(table, old_key));
+  if (!moving_.try_emplace({table.full_name, new_key}, std::move(moving)).second)
+    return refuse(outcome::conflict, table.name);
+  TALLYMESH_TRY(const auto occupant, held(table, new_key));
+  return occupant.row ? result<void, refusal>() : admit(table, new_key);
+}
+
+result<void, refusal> transaction::admit(const table& table, const bytes& key) {
+  if (moving_.empty()) return {};
+  const auto waiting = moving_.extract({table.full_name, key});
+  if (!waiting) return {};
+  const auto& moving = waiting.mapped();
+  TALLYMESH_CHECK(put(table, moving.row));
+  over_.link_write(moving.departure);
+  return row_keys::note_arrival(*this, table, key, moving.created, moving.keys);
 }
 
 // --- retention

@@ -189,6 +189,14 @@ public:
     return remove(table, std::span(key.begin(), key.size()));
   }
 
+  /// Gives a row the key of `row`, and keeps the values that `row` lacks. If another row has
+  /// that key, this one waits outside of the table for `admit`, so rows can swap their keys. A
+  /// refusal must end the operation. Refusals: missing_field (a ciphertext opens only under its
+  /// key), out_of_range (see row_keys.hpp), and those of `remove` and `put`.
+  result<void, refusal> rekey(const table& table, std::span<const value> key, value_map row);
+  /// Stores the row that waits for this key, which has just become free.
+  result<void, refusal> admit(const table& table, const bytes& key);
+
   /// S42.2: whether a row with this key, which does not exist, may have been retired.
   bool is_below_floor(const table& table, bytes_view key);
   /// S42.3: takes a key from `stored_rows` out of its table for good. Refusals: referenced,
@@ -201,7 +209,7 @@ public:
   /// for the refusal.
   void defer_constraints(std::uint16_t step = 0) { deferring_step_ = step; }
   /// Checks the rows of these writes again. Refusals: not_unique, missing_reference,
-  /// referenced, breaks_next_version.
+  /// referenced, breaks_next_version; conflict, if a row still waits for its new key.
   result<void, refusal> check_deferred();
   struct duplicate_row {
     bytes key;
@@ -342,6 +350,15 @@ private:
   result<void, refusal> refuse_or_defer(refusal broken, deferred_check later);
   result<void, refusal> check_again(const deferred_check& written);
 
+  /// A row that has left its key.
+  struct moving_row {
+    value_map row;
+    change_place created;
+    std::uint32_t departure = 0; ///< the index of that change
+    std::int64_t keys = 0;       ///< how many it has had
+    std::uint16_t step = 0;
+  };
+
   node_index home_of(const actor& account) const;
   /// For the next write. `keeps_row`: the row exists before and after it.
   result<migration_facts, refusal> migration_of(const table& table, change_place previous,
@@ -378,7 +395,8 @@ private:
   std::set<std::pair<const table*, bytes>> erased_;
   std::optional<std::uint16_t> deferring_step_;
   std::vector<deferred_check> deferred_; ///< not rewound, since checking again is harmless
-  std::vector<std::pair<std::string, bytes>> sought_deleted_; ///< tables and keys
+  std::map<std::pair<std::string, bytes>, moving_row> moving_; ///< by table and new key
+  std::vector<std::pair<std::string, bytes>> sought_deleted_;  ///< tables and keys
   std::optional<refusal> refusal_by_erasure_;
   std::unique_ptr<migration_facts> migration_; ///< with the proposer as author
   std::set<bytes> sources_;

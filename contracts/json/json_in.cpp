@@ -356,13 +356,14 @@ public:
     if (is_set()) return read_set();
     if (out_.action == "store") return read_store();
     if (out_.action == "delete") return read_delete();
+    if (out_.action == "rekey") return read_rekey();
     if (out_.action == "erase") return read_erase();
     if (out_.action == "distribute") return read_distribute();
     if (const auto* action = contract_->find_action(out_.action)) return read_call(*action);
-    return make_refusal(outcome::unknown_action,
-                        "contract " + in_quotes(out_.contract) + " has no action "
-                            + in_quotes(out_.action)
-                            + "; every contract has store, delete, erase and distribute");
+    return make_refusal(
+        outcome::unknown_action,
+        "contract " + in_quotes(out_.contract) + " has no action " + in_quotes(out_.action)
+            + "; every contract has store, delete, rekey, erase and distribute");
   }
 
 private:
@@ -438,7 +439,7 @@ private:
                                    [&](const auto& x) { return x.first == name; });
       if (name == "table")
         table = &member.value();
-      else if (name == "expect" && (out_.action == "store" || out_.action == "delete"))
+      else if (name == "expect" && out_.action != "erase" && out_.action != "distribute")
         expect_ = &member.value();
       else if (name == "add" && out_.action == "store" && !is_set())
         add_ = &member.value();
@@ -529,21 +530,40 @@ private:
   result<void> read_store() {
     const json::value* input = nullptr;
     TALLYMESH_CHECK(read_table({{"row", &input}}));
-    TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, nullptr));
-    const auto* fields = input->if_object();
-    if (!fields)
-      return make_refusal(outcome::malformed_arguments,
-                          "\"row\" must be an object, not " + std::string(kind_of(*input)));
-    value_map row;
-    TALLYMESH_CHECK(typed_fields(*table_, *fields, rules_.blank_is_missing, row));
-    if (auto key = contracts::key_of(*table_, row); !key) return bad_key(key.error());
-    TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, &row));
+    TALLYMESH_TRY(auto row, typed_row(*input));
     TALLYMESH_CHECK(read_expect(row));
     TALLYMESH_CHECK(read_add(row));
     typed_.reserve(2);
     put(typed_, "row", std::move(row));
     put(typed_, "table", table_->name);
     return {};
+  }
+
+  result<void> read_rekey() {
+    const json::value *key = nullptr, *input = nullptr;
+    TALLYMESH_CHECK(read_table({{"key", &key}, {"row", &input}}));
+    TALLYMESH_CHECK(read_key(*key, table_->deleters, "delete from"));
+    TALLYMESH_TRY(auto row, typed_row(*input));
+    if (*key_of(*table_, row) == *key_of(*table_, *find(typed_, "key")->as<value_list>()))
+      return make_refusal(
+          outcome::malformed_arguments,
+          "\"row\" must have the new key, and \"key\" the old one; they are the same");
+    put(typed_, "row", std::move(row));
+    return {};
+  }
+
+  /// Also checks the right to store it.
+  result<value_map> typed_row(const json::value& input) const {
+    TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, nullptr));
+    const auto* fields = input.if_object();
+    if (!fields)
+      return make_refusal(outcome::malformed_arguments,
+                          "\"row\" must be an object, not " + std::string(kind_of(input)));
+    value_map row;
+    TALLYMESH_CHECK(typed_fields(*table_, *fields, rules_.blank_is_missing, row));
+    if (auto key = contracts::key_of(*table_, row); !key) return bad_key(key.error());
+    TALLYMESH_CHECK(check_right(table_->storers, "store into", table_->name, &row));
+    return row;
   }
 
   result<void> read_set() {
@@ -779,6 +799,7 @@ public:
       TALLYMESH_CHECK(read_member(member.key(), member.value()));
     }
     if (!steps_) TALLYMESH_CHECK(only_step_.check_complete());
+    if (part_of_ && !steps_) return make_error(errc::malformed, "\"part_of\" needs \"steps\"");
     out_.author = rules_.author.name;
     if (is_guest()) out_.home = rules_.author.home;
     TALLYMESH_CHECK(check_validity());
@@ -810,6 +831,12 @@ private:
       steps_ = &input;
       return {};
     }
+    if (name == "part_of") {
+      const auto* text = input.if_string();
+      if ((part_of_ = text ? operation_id::from_hex(std::string_view(*text)) : std::nullopt))
+        return {};
+      return make_error(errc::malformed, "\"part_of\" must have 32 hexadecimal characters");
+    }
     if (name == "valid_until") {
       const auto number = integer_of(input);
       if (!number)
@@ -831,7 +858,7 @@ private:
     return make_error(errc::malformed,
                       "an operation has no member " + in_quotes(name)
                           + "; its members are id, contract, action, arguments, steps, "
-                            "valid_until and signature");
+                            "part_of, valid_until and signature");
   }
 
   error wrong_time(outcome reason, const std::string& problem) const {
@@ -892,6 +919,7 @@ private:
         return within("step " + std::to_string(steps.size() + 1), read.error());
     out_.action = transaction_action;
     put(only_step_.arguments(), "steps", std::move(steps));
+    if (part_of_) put(only_step_.arguments(), "part_of", to_bytes(part_of_->raw));
     return {};
   }
 
@@ -962,6 +990,7 @@ private:
   bool given_validity_ = false, has_encrypted_fields_ = false;
   step_reader only_step_{rules_, out_};
   const json::value* steps_ = nullptr;
+  std::optional<operation_id> part_of_;
   const contracts::contract* signed_contract_ = nullptr; ///< one that needs a signature
 };
 

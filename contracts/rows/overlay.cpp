@@ -275,6 +275,13 @@ void overlay::retire_write(retirement kind) {
   journal_.back().at.row->second.is_retired = true;
 }
 
+void overlay::link_write(std::uint32_t departure) {
+  auto &left = changes_.changes.at(departure), &arrived = changes_.changes.back();
+  left.rekey = std::make_shared<const counterpart>(counterpart{arrived.key, changes() - 1});
+  arrived.rekey = std::make_shared<const counterpart>(counterpart{left.key, departure});
+  journal_.back().at.row->second.created = arrived.created = left.created;
+}
+
 authorship overlay::authorship_of(change_place changed, const table_source& below) const {
   const auto block = std::ranges::find(blocks_, changed.height, &ended_block::height);
   if (changed.height != height_ && block == blocks_.end()) return below.authorship_of(changed);

@@ -71,6 +71,8 @@ public:
   void attribute_write(migration_facts facts);
   /// The last write, which has removed a row, also takes its key out of the table.
   void retire_write(retirement kind);
+  /// The last write has stored the row that the change with this index has removed.
+  void link_write(std::uint32_t departure);
   /// As in table_source. The author of a write that was not attributed is undefined.
   authorship authorship_of(change_place changed, const table_source& below) const;
   /// `changes` is moved from. It is harmless to add an entry twice, or to remove a missing one.

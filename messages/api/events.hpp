@@ -18,10 +18,17 @@ struct change_event {
   std::optional<earlier_form> before_form, after_form;
   /// True if the changes of this operation need not be applied together, as in a load
   std::optional<bool> independent;
+  /// The operation is a part of a larger transaction of its author. That has ended when the
+  /// author's row of distribution.transaction_ends gets this id
+  std::optional<std::string> part_of;
+  /// A rekey is a delete with new_key, and then a store with old_key, in one operation. Absent
+  /// if the account may not read the row under that other key
+  std::optional<key_values> old_key, new_key;
 };
 BOOST_DESCRIBE_STRUCT(change_event, (),
                       (table, key, action, before, after, erased, author, operation, time_ms,
-                       migration, before_form, after_form, independent))
+                       migration, before_form, after_form, independent, part_of, old_key,
+                       new_key))
 
 /// Remove your copies of this row.
 struct erase_event {
@@ -29,8 +36,12 @@ struct erase_event {
   key_or_null key;
   std::string reason, author, operation;
   std::int64_t time_ms = 0;
+  /// Then `key` is null: the row once had this key, and another row can have it now. The
+  /// history of the key shows which of its changes are erased
+  std::optional<key_values> earlier_key;
 };
-BOOST_DESCRIBE_STRUCT(erase_event, (), (table, key, reason, author, operation, time_ms))
+BOOST_DESCRIBE_STRUCT(erase_event, (),
+                      (table, key, reason, author, operation, time_ms, earlier_key))
 
 struct delivery_event {
   std::int64_t number = 0; ///< In this node's inbox

@@ -68,7 +68,8 @@ struct row_page {
 BOOST_DESCRIBE_STRUCT(row_page, (), (rows, form, next, height))
 
 struct row_change {
-  /// Absent in the history of a row, and if it does not fit the present declaration
+  /// In the history of a row only for its earlier keys. Absent if it does not fit the present
+  /// declaration
   std::optional<key_values> key;
   std::uint64_t height = 0;
   std::int64_t time_ms = 0;
@@ -82,10 +83,13 @@ struct row_change {
   std::optional<bool> erased; ///< True if the rows before and after were erased
   std::optional<api::migration> migration;
   std::optional<earlier_form> before_form, after_form;
+  /// A rekey is a delete with new_key, and a store with old_key. Absent if the account may not
+  /// read the row under that other key
+  std::optional<key_values> old_key, new_key;
 };
 BOOST_DESCRIBE_STRUCT(row_change, (),
                       (key, height, time_ms, operation, author, action, call, before, after,
-                       erased, migration, before_form, after_form))
+                       erased, migration, before_form, after_form, old_key, new_key))
 
 struct change_page {
   std::vector<row_change> changes; ///< The newest first

@@ -170,6 +170,8 @@ block_tree::block_tree(const execution& executed)
   }
   for (; next < changes.size(); ++next)
     rest(change_hashes_[next]);
+  for (std::uint32_t i = 0; i < changes.size(); ++i)
+    if (changes[i].rekey) rest(i, *changes[i].rekey);
   entry_ = {executed.height,
             executed.block,
             executed.time_ms,

@@ -27,9 +27,21 @@ value make_step(std::string contract, std::string action, value_map arguments) {
   return step;
 }
 
+bool is_native_action(std::string_view name) {
+  return std::ranges::count(native_actions, name) > 0;
+}
+
+bytes_view part_of(const encoded_map& arguments) {
+  const auto given = map_view(arguments).find("part_of");
+  return holds<bytes>(given) && content_of(given).size() == sizeof(operation_id)
+             ? content_of(given)
+             : bytes_view();
+}
+
 std::vector<operation_step> transaction_steps(const encoded_map& arguments) {
   const map_view given(arguments);
-  const auto list = given.size() == 1 ? given.find("steps") : bytes_view();
+  const auto list =
+      given.size() == (part_of(arguments).empty() ? 1 : 2) ? given.find("steps") : bytes_view();
   if (!holds<value_list>(list) || length_of(list) > limits::max_transaction_steps) return {};
   std::vector<operation_step> steps;
   for (auto rest = content_of(list); !rest.empty();) {

@@ -64,14 +64,18 @@ struct origin_mark {
 /// What they add to the encoding of an operation.
 constexpr std::size_t origin_mark_bytes = 2 + 1, origin_signature_bytes = 32 + 64;
 
+/// Every table has these without code.
+inline constexpr std::string_view native_actions[] = {"store", "delete", "rekey", "erase",
+                                                      "distribute"};
+bool is_native_action(std::string_view name);
+
 struct operation {
   operation_id id;
   std::string contract;
-  std::string
-      action; ///< an action of the contract, or "store", "delete", "erase", "distribute"
+  std::string action; ///< of the contract, or one of native_actions
   /// store: {"table": text, "row": map}; delete: {"table": text, "key": list of values};
-  /// both can have "expect": a map, "absent" or "present"; a store also "add": a map of
-  /// numbers. For many rows, see row_set.hpp.
+  /// rekey: both, the old "key" and the new "row". All can have "expect": a map, "absent" or
+  /// "present"; a store also "add": a map of numbers. For many rows, see row_set.hpp.
   encoded_map arguments;
   std::string author;              ///< an account, without its node
   std::int64_t valid_until_ms = 0; ///< last valid block time, milliseconds since 1970
@@ -95,8 +99,10 @@ struct operation {
   }
 };
 
-/// A transaction is an operation with this action and without a contract. Its only argument,
-/// "steps", is a list in which each step is a list of contract, action and arguments.
+/// A transaction is an operation with this action and without a contract. Its argument
+/// "steps" is a list in which each step is a list of contract, action and arguments. It can
+/// also have "part_of", 16 bytes: its author has more operations that receivers should apply
+/// with it.
 inline constexpr std::string_view transaction_action = "transaction";
 
 inline bool is_transaction(const operation& operation) {
@@ -114,6 +120,11 @@ value make_step(std::string contract, std::string action, value_map arguments);
 std::vector<operation_step> transaction_steps(const encoded_map& arguments);
 /// The same for any operation: one that is no transaction is its own only step.
 std::vector<operation_step> steps_of(const operation& operation);
+
+/// Empty if these arguments of a transaction have no valid "part_of".
+bytes_view part_of(const encoded_map& arguments);
+/// The receipt of such a part has this detail, followed by the 32 digits.
+inline constexpr std::string_view part_detail = "part of ";
 
 /// Of `encode(operation)`, in bytes.
 std::size_t encoded_size(const operation& operation);

@@ -5,6 +5,7 @@
 
 #include "messages/protocol/operation.hpp"
 #include "messages/protocol/signed_item.hpp"
+#include "messages/results/receipt.hpp"
 
 namespace tallymesh {
 
@@ -18,10 +19,13 @@ struct erasure {
   block_height height = 0;
   std::uint32_t position = 0; ///< of the operation in its block
   std::int64_t time_ms = 0;   ///< the block's
+  /// If `key` is an earlier key of the row: its change::created. Other rows that have had this
+  /// key, or have it now, are not erased.
+  std::optional<change_place> only_row = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, node, author, table, key, reason, height, position, time_ms);
+    a(id, node, author, table, key, reason, height, position, time_ms, only_row);
   }
   bool operator==(const erasure&) const = default;
 };

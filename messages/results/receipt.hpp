@@ -160,27 +160,41 @@ enum class retirement : std::uint8_t {
 };
 constexpr bool known(retirement x) { return x <= retirement::transient; }
 
-/// A row before and after. Each change links to the previous change of its row.
+/// A row that gets a new key has two changes in one operation: it leaves the old key, and later
+/// arrives at the new one. Each of them names the other.
+struct counterpart {
+  bytes key;
+  std::uint32_t index = 0; ///< in the same block
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(key, index);
+  }
+};
+
+/// A row before and after. Each change links to the previous change of its key.
 struct change {
   std::string table;                         ///< "contract.table"
   bytes key;                                 ///< ordered encoding of the key's values
   std::optional<shared_bytes> before, after; ///< encoded value_map; empty: no row, or erased
   std::uint32_t position = 0;                ///< of the operation in its block
   change_place previous;
-  /// The change that created this row. After a delete, a new row with the same key is another
-  /// row, and may have another author.
+  /// The change that created this row, perhaps under another key. After a delete, a new row
+  /// with the same key is another row, and may have another author.
   change_place created;
   std::optional<digest> before_erased, after_erased; ///< row_digest of an erased row
   migration_ptr migration = {};                      ///< null for other changes
   retirement retires = retirement::none; ///< it can lack `before`, if the row was deleted
 
+  std::shared_ptr<const counterpart> rekey = {}; ///< null for other changes
+
+  bool has_row_after() const { return after || after_erased; }
   bool is_retirement() const { return retires != retirement::none; }
   template <class Archive>
   void serialize(Archive& a) {
     a(table, key, position, previous, created,
       erasable<std::optional<shared_bytes>, digest>{before, before_erased},
       erasable<std::optional<shared_bytes>, digest>{after, after_erased}, migration,
-      closed(retires));
+      closed(retires), rekey);
   }
 };
 

@@ -31,6 +31,13 @@ bool is_archived(const error& failed);
 struct erase_bound {
   block_height height = 0;
   std::uint32_t position = 0;
+  std::optional<change_place> only_row{}; ///< only those with this change::created
+
+  /// `changed`: of the erased key, in the block at this height.
+  bool covers(block_height changed_at, const change& changed) const {
+    return std::pair(changed_at, changed.position) <= std::pair(height, position)
+           && (!only_row || changed.created == *only_row);
+  }
 };
 /// A row whose history is being erased.
 struct history_cursor {

@@ -32,16 +32,29 @@ bytes unreadable_key(std::string_view table, bytes_view key) {
   return result_source(table, key);
 }
 
-std::optional<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
+/// The orders for a key that are not carried out yet, the oldest first.
+std::vector<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
+  std::vector<erase_bound> orders;
   const auto value = t.get(unreadable, key);
-  if (!value) return std::nullopt;
-  field_reader in{open_record(unreadable_kind, key, *value)};
-  return erase_bound{in.integer<std::uint64_t>(), in.integer<std::uint32_t>()};
+  for (field_reader in{value ? open_record(unreadable_kind, key, *value) : bytes_view()};
+       in.ok && !in.rest.empty();) {
+    orders.push_back({in.integer<std::uint64_t>(), in.integer<std::uint32_t>()});
+    const change_place row{in.integer<std::uint64_t>(), in.integer<std::uint32_t>()};
+    if (row.height != 0) orders.back().only_row = row;
+  }
+  return orders;
 }
 
-bool is_within(block_height height, const change& change, const erase_bound& through) {
-  return height < through.height
-         || (height == through.height && change.position <= through.position);
+void put_unreadable(write_transaction& t, bytes_view key, std::span<const erase_bound> orders) {
+  if (orders.empty()) return void(t.erase(unreadable, key));
+  bytes content;
+  for (const auto& [height, position, only_row] : orders) {
+    put_integer(content, height);
+    put_integer(content, position);
+    put_integer(content, only_row.value_or(change_place()).height);
+    put_integer(content, only_row.value_or(change_place()).index);
+  }
+  t.put(unreadable, key, seal_record(unreadable_kind, key, content));
 }
 
 bool is_within(const receipt& executed, const erase_bound& through) {
@@ -50,8 +63,9 @@ bool is_within(const receipt& executed, const erase_bound& through) {
 }
 
 bool is_unreadable(const transaction& t, block_height height, const change& change) {
-  const auto through = find_unreadable(t, unreadable_key(change.table, change.key));
-  return through && is_within(height, change, *through);
+  return std::ranges::any_of(
+      find_unreadable(t, unreadable_key(change.table, change.key)),
+      [&](const erase_bound& order) { return order.covers(height, change); });
 }
 
 /// Whether the erasure of a row that the operation has read was ordered since.
@@ -59,7 +73,7 @@ bool has_unreadable_source(const transaction& t, const receipt& executed) {
   for (const auto source : sources_of_result(executed.events)) {
     cursor at(t, unreadable); // its keys have the form of sources
     for (bool more = at.seek(source); more && starts_with(at.key(), source); more = at.next())
-      if (is_within(executed, *find_unreadable(t, at.key()))) return true;
+      if (is_within(executed, find_unreadable(t, at.key()).back())) return true;
   }
   return false;
 }
@@ -157,7 +171,7 @@ change_place erase_change(execution_editor& now, const history_cursor& row, chan
   if (found.table != row.table || found.key != row.key || !(found.previous < place))
     fail_damaged(execution_kind, height_key(place.height),
                  "the history of a row leads to another row");
-  if (!is_within(place.height, found, row.through)) return found.previous;
+  if (!row.through.covers(place.height, found)) return found.previous;
   auto& origin = receipt_of(block, found.position); // events can contain the same data
   const bool rows_went = erase_rows(found), events_went = erase_events(origin);
   // First values look erased once the second change is, but unused pages can still have them.
@@ -184,7 +198,8 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
     if (place.height != now.height() && now.has_loaded(max_bytes)) break;
     pending.erase(pending.begin());
     const auto previous = erase_change(now, *row, place, page);
-    if (previous.height != 0) pending.emplace(previous, row);
+    if (previous.height != 0 && previous >= row->through.only_row.value_or(previous))
+      pending.emplace(previous, row);
   }
   now.finish();
   for (const auto& [place, row] : pending)
@@ -253,9 +268,10 @@ void note_restored(write_transaction& t, block_height height) {
 void put_erasure_orders(write_transaction& t, const ledger_commit& commit) {
   for (const auto& each : commit.erasures) {
     const auto key = unreadable_key(each.table, each.key);
-    auto bound = height_key(each.through.height);
-    put_integer(bound, each.through.position);
-    t.put(unreadable, key, seal_record(unreadable_kind, key, bound));
+    // An order for all rows of the key covers the earlier ones.
+    auto orders = each.through.only_row ? find_unreadable(t, key) : std::vector<erase_bound>();
+    orders.push_back(each.through);
+    put_unreadable(t, key, orders);
   }
   if (!commit.erasures.empty())
     t.put(erasing, as_bytes(ordered_key), height_key(commit.result->height));
@@ -345,8 +361,11 @@ result<void> ledger::set_erased_through(block_height height,
     if (!erased.empty() && archived_height(t) > 0) t.note_erased();
     for (const auto& each : erased) {
       const auto key = unreadable_key(each.table, each.key);
-      const auto through = find_unreadable(t, key);
-      if (through && through->height <= height) t.erase(unreadable, key);
+      auto orders = find_unreadable(t, key);
+      if (std::erase_if(orders,
+                        [&](const erase_bound& order) { return order.height <= height; })
+          > 0)
+        put_unreadable(t, key, orders);
     }
   });
 }

@@ -112,16 +112,18 @@ change_place first_values_reader::second_change(const change& first, change_plac
   if (cursor at(t_, versions); at.seek(oldest) && starts_with(at.key(), row))
     last = {field_reader{at.key().subspan(row.size())}.integer<block_height>(),
             static_cast<std::uint32_t>(field_reader{at.value()}.varint())};
-  for (;;) { // The first change has created the row.
-    const auto previous =
-        execution_view(last.height, block_record_at(t_, last.height, block_part::execution))
-            .change_at(last.index)
-            .previous;
-    if (previous == first.created) return last;
-    if (previous.height == 0 || !(previous < last))
-      fail_damaged(row_kind, key, "its history lacks the first change");
-    last = previous;
+  const auto previous_of = [&](change_place place) {
+    return execution_view(place.height,
+                          block_record_at(t_, place.height, block_part::execution))
+        .change_at(place.index)
+        .previous;
+  };
+  for (auto previous = previous_of(last); previous.height != 0 && previous < last;) {
+    const auto earlier = previous_of(previous);
+    if (earlier.height == 0) return last;
+    last = std::exchange(previous, earlier);
   }
+  fail_damaged(row_kind, key, "its history lacks the first change");
 }
 
 void first_values_reader::complete_from_second(change& packed, change_place place) {

@@ -52,8 +52,8 @@ tallymesh_test(unit_verification LABEL unit SANITIZE LINK tallymesh_verification
 tallymesh_test(unit_configs LABEL unit SOURCES configs/config_genesis.cpp configs/config_node.cpp LINK tallymesh_configs)
 target_compile_definitions(unit_configs PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
-tallymesh_test(unit_gateway LABEL unit SOURCES gateway/gateway_audit.cpp gateway/gateway_console.cpp gateway/gateway_deliveries.cpp gateway/gateway_events.cpp gateway/gateway_freshness.cpp gateway/gateway_login.cpp gateway/gateway_operations.cpp gateway/gateway_reads.cpp gateway/gateway_row_rights.cpp gateway/gateway_soap.cpp gateway/gateway_sockets.cpp gateway/gateway_webhooks.cpp
-  LINK tallymesh_gateway_actors Boost::json OpenSSL::SSL OpenSSL::Crypto)
+tallymesh_test(unit_gateway LABEL unit SOURCES gateway/gateway_audit.cpp gateway/gateway_console.cpp gateway/gateway_deliveries.cpp gateway/gateway_events.cpp gateway/gateway_freshness.cpp gateway/gateway_login.cpp gateway/gateway_operations.cpp gateway/gateway_reads.cpp gateway/gateway_rekey.cpp gateway/gateway_row_rights.cpp gateway/gateway_soap.cpp gateway/gateway_sockets.cpp gateway/gateway_webhooks.cpp
+  LINK tallymesh_node tallymesh_gateway_actors Boost::json OpenSSL::SSL OpenSSL::Crypto)
 
 tallymesh_test(unit_sync LABEL unit SANITIZE LINK tallymesh_sync_machines
   SOURCES sync/sync_schedule.cpp sync/sync_guards.cpp sync/sync_moves.cpp sync/sync_superseding.cpp)

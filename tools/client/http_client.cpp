@@ -216,6 +216,7 @@ void http_client::set_purpose(std::string header) { state_->purpose = std::move(
 
 result<http_response> http_client::send(const http_request& request) {
   auto& my = *state_;
+  if (my.target.transport) return my.target.transport(request);
   const auto outgoing = my.with_headers(request);
   for (;;) {
     const bool kept = my.connection && my.connection->is_open();

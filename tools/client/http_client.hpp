@@ -17,6 +17,8 @@ namespace tallymesh::client {
 
 class connection;
 class request_signer;
+struct http_request;
+struct http_response;
 
 /// Checks the receipts of a gateway that the client does not trust. Operations and answers are
 /// JSON, one in each line. Called from any thread. The errors refused and damaged are final.
@@ -53,6 +55,8 @@ struct http_target {
   /// Called for each answer that the node has marked as possibly old, with its age.
   std::function<void(std::chrono::seconds)> on_stale{};
   std::shared_ptr<receipt_verifier> verifier{};
+  /// If set, it answers the requests instead of the network, as in a simulation.
+  std::function<result<http_response>(const http_request&)> transport{};
 
   std::string url() const;
   /// Accepts "http://host:port" and "https://host:port", without path, query or user.

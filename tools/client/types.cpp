@@ -29,6 +29,13 @@ operation operation::remove(const table_name& table, const row_key& key) {
           {{"table", table.table}, {"key", json::array(key.begin(), key.end())}}};
 }
 
+operation operation::rekey(const table_name& table, const row_key& key, json::object fields) {
+  auto moved = remove(table, key);
+  moved.action = "rekey";
+  moved.arguments["row"] = std::move(fields);
+  return moved;
+}
+
 operation operation::store_rows(const table_name& table, const std::vector<std::string>& fields,
                                 json::array rows, bool is_atomic) {
   return {table.contract,

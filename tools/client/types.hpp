@@ -41,6 +41,8 @@ struct operation {
 
   static operation store(const table_name& table, json::object fields);
   static operation remove(const table_name& table, const row_key& key);
+  /// `fields`: the new key, other new values, and all encrypted values of the row.
+  static operation rekey(const table_name& table, const row_key& key, json::object fields);
   /// A set of up to 1,000 rows, each an array with the values of `fields`. If it is not atomic,
   /// refused rows do not stop the others; receipt::step and receipt::returned name them.
   static operation store_rows(const table_name& table, const std::vector<std::string>& fields,
@@ -50,9 +52,9 @@ struct operation {
   /// Up to 1,000 steps that take effect together or not at all. Their own ids are not used.
   static operation transaction(const std::vector<operation>& steps);
 
-  /// This store or delete with a condition: an object with the old values of fields, "absent"
-  /// or "present". If it does not hold, the outcome is "conflict". A set takes one of these
-  /// words, or an array with a condition for each row.
+  /// This store, delete or rekey with a condition: an object with the old values of fields,
+  /// "absent" or "present". If it does not hold, the outcome is "conflict". A set takes one of
+  /// these words, or an array with a condition for each row.
   operation expecting(json::value old) const;
 
   std::string to_json() const;

@@ -61,15 +61,23 @@ api::event_data published(chain_event event) {
                                           .migration = std::move(changed.migration),
                                           .before_form = std::move(changed.before_form),
                                           .after_form = std::move(changed.after_form),
-                                          .independent = if_set(changed.is_independent)};
+                                          .independent = if_set(changed.is_independent),
+                                          .part_of = if_set(changed.part_of),
+                                          .old_key = changed.old_key(),
+                                          .new_key = changed.new_key()};
                },
                [&](const erase_event& erased) -> data {
-                 return api::erase_event{.table = erased.table,
-                                         .key = published_key(erased.key),
-                                         .reason = erased.reason,
-                                         .author = erased.author,
-                                         .operation = erased.operation.hex(),
-                                         .time_ms = event.time_ms};
+                 api::erase_event out{
+                     .table = erased.table,
+                     .key = published_key(erased.is_earlier_key ? value() : erased.key),
+                     .reason = erased.reason,
+                     .author = erased.author,
+                     .operation = erased.operation.hex(),
+                     .time_ms = event.time_ms};
+                 if (const auto* key = erased.key.as<value_list>();
+                     key && erased.is_earlier_key)
+                   out.earlier_key = api::key_values{*key};
+                 return out;
                },
                [](const delivery_event& delivery) -> data {
                  return api::delivery_event{.number = delivery.number,

@@ -58,19 +58,6 @@ result<bytes> read_cursor(const cursor_key& key, std::string_view text, bytes_vi
   return position;
 }
 
-std::string make_place_cursor(const cursor_key& key, const change_place& position,
-                              bytes_view binding) {
-  return make_cursor(key, encode(position), binding);
-}
-
-result<change_place> read_place_cursor(const cursor_key& key, std::string_view text,
-                                       bytes_view binding) {
-  TALLYMESH_TRY(const auto raw, read_cursor(key, text, binding));
-  auto position = decode<change_place>(raw);
-  if (!position) return invalid_cursor();
-  return position;
-}
-
 static constexpr int base64_variant = sodium_base64_VARIANT_URLSAFE_NO_PADDING;
 
 std::string to_base64url(bytes_view raw) {

@@ -16,11 +16,6 @@ std::string make_cursor(const cursor_key& key, bytes_view position, bytes_view b
 /// Errors: malformed, also if `binding` differs.
 result<bytes> read_cursor(const cursor_key& key, std::string_view text, bytes_view binding);
 
-std::string make_place_cursor(const cursor_key& key, const change_place& position,
-                              bytes_view binding);
-result<change_place> read_place_cursor(const cursor_key& key, std::string_view text,
-                                       bytes_view binding);
-
 /// RFC 4648 base64url without padding. Each byte string has exactly one valid encoding.
 std::string to_base64url(bytes_view raw);
 std::optional<bytes> from_base64url(std::string_view text);

@@ -148,10 +148,10 @@ result<void> check_session_operation(const operation& sent) {
       "reconciliation.link",    "reconciliation.take",   "reconciliation.withdraw",
       "settlement.cancel",      "settlement.confirm",    "settlement.dispute",
       "settlement.withdraw"};
-  static constexpr std::string_view native[] = {"delete", "distribute", "erase"};
+
   // A transaction has no contract. Unknown contracts and actions were refused before.
   if (!sent.contract.empty() && contracts::find_builtin(sent.contract) == nullptr
-      && std::ranges::count(native, std::string_view(sent.action)) == 0)
+      && !is_native_action(sent.action))
     return {};
   const auto name = sent.contract + "." + sent.action;
   if (sent.action == "store" || std::ranges::count(allowed, std::string_view(name)) > 0)

@@ -213,6 +213,8 @@ void event_reader::read_change(const change& changed, const receipt& cause) {
   attributed_change event{std::move(*part), place_.height, time_ms_, cause.id,
                           account_name(context_.mesh(), author_of_values(changed, cause))};
   event.is_independent = cause.detail == independent_rows;
+  if (cause.detail.starts_with(part_detail))
+    event.part_of = cause.detail.substr(part_detail.size());
   const auto row_bytes = (event.before ? text::json_size(*event.before) : 0)
                          + (event.after ? text::json_size(*event.after) : 0);
   add(std::move(event), row_bytes);
@@ -228,7 +230,7 @@ void event_reader::read_erasure(const change& changed) {
       visible_in(changed.table)->fields({changed.key, changed.created}, *changed.after);
   if (!seen || find(*seen, "row_key") == nullptr) return;
   add(erase_event{order.table, key_or_null(*table, order.key), order.reason,
-                  order.author + "@" + order.node, order.id},
+                  order.author + "@" + order.node, order.id, order.only_row.has_value()},
       order.reason.size());
 }
 

@@ -35,6 +35,7 @@ struct erase_event {
   value key;
   std::string reason, author;
   operation_id operation;
+  bool is_earlier_key = false; ///< see erasure::only_row
 };
 struct delivery_event {
   std::int64_t number = 0;

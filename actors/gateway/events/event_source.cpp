@@ -16,26 +16,26 @@ constexpr std::size_t max_blocks_read = 200;
 /// Applies the erasures that a block orders to the block itself, as the ledger does when it
 /// is read. Otherwise the event that deletes an erased row would carry its values.
 static std::shared_ptr<const execution> without_erased(std::shared_ptr<const execution> block) {
-  std::map<std::pair<std::string, bytes>, std::uint32_t> last_orders; // their positions
-  for (const auto& each : block->changes) {
-    if (each.table != contracts::erasure::orders_table || each.before || !each.after) continue;
-    const auto order = contracts::erasure::order_of(contracts::stored_row(*each.after));
-    last_orders[{order.table, order.key}] = order.position;
-  }
-  if (last_orders.empty()) return block;
+  std::multimap<std::pair<std::string, bytes>, storage::erase_bound> orders;
+  for (const auto& order : contracts::erasure::orders_in(*block))
+    orders.insert({{order.table, order.key}, {order.height, order.position, order.only_row}});
+  if (orders.empty()) return block;
   auto copy = std::make_shared<execution>(*block);
   for (auto& each : copy->changes) {
-    const auto order = last_orders.find({each.table, each.key});
-    if (order == last_orders.end() || each.position > order->second) continue;
+    const auto [first, end] = orders.equal_range({each.table, each.key});
+    if (std::none_of(first, end, [&](const auto& order) {
+          return order.second.covers(block->height, each);
+        }))
+      continue;
     erase_rows(each);
     erase_events(
         *std::ranges::lower_bound(copy->receipts, each.position, {}, &receipt::position));
   }
   std::map<bytes, std::uint32_t> erased_sources; // with the position of the last order
-  for (const auto& [row, position] : last_orders)
+  for (const auto& [row, order] : orders)
     for (const auto key : {bytes_view(row.second), bytes_view()}) {
       auto& last = erased_sources[result_source(row.first, key)];
-      last = std::max(last, position);
+      last = std::max(last, order.position);
     }
   for (auto& each : copy->receipts)
     if (std::ranges::any_of(sources_of_result(each.events), [&](bytes_view source) {

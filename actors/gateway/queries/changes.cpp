@@ -1,6 +1,7 @@
 // The changes of a row, of a table and of an operation.
 #include "actors/gateway/backend/executed_operations.hpp"
 #include "actors/gateway/queries/queries.hpp"
+#include "contracts/execution/row_keys.hpp"
 #include "messages/results/action_result.hpp"
 #include "messages/text/json_out.hpp"
 #include "storage/ledger/ledger.hpp"
@@ -54,6 +55,12 @@ std::size_t json_size(const visible_change& changed) {
          + (changed.after ? text::json_size(*changed.after) : 0);
 }
 
+struct history_position {
+  change_place next; ///< height 0 stands for the newest change
+  /// Where a row's history has followed it to. Empty as long as it has met no rekey.
+  bytes earlier_key{};
+};
+
 class change_collector {
 public:
   change_collector(const query_context& context, const contracts::table& table,
@@ -61,10 +68,13 @@ public:
       : context_(context), request_(request), calls_(context, with_calls),
         versions_(context, table), binding_(std::move(binding)) {}
 
-  /// Height 0 stands for the newest change.
-  result<change_place> start() const {
-    if (!request_.cursor) return change_place();
-    return read_place_cursor(context_.node.cursors, *request_.cursor, binding_);
+  result<history_position> start() const {
+    if (!request_.cursor) return history_position();
+    TALLYMESH_TRY(const auto raw,
+                  read_cursor(context_.node.cursors, *request_.cursor, binding_));
+    const auto place_bytes = encode(change_place()).size();
+    TALLYMESH_TRY(const auto place, decode<change_place>(bytes_view(raw).first(place_bytes)));
+    return history_position{place, to_bytes(bytes_view(raw).subspan(place_bytes))};
   }
   bool is_empty() const { return page_.changes.empty(); }
   bool is_full() const {
@@ -82,8 +92,11 @@ public:
     bytes_ += std::max(json_size(page_.changes.back()), min_bytes);
     return {};
   }
-  change_page finish(change_place next) {
-    if (next.height != 0) page_.next = make_place_cursor(context_.node.cursors, next, binding_);
+  attributed_change& last() { return page_.changes.back(); }
+  change_page finish(change_place next, bytes_view earlier_key = {}) {
+    auto position = encode(next);
+    position.insert(position.end(), earlier_key.begin(), earlier_key.end());
+    if (next.height != 0) page_.next = make_cursor(context_.node.cursors, position, binding_);
     return std::move(page_);
   }
 
@@ -125,6 +138,19 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
     return found == nullptr ? value() : *found;
   };
   return value_in(entry.change.before) != value_in(entry.change.after);
+}
+
+/// Where a history goes on after a change to another author's row: with the row that had this
+/// key before. A row that has had other keys can have shared this one with others in turns.
+result<change_place> place_before_row(const query_context& context,
+                                      const storage::history_entry& entry) {
+  const auto& changed = entry.change;
+  if (entry.place == changed.created) return changed.previous;
+  TALLYMESH_TRY(const auto keys, context.node.ledger.row(contracts::row_keys::table_name,
+                                                         contracts::row_keys::entry_key(
+                                                             *context.rules, changed.table,
+                                                             changed.key, changed.created)));
+  return keys.row ? changed.previous : changed.created;
 }
 
 /// All receipts with this id in the block at its height.
@@ -182,32 +208,40 @@ result<visible_change> visible_part(contracts::visible_rows& visible, table_vers
   std::optional<api::migration> migration;
   if (const auto& facts = changed.migration)
     migration = api::migration{facts->contract, facts->version, facts->proposal};
+  std::optional<value_list> other_key;
+  if (changed.rekey && visible.has({changed.rekey->key, changed.created}))
+    if (auto values = decoded_key(visible.table(), changed.rekey->key))
+      other_key = std::move(*values);
   return visible_change{visible.table().full_name,
                         key ? value(std::move(*key)) : value(),
-                        changed.after || changed.after_erased,
+                        changed.has_row_after(),
                         changed.before_erased || changed.after_erased,
                         visible.fields_if_any({changed.key, changed.created}, changed.before),
                         visible.fields_if_any({changed.key, changed.created}, changed.after),
                         std::move(migration),
                         std::move(forms.first),
                         std::move(forms.second),
-                        changed.is_retirement()};
+                        changed.is_retirement(),
+                        std::move(other_key)};
 }
 
 result<change_page> row_history(const query_context& context, const row_name& name,
-                                const page_request& page, bool with_calls) {
+                                const page_request& page, history_options options) {
   TALLYMESH_TRY(const auto* table, context.readable_table(name.table));
   TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
-  change_collector collector(context, *table, page, with_calls,
+  change_collector collector(context, *table, page, options.with_calls,
                              context.cursor_binding(*table, "history", key));
-  TALLYMESH_TRY(auto next, collector.start());
+  TALLYMESH_TRY(auto position, collector.start());
+  auto& next = position.next;
+  auto& earlier_key = position.earlier_key;
   contracts::visible_rows visible(context.rights, *table);
   if (!visible.may_have(key)) return no_such_row(*table);
   // Each change can take a request to the archive.
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
   std::size_t skipped = 0;
   do {
-    const auto read = context.node.ledger.history(name.table, key, next, 1);
+    const auto read = context.node.ledger.history(
+        name.table, earlier_key.empty() ? key : earlier_key, next, 1);
     if (!read && read.error().code != errc::not_found) return read.error();
     if (!read || read->entries.empty()) return no_such_row(*table);
     const auto& entry = read->entries.front();
@@ -216,8 +250,8 @@ result<change_page> row_history(const query_context& context, const row_name& na
       continue;
     }
     if (!visible.has(entry.change)) {
-      // Another author's row: continue with the row that had this key before.
-      next = entry.place != entry.change.created ? entry.change.created : read->next;
+      TALLYMESH_TRY(next,
+                    earlier_key.empty() ? place_before_row(context, entry) : change_place());
       ++skipped;
       continue;
     }
@@ -228,10 +262,18 @@ result<change_page> row_history(const query_context& context, const row_name& na
     const auto &before = entry.change.before, &after = entry.change.after;
     TALLYMESH_CHECK(collector.add(visible, entry,
                                   (before ? before->size() : 0) + (after ? after->size() : 0)));
-    next = read->next;
+    collector.last().has_earlier_key = entry.change.key != key;
+    next = !earlier_key.empty() && entry.place == entry.change.created ? change_place()
+                                                                       : read->next;
+    if (const auto& departure = entry.change.rekey;
+        departure && entry.change.has_row_after() && options.follows_row) {
+      earlier_key = departure->key;
+      next = collector.last().other_key ? change_place{entry.place.height, departure->index}
+                                        : change_place();
+    }
   } while (next.height != 0 && skipped < max_skipped_changes);
   if (collector.is_empty() && !page.cursor && next.height == 0) return no_such_row(*table);
-  return collector.finish(next);
+  return collector.finish(next, earlier_key);
 }
 
 /// Pages do not end at changes that the reader may not see.
@@ -242,7 +284,8 @@ result<change_page> list_changes(const query_context& context, const change_quer
   }
   change_collector collector(context, *table, query.page, query.with_calls,
                              context.cursor_binding(*table, "changes", {}));
-  TALLYMESH_TRY(auto next, collector.start());
+  TALLYMESH_TRY(const auto first, collector.start());
+  auto next = first.next;
   contracts::visible_rows visible(context.rights, *table);
   // The filter reveals nothing of the changes that it drops, unless it has to decrypt them.
   const auto filtering = query.field && table->find_encrypted(*query.field)

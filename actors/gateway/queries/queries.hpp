@@ -113,6 +113,14 @@ struct visible_change {
   std::optional<api::migration> migration{};
   row_form before_form{}, after_form{};
   bool is_retirement = false; ///< never in events
+  /// Of a rekey, if the reader may see the row under that key, too.
+  std::optional<value_list> other_key{};
+
+  std::optional<api::key_values> old_key() const { return published_if(is_store); }
+  std::optional<api::key_values> new_key() const { return published_if(!is_store); }
+  std::optional<api::key_values> published_if(bool applies) const {
+    return applies && other_key ? std::optional(api::key_values{*other_key}) : std::nullopt;
+  }
 };
 /// `height`: of the change.
 result<visible_change> visible_part(contracts::visible_rows& visible, table_versions& versions,
@@ -128,15 +136,23 @@ struct attributed_change : visible_change {
   operation_id operation;
   std::string author;
   std::string call{}; ///< "contract.action", if it was asked for and the reader may know it
-  bool is_independent = false; ///< of the other changes of its operation; only in events
+  bool is_independent = false;  ///< of the other changes of its operation; only in events
+  std::string part_of{};        ///< see api::change_event; only in events
+  bool has_earlier_key = false; ///< only in the history of a row
 };
 struct change_page {
   std::vector<attributed_change> changes; ///< newest first
   std::string next;
 };
+struct history_options {
+  bool with_calls = false;
+  /// At a rekey, it goes on with the row under its earlier key. False: with the earlier rows of
+  /// this key.
+  bool follows_row = true;
+};
 /// Errors: not_found.
 result<change_page> row_history(const query_context& context, const row_name& name,
-                                const page_request& page, bool with_calls);
+                                const page_request& page, history_options options);
 
 struct change_query {
   std::string table;

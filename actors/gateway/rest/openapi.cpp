@@ -192,7 +192,7 @@ public:
       schemas_[row] = with_unreadable_values(row_schema(table), table);
       if (stored != row) schemas_[stored] = row_schema(table);
       if (!table.storers.empty()) add_store(table, stored);
-      if (!table.deleters.empty()) add_delete(table);
+      if (!table.deleters.empty()) add_delete_and_rekey(table, stored);
       add_row_paths(table, row);
     }
     for (const auto& action : contract_.actions) {
@@ -224,6 +224,9 @@ private:
     auto schema = schemas_["operation"].as_object();
     for (const auto* name : {"contract", "action", "arguments"})
       schema["properties"].as_object().erase(name);
+    schema["properties"].as_object()["part_of"] = {
+        {"type", "string"},
+        {"description", "The id of a larger transaction; see change_event"}};
     schema["required"] = json::array{"steps"};
     schemas_["transaction"] = std::move(schema);
     operations_.push_back(reference_to("transaction"));
@@ -266,18 +269,25 @@ private:
                      {"expect", reference_to("expect")}}},
                    {"required", {"table", "row"}}});
   }
-  void add_delete(const contracts::table& x) {
-    json::object key{{"type", "array"},
-                     {"items", {{"type", "string"}}},
-                     {"minItems", x.key.size()},
-                     {"maxItems", x.key.size()}};
-    add_operation("delete_" + x.name, "delete",
+  void add_delete_and_rekey(const contracts::table& x, const std::string& row) {
+    const json::object key{{"type", "array"},
+                           {"items", {{"type", "string"}}},
+                           {"minItems", x.key.size()},
+                           {"maxItems", x.key.size()}};
+    add_operation(
+        "delete_" + x.name, "delete",
+        {{"type", "object"},
+         {"properties",
+          {{"table", only(x.name)}, {"key", key}, {"expect", reference_to("expect")}}},
+         {"required", {"table", "key"}}});
+    add_operation("rekey_" + x.name, "rekey",
                   {{"type", "object"},
                    {"properties",
                     {{"table", only(x.name)},
-                     {"key", std::move(key)},
+                     {"key", key},
+                     {"row", reference_to(row)},
                      {"expect", reference_to("expect")}}},
-                   {"required", {"table", "key"}}});
+                   {"required", {"table", "key", "row"}}});
   }
   /// A path with the table's name instead of {table}, whose responses have typed rows.
   void add_path(std::string pattern, const std::string& id, const contracts::table& x,

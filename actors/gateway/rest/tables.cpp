@@ -116,8 +116,11 @@ api::change_page change_list(change_page page, bool with_keys) {
                            .erased = if_set(change.is_erased),
                            .migration = std::move(change.migration),
                            .before_form = std::move(change.before_form),
-                           .after_form = std::move(change.after_form)});
-    if (auto* key = change.key.as<value_list>(); key != nullptr && with_keys)
+                           .after_form = std::move(change.after_form),
+                           .old_key = change.old_key(),
+                           .new_key = change.new_key()});
+    if (auto* key = change.key.as<value_list>();
+        key != nullptr && (with_keys || change.has_earlier_key))
       out.changes.back().key = api::key_values{std::move(*key)};
   }
   return out;
@@ -258,7 +261,8 @@ result<api::access_report> get_access(const call& handled) {
 result<api::change_page> get_history(const call& handled) {
   TALLYMESH_TRY(const auto request, page_in(handled, "before"));
   TALLYMESH_TRY(auto page, row_history(handled.context(), row_in(handled), request,
-                                       handled.find("calls") == "true"));
+                                       {handled.find("calls") == "true",
+                                        handled.find("follow") != "false"}));
   return change_list(std::move(page), false);
 }
 

@@ -272,6 +272,9 @@ private:
         returned = std::move(*done);
     }
     if (verdict) verdict = describe_set(operation, returned, answer);
+    if (verdict && is_transaction(operation))
+      if (const auto whole = part_of(operation.arguments); !whole.empty())
+        answer.detail = std::string(part_detail) + to_hex(whole);
     if (!verdict) {
       returned = {};
       work.rewind();

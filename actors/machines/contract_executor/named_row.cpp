@@ -31,25 +31,28 @@ static std::optional<bytes> key_in(const contracts::table& table, bytes_view enc
   return key ? std::optional(std::move(*key)) : std::nullopt;
 }
 
-static std::optional<named_row> row_named_by(const operation_step& step,
-                                             const contracts::contract_set& rules) {
+static void add_rows_named_by(const operation_step& step, const contracts::contract_set& rules,
+                              std::vector<named_row>& found) {
   const map_view arguments(step.arguments);
   const auto text_named = [&](std::string_view name) {
-    const auto found = arguments.find(name);
-    return std::string(holds<std::string>(found) ? as_text(content_of(found)) : "");
+    const auto text = arguments.find(name);
+    return std::string(holds<std::string>(text) ? as_text(content_of(text)) : "");
   };
   if (is_attachment(step.contract, step.action)) {
-    const auto key = arguments.find("row_key");
-    if (!holds<bytes>(key)) return std::nullopt;
-    return named_row{text_named("subject"), to_bytes(content_of(key))};
+    if (const auto key = arguments.find("row_key"); holds<bytes>(key))
+      found.push_back({text_named("subject"), to_bytes(content_of(key))});
+    return;
   }
-  const bool expects = step.action == "delete" && arguments.has("expect");
-  if (!expects && step.action != "store") return std::nullopt;
-  const auto argument = arguments.find(expects ? "key" : "row");
-  if (!holds<value_map>(argument) && !holds<value_list>(argument)) return std::nullopt;
-  auto name = std::string(step.contract) + "." + text_named("table");
-  const auto* table = rules.find_table(name);
-  return named_row{std::move(name), table ? key_in(*table, argument) : std::nullopt};
+  const auto add = [&](bytes_view argument) {
+    if (!holds<value_map>(argument) && !holds<value_list>(argument)) return;
+    auto name = std::string(step.contract) + "." + text_named("table");
+    const auto* table = rules.find_table(name);
+    found.push_back({std::move(name), table ? key_in(*table, argument) : std::nullopt});
+  };
+  const bool is_rekey = step.action == "rekey";
+  if (is_rekey || (step.action == "delete" && arguments.has("expect")))
+    add(arguments.find("key"));
+  if (is_rekey || step.action == "store") add(arguments.find("row"));
 }
 
 static std::vector<named_row> rows_named_by(const row_set& set, const std::string& name,
@@ -87,7 +90,7 @@ std::vector<named_row> rows_named_by(const operation& operation,
   }
   std::vector<named_row> found;
   for (const auto& step : steps_of(operation))
-    if (auto row = row_named_by(step, rules)) found.push_back(std::move(*row));
+    add_rows_named_by(step, rules, found);
   return found;
 }
 

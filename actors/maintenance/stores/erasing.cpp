@@ -79,6 +79,7 @@ public:
     known_operations_ += moment.positions.size();
     moments_.emplace(all.front().height, std::move(moment));
     for (const auto& each : all) {
+      histories_[{each.table, each.key, each.only_row}] = contract_executor::history_of(each);
       auto& last = orders_[{each.table, each.key}];
       if (std::tie(last.height, last.position) < std::tie(each.height, each.position))
         last = each;
@@ -89,11 +90,12 @@ public:
     origins_.emplace(author, id);
   }
 
-  /// The last order for each row. It covers the earlier ones.
+  /// The last order for each key.
   const auto& orders() const { return orders_; }
+  const auto& histories() const { return histories_; }
   bool is_empty() const { return orders_.empty() && origins_.empty(); }
   bool is_full() const {
-    return orders_.size() >= max_round_orders
+    return histories_.size() >= max_round_orders
            || known_operations_ + origins_.size() >= max_round_operations;
   }
 
@@ -152,6 +154,9 @@ private:
   std::multimap<std::pair<node_index, std::uint64_t>, deferred_batch> deferred_; ///< by batch
   std::set<own_id> origins_;
   std::map<std::pair<std::string, bytes>, erasure> orders_;
+  /// By table, key and erasure::only_row. The last order covers the earlier ones.
+  std::map<std::tuple<std::string, bytes, std::optional<change_place>>, storage::history_cursor>
+      histories_;
   std::map<block_height, moment> moments_;
   std::size_t known_operations_ = 0; ///< in `moments_`
 };
@@ -221,8 +226,9 @@ private:
       return {};
     }
     std::set<std::string> tables;
+    for (const auto& [row, history] : affected_.histories())
+      rows_.push_back(history);
     for (const auto& [row, x] : affected_.orders()) {
-      rows_.push_back({x.table, x.key, {x.height, x.position}});
       for (auto& each : contract_executor::subjects_of_row(x.table, x.key))
         searches_.push_back({std::move(each)});
       if (tables.insert(x.table).second)

@@ -989,7 +989,7 @@ action declaration_parser::read_action(const contract& owner, const std::string&
   if (!is_identifier(name, false))
     fail("actions", in_quotes(name)
                         + " is no action name: use a-z, 0-9 and _, at most 64, a letter first");
-  if (name == "store" || name == "delete" || name == "erase" || name == "distribute")
+  if (is_native_action(name))
     fail("actions", name
                         + " is there for every table without code; give the right in the "
                           "table, or choose another name");

@@ -2,6 +2,7 @@
 // fake mempool. The test decides how the mempool answers and when a block is made.
 #pragma once
 
+#include "actors/contract_executor/erasure_index.hpp"
 #include "actors/gateway/console/browsers.hpp"
 #include "actors/gateway/dispatcher.hpp"
 #include "actors/gateway/webhooks/webhooks.hpp"
@@ -57,8 +58,10 @@ public:
   /// How the fake mempool answers; `none`: not at all.
   enum class mempool_answer { accepted, overloaded, conflict, none };
 
-  /// `more`: sources of further contracts.
-  explicit test_node(const std::vector<std::string>& more = {}) {
+  /// `more`: sources of further contracts. `guests`: further accounts, which are their own
+  /// tokens.
+  explicit test_node(const std::vector<std::string>& more = {},
+                     const std::vector<std::string>& guests = {}) {
     auto opened = storage::ledger::open(directory / "ledger", storage::testing::test_domain());
     BOOST_TEST_REQUIRE(opened.has_value());
     ledger = std::move(*opened);
@@ -71,6 +74,8 @@ public:
     administrator.is_admin = true;
     facts.mesh.put_account(0, "operator", administrator);
     facts.mesh.put_account(0, "reader", {});
+    for (const auto& name : guests)
+      facts.mesh.put_account(0, name, {});
     facts.contracts = {{*parsed, divisions_source, nullptr}};
     for (const auto& source : more) {
       parsed = contracts::parse(source, "more.lua");
@@ -168,6 +173,7 @@ public:
     commit.result = done;
     commit.execution = execution_digest(*done);
     commit.indexes = std::move(executed.indexes);
+    if (follows_orders) contract_executor::add_erasure_records(commit, {sealed}, *rules);
     const auto stored = ledger->append({&commit, 1});
     BOOST_TEST_REQUIRE(stored.has_value(), stored.error().context);
     return done;
@@ -221,6 +227,8 @@ public:
   std::shared_ptr<const introspection::node_report> report; ///< of the introspector
   std::atomic<bool> ready{true};
   bool replaying = false;
+  bool follows_orders =
+      false;          ///< an erasure makes its row unreadable at once, as at a real node
   std::string barred; ///< why the operator is; empty: it is not
   std::optional<std::chrono::milliseconds> stale_for;
   node::node_status::phase state = node::node_status::phase::running;
@@ -255,8 +263,9 @@ private:
 class test_gateway {
 public:
   explicit test_gateway(api_limits limits = {}, webhook_settings hooks = {},
-                        const std::vector<std::string>& more_contracts = {})
-      : node(more_contracts),
+                        const std::vector<std::string>& more_contracts = {},
+                        const std::vector<std::string>& guests = {})
+      : node(more_contracts, guests),
         api(console::with_sessions(node.as_backend(), sessions), limits,
             {[this](workload, const std::string&, const std::function<void()>& task) {
                if (room_for_tasks) task();

@@ -301,8 +301,10 @@ result<void> table_reader::read_history(const client::row_key& key, row_block& r
 result<api::change_page> table_reader::read_changes(const client::row_key& key,
                                                     const std::string& cursor) {
   TALLYMESH_CHECK(begin_request());
-  const client::parameters query{{"limit", client::connection::max_page_rows},
-                                 {"before", unless_empty(cursor)}};
+  client::parameters query{{"limit", client::connection::max_page_rows},
+                           {"before", unless_empty(cursor)}};
+  if (!key.empty())
+    query.emplace_back("follow", "false"); // as if the changes were filtered by it
   auto page = key.empty() ? context_.client.changes(schema_.source.table, query)
                           : context_.client.history(schema_.source.table, key, query);
   if (!page && page.error().name() == "not_found") return api::change_page(); // no such key

@@ -573,8 +573,8 @@ private:
   }
 
   result<void> explain(row_difference& difference) {
-    const auto answer =
-        client_.history(request_.table, key_parts(difference.key), {{"limit", 100}});
+    const auto answer = client_.history(request_.table, key_parts(difference.key),
+                                        {{"limit", 100}, {"follow", "false"}});
     if (!answer && answer.error().code == errc::not_found)
       return {}; // it was never on the chain
     if (!answer) return answer.error();

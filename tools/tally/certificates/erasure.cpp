@@ -17,6 +17,8 @@ json::object order_json(const json::value& row) {
     out[text] = text_at(row, text);
   for (const auto* number : {"number", "height", "position", "ordered_ms"})
     out[number] = number_at(row, number);
+  for (const auto* number : {"created_height", "created_index"})
+    if (member(row, "created_height") != nullptr) out[number] = number_at(row, number);
   return out;
 }
 
@@ -37,6 +39,12 @@ result<erasure> order_of(const json::value& document) {
   out.height = static_cast<block_height>(height);
   out.position = static_cast<std::uint32_t>(position);
   out.time_ms = number_at(document, "ordered_ms");
+  if (member(document, "created_height") == nullptr) return out;
+  const auto index = number_at(document, "created_index", -1);
+  if (index < 0 || index > UINT32_MAX)
+    return malformed_certificate("an erasure has no created_index");
+  out.only_row = {static_cast<block_height>(number_at(document, "created_height")),
+                  static_cast<std::uint32_t>(index)};
   return out;
 }
 

@@ -65,6 +65,12 @@ class Operation:
         return Operation._on(table, "delete", id, key=_listed(key), expect=expect)
 
     @staticmethod
+    def rekey(table: str, key: Any, row: Mapping[str, Any], *, expect: str | Mapping[str, Any] | None = None,
+              id: str | UUID | None = None) -> Operation:
+        """Gives a row the key in `row`. It keeps its other values, but `row` must have all encrypted ones."""
+        return Operation._on(table, "rekey", id, key=_listed(key), row=dict(row), expect=expect)
+
+    @staticmethod
     def call(contract: str, action: str, arguments: Mapping[str, Any] | None = None, *, id: str | UUID | None = None) -> Operation:
         return Operation(contract, action, arguments or {}, id)
 
@@ -181,7 +187,7 @@ class Request:
             raise InvalidValueError("too_large", "the operation is larger than 256 KiB; split it")
 
     def _typed(self, contract: str, action: str, given: dict[str, Any]) -> dict[str, Any]:
-        if action not in ("store", "delete", "erase", "distribute"):
+        if action not in ("store", "delete", "rekey", "erase", "distribute"):
             parameters = self._schema.parameters(f"{contract}.{action}")
             typed: dict[str, Any] = canonical(parameters, given, f"{contract}.{action}")
             self._note_secrets(parameters.members, typed)

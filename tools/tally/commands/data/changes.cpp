@@ -59,10 +59,12 @@ std::vector<std::vector<cell>> fields_of(const api::row_change& change,
   const auto *before = change.before.json.if_object(), *after = change.after.json.if_object();
   if (change.erased.value_or(false)) return {{"erased", cell::missing(), cell::missing()}};
   if (only_field.empty() && before == nullptr && after != nullptr)
-    return {{"new row", cell::missing(), row_text(*after)}};
+    return {{change.old_key ? "new key" : "new row", cell::missing(), row_text(*after)}};
   if (only_field.empty() && after == nullptr && before != nullptr)
-    return {{change.action == "retire" ? "retired row" : "deleted row", row_text(*before),
-             cell::missing()}};
+    return {{change.action == "retire" ? "retired row"
+             : change.new_key          ? "old key"
+                                       : "deleted row",
+             row_text(*before), cell::missing()}};
   const auto &old = before == nullptr ? nothing : *before,
              &now = after == nullptr ? nothing : *after;
   std::vector<std::vector<cell>> lines;

@@ -91,7 +91,9 @@ result<void> check_answer(client::connection& client, const std::vector<proven_e
     TALLYMESH_TRY(key, contracts::key_from_text(*table, table->key, key_parts(options.key)));
   }
   for (const auto& each : all)
-    if (each.order.table == options.table && (!key || each.order.key == *key)) return {};
+    if (each.order.table == options.table && !each.order.only_row
+        && (!key || each.order.key == *key))
+      return {};
   return make_error(errc::conflict, "the certificate of this operation does not cover "
                                         + options.table + (key ? " " + options.key : ""));
 }
@@ -117,6 +119,7 @@ json::array as_json(const std::vector<proven_erasure>& all) {
                                {"height", proven.order.height},
                                {"erased_by", std::move(erased_by)},
                                {"missing", std::move(missing)}});
+    if (proven.order.only_row) out.back().get_object()["earlier_key"] = true;
     proven.basis.add_to(out.back().get_object());
   }
   return out;
@@ -128,7 +131,7 @@ void print(const std::vector<proven_erasure>& all) {
     std::vector<std::vector<cell>> lines{
         {"operation", erasure.id.hex()},
         {"table", erasure.table},
-        {"key (encoded)", to_hex(erasure.key)},
+        {erasure.only_row ? "earlier key (encoded)" : "key (encoded)", to_hex(erasure.key)},
         {"reason", erasure.reason},
         {"ordered by", erasure.author + "@" + erasure.node + " at height "
                            + std::to_string(erasure.height) + ", "

@@ -213,6 +213,12 @@ exit_code run_tables(const query_options& options, const invocation& args) {
   return exit_code::ok;
 }
 
+std::string action_text(const api::row_change& change) {
+  if (change.old_key) return "rekey from " + joined(client::texts_of(change.old_key->json));
+  if (change.new_key) return "rekey to " + joined(client::texts_of(change.new_key->json));
+  return change.action == "retire" ? "retired" : change.action.c_str();
+}
+
 exit_code run_history(const query_options& options, const invocation& args) {
   const auto answer = ask(options, [&](client::connection& client) {
     return client.history(options.table, key_parts(options.key),
@@ -229,10 +235,8 @@ exit_code run_history(const query_options& options, const invocation& args) {
   for (auto each : answer->changes) {
     view->localize_change(each);
     lines.push_back({std::to_string(each.height), time_text(each.time_ms), each.author,
-                     each.migration            ? "migration"
-                     : each.action == "retire" ? "retired"
-                                               : each.action.c_str(),
-                     each.operation, row_text(each, each.before), row_text(each, each.after)});
+                     each.migration ? "migration" : action_text(each), each.operation,
+                     row_text(each, each.before), row_text(each, each.after)});
   }
   if (lines.empty())
     std::cout << "no changes\n";

@@ -524,6 +524,80 @@ exit_code run_delete(const delete_options& options, const invocation& args) {
   return all_done ? exit_code::ok : exit_code::differs;
 }
 
+// --- rekey
+
+struct rekey_options {
+  place where;
+  std::string table, key;
+  std::vector<std::string> fields;
+};
+
+/// A ciphertext opens only under its key, so the encrypted values are stored again.
+result<client::operation> rekey_operation(client::connection& client,
+                                          const rekey_options& options) {
+  TALLYMESH_TRY(const auto name, table_name::from_text(options.table));
+  TALLYMESH_TRY(const auto contract, contract_in_force(client, name.contract));
+  const auto key = key_parts(options.key);
+  json::object row, expected;
+  TALLYMESH_CHECK(add_assignments(row, options.fields));
+  const auto* table = contract.find_table(name.table);
+  if (table == nullptr || key.size() != table->key.size()) // the node says what is wrong
+    return client::operation::rekey(name, key, row);
+  for (std::size_t i = 0; i < key.size(); ++i)
+    row.emplace(table->fields[table->key[i]].name, key[i]);
+  if (table->encrypted.empty()) return client::operation::rekey(name, key, row);
+  TALLYMESH_TRY(const auto present, find_fields(client, options.table, key));
+  for (const auto& encrypted : table->encrypted) {
+    const auto& field = table->fields[encrypted.number].name;
+    const auto* old = present ? present->if_contains(field) : nullptr;
+    if (old == nullptr || row.contains(field)) continue;
+    if (!unreadable_cause(*old).empty())
+      return make_error(errc::forbidden, field
+                                             + " must be encrypted for the new key, and this "
+                                               "node cannot read it; use a node that can");
+    row[field] = expected[field] = *old;
+  }
+  const auto moved = client::operation::rekey(name, key, row);
+  return expected.empty() ? moved : moved.expecting(expected);
+}
+
+exit_code run_rekey(const rekey_options& options, const invocation& args) {
+  const auto where = find_gateway(options.where);
+  if (!where) return report(where.error());
+  client::connection client(where->target);
+  const auto moved = rekey_operation(client, options);
+  const auto receipt = moved ? perform(client, *moved) : moved.error();
+  if (!receipt) return report(receipt.error());
+  const auto why = receipt->result == "conflict"
+                           && receipt->detail == moved->arguments.at("table").as_string()
+                       ? "another row has the new key"
+                       : receipt->description + " (" + receipt->detail + ")";
+  if (args.json())
+    print_json(*receipt);
+  else
+    std::cout << printable(options.table + " " + options.key) << ": "
+              << (receipt->ok ? "has its new key from height " + std::to_string(receipt->height)
+                              : painted(colour::red, "keeps its key: " + printable(why)))
+              << '\n';
+  return receipt->ok ? exit_code::ok : exit_code::differs;
+}
+
+void add_rekey(command& program) {
+  const auto options = std::make_shared<rekey_options>();
+  auto& rekey =
+      program.add("rekey",
+                  "Give a row another key. It keeps its values, its author and its "
+                  "history.\nThis needs the "
+                  "rights to delete under the old key, and to store under the new one.",
+                  {"tally rekey divisions.cities 1101 code=1102"});
+  rekey.argument("TABLE", options->table, "contract.table");
+  rekey.argument("KEY", options->key, "The present key");
+  rekey.arguments("FIELD=VALUE", options->fields,
+                  "The fields of the key that change, and any others");
+  options->where.declare(rekey, true);
+  rekey.on_run([options](const invocation& args) { return run_rekey(*options, args); });
+}
+
 } // namespace
 
 void add_store(command& program) {
@@ -597,6 +671,7 @@ void add_store(command& program) {
   erase.flag("--atomic", deleting->is_atomic, "Delete all these rows, or none of them");
   deleting->where.declare(erase, true);
   erase.on_run([deleting](const invocation& args) { return run_delete(*deleting, args); });
+  add_rekey(program);
 }
 
 } // namespace tallymesh::tally

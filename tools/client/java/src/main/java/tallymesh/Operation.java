@@ -52,6 +52,9 @@ public final class Operation {
 
   public static Operation delete(String table, Object... key) { return on(table, "delete", "key", Arrays.asList(key)); }
 
+  /** Gives a row the key in `row`. It keeps its other values, but `row` must have all encrypted ones. */
+  public static Operation rekey(String table, List<?> key, Map<String, ?> row) { return on(table, "rekey", "key", key, "row", row); }
+
   public static Operation call(String contract, String action, Map<String, ?> arguments) { return new Operation(contract, action, arguments, null); }
 
   /** Up to 1,000 rows with the same fields. */
@@ -78,7 +81,7 @@ public final class Operation {
   public static Operation transaction(Operation... steps) { return transaction(Arrays.asList(steps)); }
 
   private Operation with(String name, Object value) {
-    if (!action.equals("store") && !action.equals("delete")) throw new InvalidValueException("malformed_arguments", name + " is only for a store or delete");
+    if (!Arrays.asList("store", "delete", "rekey").contains(action)) throw new InvalidValueException("malformed_arguments", name + " is only for a store, delete or rekey");
     Map<String, Object> more = new LinkedHashMap<>(arguments);
     more.put(name, Objects.requireNonNull(value));
     return new Operation(contract, action, more, chosenId);

@@ -47,7 +47,7 @@ final class Request {
 
   private Row step(String contract, String action, Map<String, Object> given) {
     Object typed;
-    if (Arrays.asList("store", "delete", "erase", "distribute").contains(action)) {
+    if (Arrays.asList("store", "delete", "rekey", "erase", "distribute").contains(action)) {
       typed = onTable(schema.table(contract + "." + given.get("table")), given);
     } else {
       Type parameters = schema.parameters(contract + "." + action);
