@@ -5,3 +5,4 @@ extended_cases(simulation_seeds faults every_kind_of_fault_happens) # checks the
 tallymesh_test(simulation_judges LABEL simulation SOURCES judges_test.cpp LINK tallymesh_simulation)
 add_subdirectory(mutants)
 add_subdirectory(sync)
+add_subdirectory(sync_drivers)

@@ -48,9 +48,11 @@ add_library(tallymesh_sync STATIC
   adoption/next_version.cpp
   adoption/table_drafts.cpp
   chain.cpp
+  feed.cpp
   inbox/applier_driver.cpp
   inbox/comparison.cpp
   inbox/keyless.cpp
+  inbox/large_transactions.cpp
   inbox/mirror_writer.cpp
   inbox/repair.cpp
   inbox/replica.cpp
@@ -58,8 +60,10 @@ add_library(tallymesh_sync STATIC
   inbox/undo.cpp
   local_database.cpp
   outbox/decisions.cpp
+  outbox/end_marks.cpp
   outbox/entries.cpp
   outbox/maintenance.cpp
+  outbox/outbox_source.cpp
   outbox/sender_driver.cpp
   outbox/snapshot_load.cpp
   outbox/truncate_watch.cpp

@@ -80,15 +80,13 @@ bool is_absent_or_forbidden(const error& failure) {
          && (failure.code == errc::not_found || failure.code == errc::forbidden);
 }
 
-result<void> each_change(client::connection& node, const contracts::table& declared,
-                         const row_key& key, std::uint64_t through,
+result<void> each_change(client::connection& node, const std::string& table,
+                         const client::row_key& key, std::uint64_t through,
                          const std::function<bool(const api::row_change&)>& visit) {
-  const auto values = key_values(declared, key);
-  if (!values) return {}; // of an earlier version
   std::optional<std::string> before;
   for (std::int64_t limit = 2;; limit = 500) {
-    const auto page = node.history(key.table, key_texts(declared, *values),
-                                   {{"limit", limit}, {"before", before}});
+    const auto page =
+        node.history(table, key, {{"limit", limit}, {"before", before}, {"follow", "false"}});
     if (!page) return is_absent_or_forbidden(page.error()) ? result<void>() : page.error();
     for (const auto& change : page->changes)
       if (change.height <= through && !visit(change)) return {};
@@ -96,25 +94,12 @@ result<void> each_change(client::connection& node, const contracts::table& decla
   }
 }
 
-result<chain_event> chain_event_of(client::event event) {
-  chain_event out{{}, std::move(event.id), std::move(event.kind)};
-  api::change_event& change = out;
-  auto& data = event.data.json;
-  if (out.kind == "change") {
-    TALLYMESH_TRY(change, api::from_json<api::change_event>(std::move(data)));
-  } else if (out.kind == "erase") {
-    TALLYMESH_TRY(const auto erased, api::from_json<api::erase_event>(std::move(data)));
-    change = {.table = erased.table,
-              .key = erased.key,
-              .author = erased.author,
-              .operation = erased.operation,
-              .time_ms = erased.time_ms};
-  } else if (out.kind == "contract") {
-    TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
-    out.contract = installed.contract;
-    out.version = installed.version;
-  }
-  return out;
+result<void> each_change(client::connection& node, const contracts::table& declared,
+                         const row_key& key, std::uint64_t through,
+                         const std::function<bool(const api::row_change&)>& visit) {
+  const auto values = key_values(declared, key);
+  if (!values) return {}; // of an earlier version
+  return each_change(node, key.table, key_texts(declared, *values), through, visit);
 }
 
 result<std::set<row_key>> ordered_erasures(client::connection& node) {

@@ -45,19 +45,13 @@ result<std::uint64_t> head_height(client::connection& node, bool is_latest);
 /// status from a proxy is an error like any other (R1.2).
 bool is_absent_or_forbidden(const error& failure);
 
-/// The changes of a row up to a height, the newest first, until `visit` returns false.
+/// The changes under a key up to a height, the newest first, until `visit` returns false.
+result<void> each_change(client::connection& node, const std::string& table,
+                         const client::row_key& key, std::uint64_t through,
+                         const std::function<bool(const api::row_change&)>& visit);
 result<void> each_change(client::connection& node, const contracts::table& declared,
                          const row_key& key, std::uint64_t through,
                          const std::function<bool(const api::row_change&)>& visit);
-
-/// A change or an erasure of a row; of other events only the place, the kind and a contract.
-struct chain_event : api::change_event {
-  std::string id, kind;
-  std::string contract; ///< that has a new version
-  std::int64_t version = 0;
-};
-/// Errors: malformed.
-result<chain_event> chain_event_of(client::event event);
 
 /// The rows that are being erased. Their history shows this only a moment later.
 result<std::set<row_key>> ordered_erasures(client::connection& node);

@@ -21,8 +21,13 @@ result<local_database> local_database::open(const settings& file) {
                       file.path
                           + " names no database; for files, use check, run, status or remove");
   TALLYMESH_TRY(const auto password, database::password_in(file.password_file));
+  TALLYMESH_TRY(auto session, database::open_session(file.connection, password));
+  return open(std::move(session));
+}
+
+result<local_database> local_database::open(std::unique_ptr<database::session> session) {
   local_database opened;
-  TALLYMESH_TRY(opened.session_, database::open_session(file.connection, password));
+  opened.session_ = std::move(session);
   TALLYMESH_TRY(opened.dialect_, dialect::open(*opened.session_));
   return opened;
 }
@@ -40,7 +45,7 @@ result<void> local_database::execute(std::string_view section, const sql_argumen
 
 result<void> local_database::write_rows(std::string_view section,
                                         const sql_arguments& arguments) {
-  return run_all({sql().for_application(sql().fill(section, arguments))});
+  return session_->execute_all(sql().for_application(sql().fill(section, arguments)));
 }
 
 result<std::vector<text_row>> local_database::select(std::string_view section,
@@ -67,6 +72,19 @@ result<std::uint64_t> local_database::number(std::string_view section,
 result<bool> local_database::exists(std::string_view section, const sql_arguments& arguments) {
   TALLYMESH_TRY(const auto texts, first_column_of(*session_, sql().fill(section, arguments)));
   return !texts.empty();
+}
+
+/// Old servers do not know all of its settings.
+void local_database::try_all(std::string_view section) {
+  for (const auto& statement : sql().script(section))
+    std::ignore = run(statement);
+}
+
+result<void> local_database::while_idle(const std::function<result<void>()>& work) {
+  try_all("allow_idleness");
+  const auto done = work();
+  limit_idleness();
+  return done;
 }
 
 result<void> local_database::transaction(const std::function<result<void>()>& work,
@@ -122,19 +140,22 @@ result<void> local_database::append_to_inbox(std::span<const row_change> changes
   std::vector<cell_row> all;
   for (const auto& change : changes) {
     TALLYMESH_INVARIANT(change.action != change_action::upsert);
-    all.push_back({text_or_null(change.key.table), text_or_null(change.key.to_text()),
-                   text_or_null(name_of(change.action)),
-                   text_or_null(join(change.fields, std::identity(), " ")),
-                   number_cell(change.was_erased ? 1 : 0), text_or_null(change.transaction),
-                   text_or_null(name_of(change.status)),
-                   text_or_null(name_of(change.confirmed)),
-                   text_or_null(valid_utf8(change.problem))});
+    all.push_back(
+        {text_or_null(change.key.table), text_or_null(change.key.to_text()),
+         text_or_null(name_of(change.action)),
+         text_or_null(join(change.fields, std::identity(), " ")),
+         number_cell(change.was_erased ? 1 : 0), text_or_null(change.transaction),
+         text_or_null(name_of(change.status)), text_or_null(name_of(change.confirmed)),
+         text_or_null(valid_utf8(change.problem)),
+         text_or_null(join(change.awaited, std::identity(), " ")),
+         text_or_null(change.origin.to_text()), number_cell(change.has_left ? 1 : 0)});
   }
-  return sql().insert(*session_,
-                      sql().table("tally_inbox")
-                          + " (chain_table, row_key, action, fields, was_erased, "
-                            "transaction_id, status, confirmed, problem)",
-                      all);
+  return sql().insert(
+      *session_,
+      sql().table("tally_inbox")
+          + " (chain_table, row_key, action, fields, was_erased, "
+            "transaction_id, status, confirmed, problem, awaited, origin_key, has_left)",
+      all);
 }
 
 } // namespace tallymesh::tally::sync

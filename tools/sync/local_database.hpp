@@ -13,6 +13,7 @@ class local_database {
 public:
   /// Errors: bad_config, not_found, unavailable.
   static result<local_database> open(const settings& file);
+  static result<local_database> open(std::unique_ptr<database::session> session);
 
   const dialect& sql() const { return *dialect_; }
   database::session& session() { return *session_; }
@@ -45,6 +46,11 @@ public:
   result<std::uint64_t> number(std::string_view section, const sql_arguments& arguments = {});
   result<bool> exists(std::string_view section, const sql_arguments& arguments = {});
 
+  /// The server then ends the session of a frozen process, which releases its locks.
+  void limit_idleness() { try_all("limit_idleness"); }
+  /// For long work in other sessions.
+  result<void> while_idle(const std::function<result<void>()>& work);
+
   // --- Transactions
 
   /// Commits if `work` succeeds, and rolls back otherwise. `begin`: a section.
@@ -72,6 +78,8 @@ public:
   result<void> append_to_inbox(std::span<const row_change> changes);
 
 private:
+  void try_all(std::string_view section);
+
   std::unique_ptr<database::session> session_;
   std::unique_ptr<dialect> dialect_;
   bool has_state_ = false;

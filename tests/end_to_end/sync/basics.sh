@@ -187,7 +187,7 @@ large_transactions_are_split() {
   once
   db "insert into counters $(series 999) select i + 999 * k, 0 from s, (select 0 k union select 1 union select 2) t"
   once
-  out_satisfies '.done == 2997 and .not_atomic > 1000'
+  out_satisfies '.done == 2998 and .in_parts == 2997' # with the end mark
   db 'update counters set n = 1 where id <= 900'
   once
   db_gives "select count(distinct operation_id) from tally_outbox where action = 'update'" 1

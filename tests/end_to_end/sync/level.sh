@@ -219,15 +219,15 @@ a_move_to_another_partition_keeps_fields_without_a_column() {
   chain_gives 'select id, parent from trade.items where id in (1, 9)' '9|7'
 }
 
-scenario a_changed_key_is_refused_if_a_field_is_hidden
-a_changed_key_is_refused_if_a_field_is_hidden() {
+scenario a_changed_key_keeps_a_hidden_field
+a_changed_key_keeps_a_hidden_field() {
   db 'create table offers (id int primary key); insert into offers values (1)'
   init 0 --capture offers=trade.offers
   once
   put offers '{"id":1,"margin":7}'
   db 'update offers set id = 2'
-  once 1
-  chain_gives 'select id, margin from trade.offers' '1|7'
+  once
+  chain_gives 'select id, margin from trade.offers' '2|7'
 }
 
 scenario shifted_keys_keep_all_rows

@@ -33,9 +33,7 @@ void world::check_sent(database& db, const unit& entries) {
          is_load(entries) ? "merges a load from entry" : "merges transactions from entry",
          first.number);
   for (const auto* change : entries) {
-    const auto& row = db.data.outbox.at(change->number);
-    check_order(db, row.stored);
-    if (is_merged) merged_.insert(row.write.serial);
+    check_order(db, db.data.outbox.at(change->number).stored);
   }
   for (const auto* change : entries)
     for (const auto& sent : change->steps) {
@@ -50,7 +48,8 @@ void world::check_sent(database& db, const unit& entries) {
           });
         });
         require(any_write([&](auto& write) {
-                  return write.from == row && (write.to != row || is_stored_again);
+                  return (write.from == row && (write.to != row || is_stored_again))
+                         || (write.to == row && overwriting_.contains(write.serial));
                 }),
                 "sent", db, row, "was deleted by no application");
         continue;
@@ -67,16 +66,13 @@ void world::check_sent(database& db, const unit& entries) {
           return write.to == row && write.after->cells[field] == cells[field]
                  && (sends_all || moves || write.before->cells[field] != cells[field]);
         };
-        const auto is_on_chain = [&](const version& old) {
-          return old.after && old.after->cells[field] == cells[field];
-        };
+
         if (find(fields, column_names[field]) == nullptr) continue;
         if (db.listed[field])
           require(any_write(has_written), "sent", db, row,
                   "has a value that no application wrote");
         else
-          require(moves && (cells[field] == 0 || std::ranges::any_of(chain_.log, is_on_chain)),
-                  "R3.1", db, row, "has a field that is not shared");
+          require(false, "R3.1", db, row, "has a field that is not shared");
       }
     }
 }
@@ -169,14 +165,12 @@ void world::check_outcome(database& db, const outbox_row& row,
                           const sending::entry_update& update) {
   const auto& write = row.write;
   require(row.status <= entry_status::loading || row.status == entry_status::done
-              || !merged_ids_.contains(row.stored.operation),
+              || !merged_ids_.contains(row.stored.operation) || row.is_outcome_unknown,
           "R7.3", db, std::max(write.from, write.to),
           "has a change that fails with other transactions");
   if (row.status == entry_status::discarded) check_given_up(db, row);
   require(row.status != entry_status::done || update.reason == "no_change"
-              || received_.contains(write.serial)
-              || (db.was_restored && confirmed_.contains(write.serial))
-              || regrouped_.contains(row.stored.transaction),
+              || received_.contains(write.serial),
           "lost", db, std::max(write.from, write.to),
           "has a change that is done, but was never executed");
   require(!is_ledger_ || !update.on_chain || !write.only_adds(db.listed), "R7.1", db, write.to,
@@ -190,20 +184,7 @@ void world::check_executed(database& db, const unit& entries, const records& bef
   for (const auto* change : entries) {
     const auto& row = db.data.outbox.at(change->number);
     const auto& [serial, from, to, old, now, parent_entry] = row.write;
-    // After a restore, only its conditions keep a merged transaction from taking effect again.
-    const auto has_condition = [&](const auto& other) {
-      return other.second.stored.transaction == row.stored.transaction
-             && (other.first == change->number || (db.options.is_atomic && !change->is_split))
-             && !other.second.write.only_adds(db.listed);
-    };
-    if (restored_.contains(serial)
-        && (regrouped_.contains(row.stored.transaction)
-            || (merged_.contains(serial)
-                && (row.write.added() == 0
-                    || std::ranges::any_of(db.data.outbox, has_condition))))) {
-      note(db.name, "may repeat entry", change->number); // A known limit of E1; see README.md.
-      executed_.erase(serial);
-    }
+
     require(executed_.insert(serial).second, "once", db, std::max(from, to),
             "has a change that took effect twice");
     auto& path = paths.try_emplace((old ? old : now)->serial, from, from).first->second;
@@ -230,7 +211,7 @@ void world::check_executed(database& db, const unit& entries, const records& bef
       continue;
     note(db.name, "moves row on the chain", from, "to", to);
     for (const auto field : all_columns)
-      require(db.listed[field] || (field == cost && prepared_at < cost_added_at_)
+      require(db.listed[field]
                   || chain_.rows.at(to).cells[field] == before.at(from).cells[field],
               "R6.3", db, to, "has lost a field without a column");
   }
@@ -243,13 +224,29 @@ void world::check_given_up(database& db, const outbox_row& row) {
               || chain_.erased_at[from ? from : to] > 0,
           "discard", db, std::max(from, to),
           "has a change that is discarded without a decision");
-  if (!row.stored.transaction.empty()) regrouped_.insert(row.stored.transaction);
+
   for (const auto key : {from, to}) {
     auto& facts = db.data.facts[key];
     for (const auto field : all_columns)
       if (from != to || before->cells[field] != after->cells[field]) facts.given_up.set(field);
     facts.is_excused = facts.is_excused || !db.receives(key);
   }
+}
+
+/// A local row has gone. That is wrong if its only news is a new key, and it is there now.
+void world::check_identity(database& db, row_id row, const record& old) {
+  const auto* last = chain_.version_at(row, db.batch.height);
+  if (last == nullptr || last->after || last->other_key == 0 || db.rights_version > 1
+      || db.was_restored || db.data.facts[row].inserted_serial == old.serial
+      || chain_.erased_at[last->other_key] > 0)
+    return;
+  const auto news = std::ranges::count_if(chain_.history[row], [&](const version& change) {
+    return change.height > db.data.facts[row].settled;
+  });
+  require(news > 1
+              || chain_.version_at(last->other_key, db.batch.height)->height != last->height
+              || db.data.facts[last->other_key].inserted_serial != 0,
+          "R6.3", db, row, "has lost its private columns with its key");
 }
 
 /// No local value changes or vanishes, unless the chain changed it or a person confirmed it.
@@ -285,23 +282,29 @@ void world::check_row(database& db, row_id row, const record& old) {
             "R1.5", db, row, "is removed by a catch-up for an older erasure");
     if (is_erased) return;
 
-    const bool is_deleted = is_news([](auto& change) { return !change.after; });
+    const bool is_deleted = is_news([](auto&change) { return !change.after; }),
+               is_rekeyed = is_news([](auto&change) { return change.other_key != 0; }),
+               has_moved = std::ranges::any_of(
+                   db.data.rows, [&](auto&other) { return other.second.serial == old.serial; });
+    if (has_moved) note(db.name, "moves local row", row);
+    if (!has_moved) check_identity(db, row, old);
     require(
-        !now
-            && (is_deleted
+        (!now || is_rekeyed)
+            && (is_deleted || now
                 || (is_gone
                     && (facts.is_repaired || (facts.may_catch_up && chain_had(db.listed))))),
         "R1.2", db, row, "has vanished without a delete on the chain");
     require(db.unsent(row, height) == applying::local_row::outbox::none, "E3", db, row,
             "is deleted with an unsent change");
-    require(facts.is_repaired || old.serial != facts.inserted_serial || chain_had(db.listed)
-                || (facts.is_excused && !db.sees(row)) || is_news([&](auto& change) {
+    require(now || facts.is_repaired || old.serial != facts.inserted_serial
+                || chain_had(db.listed) || (facts.is_excused && !db.sees(row))
+                || is_news([&](auto& change) {
                      return !change.after && change.height > facts.inserted_at;
                    }),
             "R1.4", db, row, "is deleted for a delete that is older than the row");
-    require(has_copy([&](auto& copy) { return copy == old; }), "R4.1", db, row,
+    require(has_moved || has_copy([&](auto& copy) { return copy == old; }), "R4.1", db, row,
             "is deleted without a copy");
-    if (!facts.may_delete) count_delete(db, db.data.applied_deletes_ms);
+    if (!facts.may_delete && !has_moved && !now) count_delete(db, db.data.applied_deletes_ms);
     return;
   }
   for (const auto field : all_columns) {
@@ -368,6 +371,11 @@ void world::check_batch(database& db, const records& before) {
 void world::check_applied(database& db, const records& before, const std::set<row_id>& notes) {
   auto& data = db.data;
   transaction written;
+  const auto former = [&](const record& moved) {
+    const auto found =
+        std::ranges::find(before, moved.serial, [](auto& row) { return row.second.serial; });
+    return found == before.end() ? record() : found->second;
+  };
   for (const auto& [row, now] : db.applying.rows) {
     const auto old = lookup(before, row);
     if (db.batch.catches_up) data.facts[row].may_catch_up = true;
@@ -377,14 +385,16 @@ void world::check_applied(database& db, const records& before, const std::set<ro
     if (old) check_row(db, row, *old);
     const auto* last = chain_.version_at(row, db.batch.height);
     if (now && (!old || old->serial != now->serial))
-      require(
-          db.receives(row) && last && last->after
-              && now->cells == with_fields({}, fields_of(row, *last->after, db.listed)).cells,
-          "R1.1", db, row, "is inserted with other values than the shared ones of the chain");
+      require(db.receives(row) && last && last->after
+                  && now->cells
+                         == with_fields(former(*now), fields_of(row, *last->after, db.listed))
+                                .cells,
+              "R1.1", db, row,
+              "is inserted with other values than the shared ones of the chain");
   }
   require(db.violations(written).empty(), "R2.4", db, 0, "a local constraint does not hold");
   for (const auto row : notes) {
-    if (data.notes.contains(row)) continue;
+    if (data.notes.contains(row) || db.applying.followed.contains(row)) continue;
     note(db.name, "cascades", row);
     require(data.facts[row].may_cascade, "R2.5", db, row,
             "has lost a child that is not shared");

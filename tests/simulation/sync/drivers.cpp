@@ -15,6 +15,14 @@ static auto dequeue(auto& queue) {
   return first;
 }
 
+static bool knows_operation(const database& db, const version& change) {
+  return std::ranges::any_of(db.data.outbox, [&](const auto& row) {
+    return row.second.stored.operation == change.operation
+           && (row.second.status <= entry_status::loading
+               || row.second.stored.height == change.height);
+  });
+}
+
 bool world::start(database& db) {
   if (db.sender) return true;
   using enum last_sender::activity;
@@ -44,6 +52,15 @@ bool world::start(database& db) {
     unmapped.erase(name);
   for (auto& table : db.tables)
     table.unmapped = unmapped;
+  const auto is_lost = [&](const version& change) {
+    return created_ms_of(change.operation, db.options.instance) && !knows_operation(db, change);
+  };
+  if (db.was_restored && std::ranges::any_of(chain_.log, is_lost)) // E6
+    for (auto& [number, row] : db.data.outbox)
+      row.stored.is_in_doubt |= row.status < entry_status::done
+                                && row.stored.action != entry_action::load
+                                && !db.has_noticed_restore;
+  db.has_noticed_restore = true;
   db.release_waiting();
   db.sender.emplace(db.options, db.data.sent_deletes);
   db.applier.emplace(db.options.max_deletes, db.data.applied_deletes);
@@ -95,7 +112,7 @@ void world::purge_erased(database& db) {
       if (!row.touches(erased) || !row.is_stuck()) continue;
       note(db.name, "purges entry", number);
       row.status = entry_status::discarded;
-      if (!row.stored.transaction.empty()) regrouped_.insert(row.stored.transaction);
+
       if (!row.stored.old_key.empty() && db.receives(erased))
         db.append({row.stored.key, change_action::keep});
       db.data.is_unverified[table_of(erased)] = true;
@@ -200,6 +217,7 @@ void world::persist(database& db, const sending::persist& request) {
     row.stored.before = row.stored.after = std::nullopt;
     row.stored.height = update.height;
     row.status = update.status;
+    row.is_outcome_unknown = update.reason == "outcome_unknown";
     note(db.name, names_of(row.status)[static_cast<std::size_t>(row.status)], "entry",
          row.stored.number, update.reason, update.detail, "at", update.height);
     if (row.stored.is_split) note(db.name, "splits transaction");
@@ -213,14 +231,45 @@ void world::persist(database& db, const sending::persist& request) {
   if (request.deletes) db.data.sent_deletes = *request.deletes;
 }
 
+bool world::may_repeat(const database& db, const unit& entries) {
+  if (chain_.receipts.contains(entries.front()->operation)) return false;
+  return std::ranges::any_of(entries, [&](const entry* doubted) {
+    const auto& row = db.data.outbox.at(doubted->number);
+    return doubted->is_in_doubt && std::ranges::any_of(chain_.log, [&](const version& change) {
+             return row.touches(change.row)
+                    && created_ms_of(change.operation, db.options.instance)
+                    && !knows_operation(db, change);
+           });
+  });
+}
+
+static bytes request_of(const unit& entries) {
+  value_list steps;
+  for (const auto* change : entries)
+    for (const auto& sent : change->steps)
+      steps.insert(steps.end(), {sent.arguments, sent.expect, sent.add, sent.old_key});
+  return encode(value(steps));
+}
+
 sending::receipts_received world::submit(database& db, const sending::submit& request) {
   sending::receipts_received answer;
   for (const auto& [entries, is_resent] : request.operations) {
-    check_sent(db, entries);
     const auto& id = entries.front()->operation;
     auto& receipt = answer.receipts.emplace_back();
+    if (may_repeat(db, entries)) {
+      note(db.name, "doubts entry", entries.front()->number);
+      receipt = {sending::receipt::outcome::forgotten, "outcome_unknown"};
+      continue;
+    }
+    check_sent(db, entries);
     if (fails()) {
       note(db.name, "request is lost for entry", entries.front()->number);
+      continue;
+    }
+    if (chain_.requests.try_emplace(id, request_of(entries)).first->second
+        != request_of(entries)) {
+      note(db.name, "uses an id again for entry", entries.front()->number);
+      receipt = {sending::receipt::outcome::conflict, "conflict"};
       continue;
     }
     if (chain_.receipts.contains(id)) {
@@ -268,6 +317,7 @@ void world::step_applier(database& db) {
       change.is_new = change.fields.contains("id");
       change.identities = link_to(id_of(change.key));
       (request.keys.contains(change.key) ? inbox.changes : inbox.parents).push_back(change);
+      if (!change.origin.empty()) inbox.moves.emplace_back(change.key, change.origin);
       inbox.has_paused = inbox.has_paused || change.status == inbox_status::paused;
     }
     answer(std::move(inbox));
@@ -312,6 +362,10 @@ static row_change change_of(const database& db, const version& event, bool is_er
                                                    : change_action::remove};
   change.transaction = event.operation;
   change.is_new = !event.before;
+  if (event.other_key != 0 && db.sees(event.other_key)) {
+    change.ends_rekey = event.after.has_value();
+    if (!event.after) change.new_key = key_of(event.other_key);
+  }
   change.is_own = std::ranges::any_of(db.data.outbox, [&](auto& row) {
     return row.second.stored.operation == event.operation;
   });
@@ -408,21 +462,30 @@ applying::rows_locked world::lock(database& db, const applying::lock_rows& reque
 applying::rows_written world::write(database& db, const applying::write_rows& request) {
   using enum applying::row_write::kind;
   auto& open = db.applying;
+  std::map<row_key, applying::violation> displaced;
   for (const auto& change : request.writes) {
     const auto row = id_of(change.key);
     auto& content = open.rows.at(row);
     require(content.has_value() != (change.action == insert), "E3", db, row,
             "is not as it was locked");
-    if (change.action == remove) open.undo.emplace(row, *content);
+    const bool is_lost =
+        (change.action == remove || change.action == displace) && !change.has_moved;
+    if (is_lost) open.undo.emplace(row, *content);
+    if (is_lost && change.action == displace && db.data.notes.contains(row))
+      displaced[change.key] = {false, "its notes would get another parent"};
     if (!change.copied.empty()) {
       auto& copy = open.undo.emplace(row, record())->second;
       for (const auto field : all_columns)
         if (change.copied.contains(column_names[field]))
           copy.cells[field] = content->cells[field];
     }
-    if (change.cascades && change.action != clear) open.cascaded.insert(row);
-    if (change.action == insert || change.action == replace)
-      content = record{.serial = ++serial_};
+    if (change.cascades && change.action != clear && !change.has_moved)
+      open.cascaded.insert(row);
+    if (change.action == insert || change.action == replace || change.action == displace)
+      content = change.origin.empty() ? record{.serial = ++serial_}
+                                      : db.data.rows.at(id_of(change.origin));
+    if (!change.origin.empty() && db.data.notes.contains(id_of(change.origin)))
+      open.followed[id_of(change.origin)] = row;
     if (change.action == remove || change.action == erase)
       content.reset();
     else
@@ -433,6 +496,7 @@ applying::rows_written world::write(database& db, const applying::write_rows& re
   std::erase_if(found, [&](const auto& row) {
     return std::ranges::count(request.writes, row.first, &applying::row_write::key) == 0;
   });
+  found.merge(displaced);
   return {found};
 }
 
@@ -451,8 +515,8 @@ void world::commit(database& db, const applying::commit& request) {
   for (const auto number : request.resolved)
     data.inbox.erase(number);
   for (const auto& change : request.held) {
-    constexpr std::array situations{"holds waiting", "holds rejected", "holds paused",
-                                    "holds referenced", "holds behind"};
+    constexpr std::array situations{"holds waiting",    "holds rejected", "holds paused",
+                                    "holds referenced", "holds behind",   "holds incomplete"};
     note(db.name, situations[static_cast<std::size_t>(change.status)], change.key.hex,
          name_of(change.action), change.was_erased ? "(was erased)" : "");
     db.append(change);

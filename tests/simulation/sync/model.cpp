@@ -43,31 +43,84 @@ bool has_children(const records& rows, row_id row) {
                              [&](auto& other) { return other.second.cells[parent] == row; });
 }
 
-static sending::receipt::outcome execute_step(const step& change, records& rows,
-                                              bool has_references, bool hides) {
+static sending::receipt::outcome check_condition(const step& change, row_id row,
+                                                 const records& rows, bool hides) {
   using enum sending::receipt::outcome;
-  const auto row = row_of(change);
   const auto old = lookup(rows, row);
-  if (!change.expect.is_null() && change.expect != value("not_erased")) {
-    if (hides && is_restricted(row)) return refused;
-    if (old.has_value() == (change.expect == value("absent") || change.expect == value("new")))
-      return conflict;
-    const auto* expected = change.expect.as<value_map>();
-    if (expected != nullptr && with_fields(*old, *expected) != *old) return conflict;
-  }
-  if (change.action == entry_action::remove) {
-    if (has_references && has_children(rows, row)) return needs_other_row;
-    return rows.erase(row) > 0 ? done : not_found;
-  }
-  auto stored = with_fields(old.value_or(record()), *change.arguments.as<value_map>());
-  if (!change.add.empty() && hides && is_restricted(row)) return refused;
-  stored.cells[stock] += with_fields({}, change.add).cells[stock];
-  if (stored.cells[amount] % 10 == 9) return refused;
-  if (has_references && stored.cells[parent] && !rows.contains(stored.cells[parent]))
-    return needs_other_row;
-  rows[row] = stored;
-  return done;
+  if (change.expect.is_null() || change.expect == value("not_erased")) return done;
+  if (hides && is_restricted(row)) return refused;
+  if (old.has_value() == (change.expect == value("absent") || change.expect == value("new")))
+    return conflict;
+  const auto* expected = change.expect.as<value_map>();
+  return expected != nullptr && with_fields(*old, *expected) != *old ? conflict : done;
 }
+
+namespace {
+
+/// One operation on a copy of the rows.
+struct operation_run {
+  using outcome = sending::receipt::outcome;
+  records rows;
+  bool hides = false;
+  std::vector<version> versions{};
+  struct moving_row {
+    row_id from = 0;
+    record content;
+    std::size_t step = 0;
+  };
+  std::map<row_id, moving_row> moving{}; ///< by new key
+
+  outcome execute(const step& change, std::size_t number) {
+    const auto row = row_of(change);
+    const bool is_rekey = change.action == entry_action::rekey;
+    const auto subject = is_rekey ? number_of(change.old_key.as<value_list>()->front()) : row;
+    if (const auto met = check_condition(change, subject, rows, hides); met != outcome::done)
+      return met;
+    const auto old = lookup(rows, subject);
+    if (!old && change.action != entry_action::store) return outcome::not_found;
+    if (change.action != entry_action::store) {
+      write(subject, std::nullopt, is_rekey ? row : 0);
+      admit(subject);
+    }
+    if (change.action == entry_action::remove) return outcome::done;
+    auto stored = with_fields(old.value_or(record()), *change.arguments.as<value_map>());
+    if (!change.add.empty() && hides && is_restricted(row)) return outcome::refused;
+    stored.cells[stock] += with_fields({}, change.add).cells[stock];
+    if (stored.cells[amount] % 10 == 9) return outcome::refused;
+    if (!is_rekey) {
+      if (stored != old) write(row, stored, 0);
+      return outcome::done;
+    }
+    if (!moving.try_emplace(row, moving_row{subject, stored, number}).second)
+      return outcome::conflict;
+    if (!rows.contains(row)) admit(row);
+    return outcome::done;
+  }
+
+  void admit(row_id row) {
+    if (const auto waiting = moving.extract(row))
+      write(row, waiting.mapped().content, waiting.mapped().from);
+  }
+
+  void write(row_id row, std::optional<record> content, row_id other_key) {
+    versions.push_back(
+        {.row = row, .before = lookup(rows, row), .after = content, .other_key = other_key});
+    rows.erase(row);
+    if (content) rows[row] = *content;
+  }
+
+  /// References are checked at the end.
+  bool breaks_reference(const step& change) const {
+    const auto row = row_of(change);
+    const auto left =
+        change.old_key.is_null() ? row : number_of(change.old_key.as<value_list>()->front());
+    const auto referred = lookup(rows, row).value_or(record()).cells[parent];
+    return (referred != 0 && !rows.contains(referred))
+           || (!rows.contains(left) && has_children(rows, left));
+  }
+};
+
+} // namespace
 
 bool chain_model::allows(const step& change, const records& now) {
   const auto row = row_of(change);
@@ -81,21 +134,22 @@ sending::receipt chain_model::execute(const std::string& id, const std::vector<s
   using enum sending::receipt::outcome;
   auto& answer = receipts[id] = {.result = no_change, .height = ++height};
   if (steps.size() > max_id) return answer = {.result = too_large, .height = height};
-  auto changed = rows;
-  std::vector<version> versions;
-  for (std::size_t i = 0; i < steps.size(); ++i) {
-    const auto row = row_of(steps[i]);
-    const auto old = lookup(changed, row);
-    if (const auto result = allows(steps[i], changed)
-                                ? execute_step(steps[i], changed, has_references, hides)
-                                : conflict;
+  operation_run run{rows, hides};
+  for (std::size_t i = 0; i < steps.size(); ++i)
+    if (const auto result =
+            allows(steps[i], run.rows) ? run.execute(steps[i], i + 1) : conflict;
         result != done)
       return answer = {.result = result, .height = height, .step = i + 1};
-    if (const auto now = lookup(changed, row); now != old)
-      versions.push_back({row, height, id, old, now});
-  }
-  rows = std::move(changed);
-  for (const auto& change : versions) {
+  if (!run.moving.empty())
+    return answer = {
+               .result = conflict, .height = height, .step = run.moving.begin()->second.step};
+  for (std::size_t i = 0; i < steps.size(); ++i)
+    if (has_references && run.breaks_reference(steps[i]))
+      return answer = {.result = needs_other_row, .height = height, .step = i + 1};
+  rows = std::move(run.rows);
+  for (auto& change : run.versions) {
+    change.height = height;
+    change.operation = id;
     history[change.row].push_back(log.emplace_back(change));
     answer.result = done;
   }
@@ -166,7 +220,8 @@ applying::local_row::outbox database::unsent(row_id row, std::uint64_t height) c
 void database::append(row_change change) {
   const auto number = ++data.last_number;
   data.inbox[number] = {change.key,        change.action,      change.fields,
-                        change.was_erased, change.transaction, number,
+                        change.was_erased, change.transaction, change.awaited,
+                        change.origin,     change.has_left,    number,
                         change.status,     change.confirmed,   change.problem};
 }
 
@@ -182,6 +237,10 @@ void commit_rows(const transaction& changes, records& rows, std::set<row_id>& no
   }
   for (const auto row : changes.cascaded)
     notes.erase(row);
+  for (const auto& [from, to] : changes.followed)
+    notes.erase(from);
+  for (const auto& [from, to] : changes.followed)
+    notes.insert(to);
 }
 
 std::map<row_key, applying::violation> database::violations(const transaction& changes,

@@ -67,6 +67,7 @@ struct version {
   std::string operation;
   std::optional<record> before, after;
   bool is_erasure = false;
+  row_id other_key = 0; ///< of a rekey
   bool changes(column field) const {
     return !before || !after || before->cells[field] != after->cells[field];
   }
@@ -79,6 +80,7 @@ struct chain_model {
   std::map<row_id, std::vector<version>> history;
   std::map<row_id, std::uint64_t> erased_at; ///< the last time
   std::map<std::string, sending::receipt> receipts;
+  std::map<std::string, bytes> requests; ///< by id, the steps
   std::uint64_t height = 0;
   bool has_references = false, has_cost = false;
 
@@ -121,6 +123,7 @@ struct outbox_row {
   entry_status status = entry_status::pending;
   std::uint64_t last_dependent = 0; ///< if the sender has discarded it
   std::uint64_t captured_at = 0;    ///< the height of the chain
+  bool is_outcome_unknown = false;
   bool is_stuck() const {
     return status >= entry_status::waiting && status <= entry_status::conflict;
   }
@@ -165,6 +168,7 @@ struct transaction {
   std::vector<outbox_row> entries;
   std::multimap<row_id, record> undo;
   std::set<row_id> cascaded;
+  std::map<row_id, row_id> followed; ///< the notes of these rows get a new parent
 };
 
 struct settings {
@@ -188,7 +192,7 @@ struct database : settings {
   storage data;
   std::optional<storage> backup;
   database_identity identity;
-  bool is_copy = false, lacks_role = false, was_restored = false;
+  bool is_copy = false, lacks_role = false, was_restored = false, has_noticed_restore = true;
   std::uint64_t rights_version = 1;
   std::array<transaction, 2> sessions; ///< of applications
 
@@ -257,6 +261,7 @@ private:
   sending::window_read read(database& db, const sending::read_window& request);
   sending::chain_inspected inspect(database& db, const sending::inspect_chain& request);
   void persist(database& db, const sending::persist& request);
+  bool may_repeat(const database& db, const unit& entries);
   sending::receipts_received submit(database& db, const sending::submit& request);
   void step_applier(database& db);
   applying::batch_received next_batch(database& db);
@@ -274,6 +279,7 @@ private:
   void check_given_up(database& db, const outbox_row& row);
   void check_applied(database& db, const records& before, const std::set<row_id>& notes);
   void check_row(database& db, row_id row, const record& old);
+  void check_identity(database& db, row_id row, const record& old);
   void check_batch(database& db, const records& before);
   void count_delete(database& db, std::vector<std::uint64_t>& times_ms);
   void check_level(database& db);
@@ -298,18 +304,18 @@ private:
   std::ostream* trace_;
   chain_model chain_;
   std::deque<database> databases_;
-  std::uint64_t now_ms_ = 1'000'000, cost_added_at_ = 0;
+  std::uint64_t now_ms_ = 1'000'000;
   int serial_ = 0, hot_ids_ = max_id, failure_percent_ = 0;
   /// All rows exist from the start and stay, and most changes are additions.
   bool is_ledger_ = false;
   std::map<std::string, std::string> reported_locations_; ///< by instance, as the node knows
 
   // For the checks, by the serial of a local write:
-  std::set<int> executed_, overwriting_, confirmed_, discarded_, restored_;
-  std::set<int> merged_, received_; ///< in an operation of several transactions; in any
-  std::map<int, std::uint64_t> skipped_attempts_; ///< the last one whose id was never sent
+  std::set<int> executed_, overwriting_, confirmed_, discarded_;
+  std::set<int> received_; ///< in an operation that has succeeded
+
   std::set<std::string> merged_ids_;
-  std::set<std::string> regrouped_; ///< transactions with a discarded or paused entry
+
   std::map<std::string, std::uint64_t> prepared_at_; ///< by operation, the height of its round
   std::map<row_id, int> totals_;                     ///< of a ledger: the sum of all additions
 };

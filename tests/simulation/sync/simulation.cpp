@@ -116,16 +116,8 @@ void world::inject_fault(database& db) {
     db.data = *db.backup;
     db.sessions = {};
     db.was_restored = true;
-    for (const auto& [number, row] : db.data.outbox) {
-      const auto serial = row.write.serial;
-      if (row.status >= entry_status::done || !executed_.contains(serial)) continue;
-      restored_.insert(serial);
-      // A known limit of E1; see README.md.
-      if (lookup(skipped_attempts_, serial) >= row.stored.attempts) {
-        note(db.name, "may repeat entry", number);
-        executed_.erase(serial);
-      }
-    }
+    db.has_noticed_restore = false;
+
   } else if (dice >= 11 && dice < 14 && !is_ledger_) {
     db.lacks_role = !db.lacks_role;
     ++db.rights_version;
@@ -133,7 +125,7 @@ void world::inject_fault(database& db) {
   } else if (dice == 14 && !chain_.has_cost) {
     note("chain", "adds a field");
     chain_.has_cost = true;
-    cost_added_at_ = ++chain_.height;
+    ++chain_.height;
     for (auto& other : databases_) {
       stop(other);
       ++other.rights_version;
@@ -386,12 +378,13 @@ void world::decide_entries(database& db, bool discards_all) {
                                     "person confirms", "person discards"};
     note(db.name, situations[static_cast<std::size_t>(choice)], "entry", number);
     (choice == decision::discard ? discarded_ : confirmed_).insert(row.write.serial);
-    // An entry that a restore has brought back may take effect again if a person asks for it.
-    if (restored_.erase(row.write.serial) > 0) executed_.erase(row.write.serial);
+    // E6: it may take effect again if a person asks for it who was told of the restore.
+    if (row.is_outcome_unknown) {
+      change.is_in_doubt = false;
+      executed_.erase(row.write.serial);
+    }
     if (choice == decision::overwrite) overwriting_.insert(row.write.serial);
-    if (is_paused) regrouped_.insert(change.transaction);
-    if (!is_paused && !chain_.receipts.contains(change.operation))
-      skipped_attempts_[row.write.serial] = change.attempts;
+
     row.status = entry_status::pending;
     change.attempts += change.operation.empty() ? 0 : 1;
     change.operation.clear();

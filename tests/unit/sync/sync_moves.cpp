@@ -44,7 +44,8 @@ struct moves {
     update(id, name, new_id, name);
   }
 
-  /// "-1" deletes a row, "+2ax" stores one with id, name and extra. "!": without a condition.
+  /// "-1" deletes a row, "+2ax" stores one with id, name and extra, and "1>2a" is a rekey.
+  /// "!": without a condition.
   std::string steps() {
     unit all;
     for (auto& change : entries)
@@ -54,8 +55,10 @@ struct moves {
     for (const auto& change : entries)
       for (const auto& sent : change.steps) {
         if (!text.empty()) text += ' ';
+        const auto* old_key = sent.old_key.as<value_list>();
         if (const auto* row = sent.arguments.as<value_map>())
-          text += "+" + text_of(*row, "id") + text_of(*row, "name") + text_of(*row, "extra");
+          text += (old_key ? old_key->front().to_text() + ">" : "+") + text_of(*row, "id")
+                  + text_of(*row, "name") + text_of(*row, "extra");
         else
           text += "-" + sent.arguments.as<value_list>()->front().to_text();
         if (sent.expect.is_null()) text += '!';
@@ -64,10 +67,10 @@ struct moves {
   }
 };
 
-BOOST_FIXTURE_TEST_CASE(a_new_key_keeps_the_fields_without_a_column, moves) {
+BOOST_FIXTURE_TEST_CASE(a_new_key_leaves_the_fields_without_a_column_to_the_chain, moves) {
   chain_has("1", "a", "x");
   move("a", "1", "2");
-  BOOST_TEST(steps() == "-1 +2ax");
+  BOOST_TEST(steps() == "1>2a");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_deferred_key_keeps_the_row_that_was_inserted_first, moves) {
@@ -88,7 +91,7 @@ BOOST_FIXTURE_TEST_CASE(equal_rows_can_shift_their_keys, moves) {
   chain_has("2", "a", "y");
   move("a", "1", "2");
   move("a", "2", "3");
-  BOOST_TEST(steps() == "-1 -2 +2ax +3ay");
+  BOOST_TEST(steps() == "1>2a 2>3a");
 }
 
 BOOST_FIXTURE_TEST_CASE(rows_can_swap_their_keys, moves) {
@@ -96,7 +99,7 @@ BOOST_FIXTURE_TEST_CASE(rows_can_swap_their_keys, moves) {
   chain_has("2", "b", "y");
   move("a", "1", "2");
   move("b", "2", "1");
-  BOOST_TEST(steps() == "-1 -2 +2ax +1by");
+  BOOST_TEST(steps() == "1>2a 2>1b");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_temporary_key_is_not_sent, moves) {
@@ -105,20 +108,20 @@ BOOST_FIXTURE_TEST_CASE(a_temporary_key_is_not_sent, moves) {
   move("a", "1", "9");
   move("b", "2", "1");
   move("a", "9", "2");
-  BOOST_TEST(steps() == "-1 -2 +1by +2ax");
+  BOOST_TEST(steps() == "1>2a 2>1b");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_move_is_refused_if_it_would_lose_a_hidden_value, moves) {
+BOOST_FIXTURE_TEST_CASE(an_encrypted_field_without_a_column_is_sent_again, moves) {
   chain_has("1", "a", "x");
-  on_chain.begin()->second.opaque = {"extra"};
+  table.encrypted = {"extra"};
   move("a", "1", "2");
-  BOOST_TEST(steps() == "refused");
+  BOOST_TEST(steps() == "1>2ax");
 }
 
 BOOST_FIXTURE_TEST_CASE(an_overwrite_does_not_take_a_hidden_row_for_a_missing_one, moves) {
   table.on_conflict = conflict_rule::local;
   move("a", "1", "2");
-  BOOST_TEST(steps() == "-1 +2a");
+  BOOST_TEST(steps() == "1>2a");
 }
 
 BOOST_FIXTURE_TEST_CASE(an_update_after_a_move_does_not_delete_the_row_of_another_member,
@@ -127,7 +130,7 @@ BOOST_FIXTURE_TEST_CASE(an_update_after_a_move_does_not_delete_the_row_of_anothe
   chain_has("2", "theirs", "y");
   move("a", "1", "2");
   update("2", "a", "2", "b");
-  BOOST_TEST(steps() == "-1 +2bx");
+  BOOST_TEST(steps() == "1>2b");
 }
 
 BOOST_FIXTURE_TEST_CASE(an_overwrite_does_not_delete_the_row_at_a_temporary_key, moves) {
@@ -137,7 +140,7 @@ BOOST_FIXTURE_TEST_CASE(an_overwrite_does_not_delete_the_row_at_a_temporary_key,
   chain_has("9", "theirs", "y");
   move("a", "1", "9");
   move("a", "9", "2");
-  BOOST_TEST(steps() == "-1! -9 +9a +2a");
+  BOOST_TEST(steps() == "1>9a 9>2a");
 }
 
 BOOST_FIXTURE_TEST_CASE(the_rest_of_a_partly_discarded_swap_is_refused, moves) {

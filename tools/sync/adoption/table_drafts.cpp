@@ -90,7 +90,7 @@ result<contracts::field> field_named(std::string_view name, const local_column& 
 }
 
 /// "userPass2" has the words user and pass.
-name_list words_in(const std::string& name) {
+name_list parts_of_name(const std::string& name) {
   name_list words(1);
   for (const char c : lower_name_for(name))
     if (c >= 'a' && c <= 'z')
@@ -373,7 +373,7 @@ std::string private_content_of(const local_column& column) {
   for (const auto& [word, content] : words)
     if (name.find(word) != name.npos) return content;
   // These are also parts of harmless words, such as "passenger".
-  const auto parts = words_in(column.name);
+  const auto parts = parts_of_name(column.name);
   const auto has_word = [&](std::initializer_list<std::string_view> any) {
     return std::ranges::find_first_of(parts, any) != parts.end();
   };

@@ -219,7 +219,9 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
   TALLYMESH_TRY(auto both, examined::connect(file));
   auto view = view_from_gateway(file, both.chain.node);
   // Such as a row that the application keeps locked.
-  const bool has_rest = now && now->pending() == 0 && now->count(inbox_status::waiting) > 0;
+  const bool has_rest =
+      now && now->pending() == 0
+      && now->count(inbox_status::waiting) + now->count(inbox_status::incomplete) > 0;
   if (now) {
     view = {process_state::finished, {}, view.head};
   } else {
@@ -275,17 +277,19 @@ void add_status(command& parent) {
 struct decision_options {
   std::vector<std::string> numbers;
   std::string side;
-  bool all = false, only = false, deletes = false, overwrites = false, is_confirmed = false;
+  bool all = false, only = false, deletes = false, incomplete = false, overwrites = false,
+       is_confirmed = false;
 };
 
 result<selection> selection_of(const decision_options& options) {
-  if (options.all == !options.numbers.empty() && (options.all || !options.deletes))
+  if (options.all == !options.numbers.empty()
+      && (options.all || !(options.deletes || options.incomplete)))
     return make_error(
         errc::bad_config,
         "name entries, or use --all or --deletes; `tally sync status` lists them");
   TALLYMESH_TRY(auto numbers, numbers_in(options.numbers));
-  selection entries{std::move(numbers), options.all, options.only, options.deletes,
-                    options.deletes};
+  selection entries{std::move(numbers), options.all,     options.only,
+                    options.deletes,    options.deletes, options.incomplete};
   if (options.side.empty()) return entries;
   TALLYMESH_TRY(const auto source, choice_in<side>("--from", options.side));
   (source == side::chain ? entries.local_deletes : entries.chain_deletes) = false;
@@ -330,9 +334,12 @@ void add_decision(command& parent, decision choice, std::string description,
                "With --deletes: only those of one side, local or chain");
   added.flag("--only", options->only,
              "Only the named entries; the rest of their transactions is sent again as it is");
-  if (choice == decision::retry)
+  if (choice == decision::retry) {
     added.flag("--overwrite", options->overwrites,
                "Send the whole rows, whatever the chain has now");
+    added.flag("--incomplete", options->incomplete,
+               "Apply the parts of large transactions whose end has not come");
+  }
   added.flag("--yes", options->is_confirmed, "Do not ask before rows are deleted");
 }
 

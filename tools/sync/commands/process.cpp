@@ -10,8 +10,7 @@
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/outbox/sender_driver.hpp"
-#include "tools/sync/outbox/snapshot_load.hpp"
+#include "tools/sync/outbox/outbox_source.hpp"
 
 #include <atomic>
 #include <csignal>
@@ -52,16 +51,9 @@ void log_line(const std::string& text) {
   std::cerr << time_text(wall_clock_ms()) + " " + printable(text) + "\n";
 }
 
-/// Old servers do not know all of its settings.
-void try_all(local_database& local, std::string_view section) {
-  for (const auto& statement : local.sql().script(section))
-    std::ignore = local.run(statement);
-}
-
-/// The server ends the session of a frozen process, which releases its locks.
 result<local_database> open_watched(const settings& file) {
   TALLYMESH_TRY(auto local, local_database::open(file));
-  try_all(local, "limit_idleness");
+  local.limit_idleness();
   return local;
 }
 
@@ -99,21 +91,21 @@ public:
     }
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
-    TALLYMESH_CHECK(local_.run_all(local_.sql().record_numbering()));
+
     TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_, chain_));
     if (was_recovered)
       log_line("the mesh was recovered: sending lost changes again, and loading all tables");
-    TALLYMESH_CHECK(notice_restore(local_, chain_, plan_, file_.keep_days));
+
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
-    TALLYMESH_CHECK(local_.execute("release_waiting"));
+    TALLYMESH_TRY(source_, open_outbox(file_, plan_, local_, chain_,
+                                       [&] { return open_watched(file_); }));
     TALLYMESH_TRY(const auto state, local_.state());
-    sender_.emplace(file_, plan_, local_, chain_, state);
     report_state(process_state::loading);
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
-    TALLYMESH_CHECK(in_other_session([&] { return send_snapshots(state); }));
+
     TALLYMESH_CHECK(send_initial_load());
-    return in_other_session([&] { return load_tables(state); });
+    return local_.while_idle([&] { return load_tables(state); });
   }
 
   /// Errors: expired, if a new plan is needed.
@@ -139,7 +131,7 @@ public:
     }
     if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
     if (applier_) {
-      TALLYMESH_CHECK(in_other_session([&] { return applier_->drain_inbox(); }));
+      TALLYMESH_CHECK(local_.while_idle([&] { return applier_->drain_inbox(); }));
     }
     TALLYMESH_TRY(const auto state, local_.state());
     for (const auto* binding : tables_to_compare(file_, plan_, state, 0, false)) {
@@ -222,14 +214,6 @@ private:
     return is_repeated ? result<void>() : set_up(refuses_failed_preconditions, true);
   }
 
-  /// For long work, during which the session that has the lock is idle.
-  result<void> in_other_session(const std::function<result<void>()>& work) {
-    try_all(local_, "allow_idleness");
-    const auto done = work();
-    try_all(local_, "limit_idleness");
-    return done;
-  }
-
   void report_if_due(process_state state) {
     if (steady::now() >= next_maintenance_) report_state(state);
   }
@@ -250,51 +234,29 @@ private:
       row->get_object().erase((*declared)->fields[encrypted.number].name);
   }
 
-  /// R7.8
-  result<void> send_snapshots(const sync_state& state) {
-    if (!state.unread_rows() || !plan_.can_send) return {};
-    std::vector<const table_binding*> tables;
-    for (const auto& binding : plan_.tables)
-      if (state.table(binding.settings.local).sending == sending_phase::snapshot)
-        tables.push_back(&binding);
-    TALLYMESH_TRY(auto reader, open_watched(file_));
-    for (const auto* binding : parents_first(tables)) {
-      const auto& name = binding->settings.local;
-      const auto total = state.table(name).reserved.rows;
-      progress bar("sending " + name, total);
-      const auto report = [&](std::uint64_t rows) {
-        bar.update(std::min(rows, total));
-        report_if_due(process_state::loading);
-        return !is_stopping;
-      };
-      TALLYMESH_TRY(const auto stored,
-                    load_from_snapshot(file_, plan_, *binding, reader, report));
-      bar.finish();
-      if (stored > 0)
-        log_line("the chain has " + counted(stored, "row", "rows") + " of " + name);
-    }
-    return {};
-  }
-
   result<void> send_initial_load() {
-    TALLYMESH_TRY(const auto total, local_.number("count_loading_entries"));
-    progress bar("sending rows", total);
-    for (bool has_more = total > 0 && plan_.can_send;
-         has_more && sender_->machine().is_loading() && !is_stopping;) {
-      TALLYMESH_TRY(const auto round, sender_->round());
-      has_more = round.has_progress;
-      bar.update(std::min(total, sender_->machine().finished()));
+    std::optional<progress> bar;
+    std::string shown;
+    const auto report = [&](const std::string& table, std::uint64_t rows, std::uint64_t total) {
+      if (!bar || shown != table)
+        bar.emplace("sending " + (table.empty() ? "rows" : table), total);
+      shown = table;
+      bar->update(std::min(rows, total));
       report_if_due(process_state::loading);
-    }
-    return {};
+      return !is_stopping;
+    };
+    const auto on_loaded = [&](const std::string& table, std::uint64_t rows) {
+      bar.reset();
+      if (rows > 0) log_line("the chain has " + counted(rows, "row", "rows") + " of " + table);
+    };
+    return source_->load({report, on_loaded});
   }
 
   result<void> send_present_entries() {
-    TALLYMESH_TRY(const auto newest, local_.number("newest_entry"));
+    TALLYMESH_TRY(const auto newest, source_->end_position());
     for (auto last_change = steady::now(); !is_stopping;) {
-      TALLYMESH_TRY(const auto round, sender_->round());
-      TALLYMESH_TRY(const bool has_more,
-                    local_.exists("has_unsent_entries", {{"last", newest}}));
+      TALLYMESH_TRY(const auto round, source_->send());
+      TALLYMESH_TRY(const bool has_more, source_->has_unsent(newest));
       if (!has_more || (!round.has_progress && round.delay.empty())) break;
       if (round.delay.empty()) last_change = steady::now();
       if (steady::now() - last_change > 20s) return make_error(errc::unavailable, round.delay);
@@ -342,9 +304,7 @@ private:
   result<void> send_entries() {
     next_maintenance_ = {};
     for (auto pause = min_poll_pause; !is_stopping && !has_finished(applying_);) {
-      const auto round = steady::now() >= next_maintenance_ ? maintain()
-                         : plan_.can_send                   ? sender_->round()
-                                                            : sending::end_round();
+      const auto round = steady::now() >= next_maintenance_ ? maintain() : source_->send();
       if (!round && round.error().code != errc::overloaded) return round.error();
       if (round) delay_ = round->delay;
       const bool is_busy = round && round->has_progress;
@@ -364,11 +324,7 @@ private:
     if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
       return make_error(errc::expired, "contracts, rights or tables have changed");
     TALLYMESH_CHECK(note_fingerprints(local_, newest_plan_));
-    TALLYMESH_CHECK(local_.run_all(local_.sql().limit_readers()));
-    TALLYMESH_CHECK(sender_->look_for_truncates());
-    TALLYMESH_CHECK(index_paused_entries(local_, plan_));
-    TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
-    return remove_old_entries(local_, plan_, file_.keep_days);
+    return source_->maintain();
   }
 
   /// One table at a time, and in at most a tenth of the time.
@@ -459,7 +415,7 @@ private:
   plan plan_;                          ///< all threads read it
   plan newest_plan_;                   ///< the same, with the newest fingerprints
   std::optional<origin_check> origin_; ///< only while this database may send
-  std::optional<sender_driver> sender_;
+  std::unique_ptr<source> source_;
   std::optional<applier_driver> applier_;
   status last_status_;
   api::sync_requests requests_;                     ///< from the last response

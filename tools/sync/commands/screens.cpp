@@ -51,12 +51,13 @@ json::object status_json(const settings& file, const status& now, const process_
   for (const auto state : {done, discarded, waiting, paused})
     out[name_of(state)] = now.count(state);
   out["pending"] = now.pending();
-  out["not_atomic"] = now.split;
+  out["in_parts"] = now.split;
   out["superseded"] = now.superseded;
   out["held"] = now.count(inbox_status::waiting);
   out["paused_from_chain"] = now.count(inbox_status::paused);
   out["referenced"] = now.count(inbox_status::referenced);
   out["behind"] = now.count(inbox_status::behind);
+  out["incomplete"] = now.count(inbox_status::incomplete);
   out["copies"] = now.copies;
   auto& entries = out["entries"].emplace_array();
   for (const auto& stuck : now.stuck)
@@ -93,7 +94,9 @@ void print_inbox_line(const status& now, const process_view& process) {
     std::cout << ", " << grouped(count) << ' '
               << (state == inbox_status::waiting  ? "waiting for local changes"
                   : state == inbox_status::behind ? "waiting with their transactions"
-                                                  : name_of(state));
+                  : state == inbox_status::incomplete
+                      ? "waiting for the end of a large transaction"
+                      : name_of(state));
   std::cout << '\n';
 }
 
@@ -117,8 +120,8 @@ void print_summary(const settings& file, const status& now, const process_view& 
                 << name_of(state);
   std::cout << '\n';
   if (now.split > 0)
-    std::cout << "not atomic:     " << grouped(now.split)
-              << " changes, whose transactions were too large or not known\n";
+    std::cout << "sent in parts:  " << grouped(now.split)
+              << " changes of large transactions; partners apply each as a whole\n";
   if (now.superseded > 0 && now.is_stuck())
     std::cout << "superseded:     " << counted(now.superseded, "change", "changes")
               << " of transactions that wait; later ones have overwritten these fields, and "
@@ -245,6 +248,10 @@ void print_status(const settings& file, const status& now, const process_view& p
                        + " still here:",
                    {{"retry", " --deletes --from chain", "delete them here too"},
                     {"discard", " --deletes --from chain", "keep them here"}});
+  if (now.count(inbox_status::incomplete) > 0)
+    print_commands(file,
+                   "the writer of a large transaction has not ended it yet; if it never will:",
+                   {{"retry", " --incomplete", "apply the rows that have come"}});
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");
   for (const auto& [table, why] : now.unverified)

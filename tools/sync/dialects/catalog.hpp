@@ -138,14 +138,13 @@ struct foreign_key {
   std::string child_table, parent_table; ///< the SQL names of the whole tables
   std::string child_name;                ///< for dialect::describe
   std::vector<part> parts{};
-  action on_delete = action::none;
-  bool acts_on_update = false, is_deferrable = false;
+  action on_delete = action::none, on_update = action::none;
+  bool is_deferrable = false;
   bool matches_full = false; ///< some but not all of its columns must not be NULL
   /// Statements that give us the rights; empty if we have them.
   std::string read_child_grant{}, read_parent_grant{}, lock_parent_grant{};
-  action on_update = action::none; ///< only where such actions fire no trigger
 
-  bool acts() const { return on_delete != action::none || acts_on_update; }
+  bool acts() const { return on_delete != action::none || on_update != action::none; }
 };
 
 /// What the user of the session can do.

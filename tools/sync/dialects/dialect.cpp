@@ -12,6 +12,7 @@ static std::string in_doubled(char quote, std::string_view content) {
     content.remove_prefix(at + 1);
   }
   out.append(content) += quote;
+  std::erase(out, '\0'); // SQL cannot have it, and it would be taken for a bound value
   return out;
 }
 
@@ -75,7 +76,7 @@ std::string dialect::table(std::string_view name) const { return identifier(name
 std::string dialect::quoted(std::string_view content) const {
   return in_doubled('\'', content);
 }
-std::string dialect::bytes(std::string_view hex) const { return "x'" + std::string(hex) + "'"; }
+
 std::string dialect::index_part(const local_column& column) const {
   return identifier(column.name);
 }
@@ -84,14 +85,21 @@ bool dialect::is_safe_in_script(std::string_view name) const {
   return std::ranges::none_of(name, [](unsigned char byte) { return byte < 0x20; });
 }
 
-std::string dialect::for_application(const std::string& statement) const {
+statements dialect::for_application(const std::string& statement) const {
   auto all = script("enter_application");
   all.push_back(statement);
   append(all, script("leave_application"));
-  return join(all, std::identity(), "; ");
+  return all;
 }
 
-std::string dialect::literal(const database::cell& value) const {
+std::string dialect::with_literals(std::string_view statement) const {
+  return database::with_placeholders(statement, [&](database::parameter value) {
+    return value.is_bytes ? fill("bytes_literal", {{"digits", to_hex(as_bytes(value.content))}})
+                          : quoted(value.content);
+  });
+}
+
+std::string dialect::parameter(const database::cell& value) const {
   switch (value.type) {
   case database::cell_type::null:
     return "null";
@@ -99,9 +107,9 @@ std::string dialect::literal(const database::cell& value) const {
   case database::cell_type::boolean:
     return value.text;
   case database::cell_type::bytes:
-    return bytes(value.text);
+    return database::bound_bytes(as_text(from_hex(value.text).value()));
   case database::cell_type::untyped:
-    return quoted(value.text);
+    return database::bound_text(value.text);
   default:
     return text(value.text);
   }
@@ -145,7 +153,7 @@ statements dialect::inserts(const std::string& into, std::span<const cell_row> r
   while (!rows.empty()) {
     auto& sql = all.emplace_back("insert into " + into + " values ");
     for (; !rows.empty() && sql.size() < usual_statement_bytes; rows = rows.subspan(1))
-      sql += "(" + join(rows.front(), [&](const auto& cell) { return literal(cell); }) + "),";
+      sql += "(" + join(rows.front(), [&](const auto& cell) { return parameter(cell); }) + "),";
     sql.pop_back();
     sql += ending;
   }

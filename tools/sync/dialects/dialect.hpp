@@ -17,7 +17,7 @@ struct capture {
   std::string target;                ///< "contract.table"
   std::vector<local_column> columns; ///< `is_key` refers to the key on the chain
   bool is_atomic = true;             ///< false: the transaction of a change need not be known
-  bool has_all_fields = true;        ///< so a changed key is the same as a delete and an insert
+
   /// Where foreign keys fire no trigger: all captured tables, and the keys among them.
   std::span<const capture> others{};
   std::span<const foreign_key> foreign_keys{};
@@ -66,22 +66,27 @@ public:
 
   /// The SQL name of a table that we create. In PostgreSQL, `name` can have a schema.
   virtual std::string table(std::string_view name) const;
-  /// A literal of exactly these characters.
+  /// A literal, for definitions and for names. Data is bound instead.
   virtual std::string quoted(std::string_view content) const;
-  /// The same, but it escapes characters that the database cannot hold.
-  virtual std::string text(std::string_view content) const { return quoted(content); }
-  virtual std::string bytes(std::string_view hex) const;
-  /// An untyped cell is `quoted`.
-  std::string literal(const database::cell& value) const;
+  /// Escapes the characters that the database cannot hold.
+  virtual std::string storable(std::string_view content) const { return std::string(content); }
+  /// A parameter (database::bound_text) with the storable form of this text.
+  std::string text(std::string_view content) const {
+    return database::bound_text(storable(content));
+  }
+  /// A parameter, or NULL, or digits. An untyped cell is not made storable.
+  std::string parameter(const database::cell& value) const;
+  /// For a script, which cannot have parameters.
+  std::string with_literals(std::string_view statement) const;
   /// "('a', 'b')"; there must be at least one.
   std::string text_list(const auto& texts) const;
   std::string key_list(const auto& keys) const;
-  /// Undoes the escapes of `text` in a JSON text.
+  /// Undoes `storable` in a JSON text.
   virtual std::string restored(std::string_view json) const { return std::string(json); }
   /// An expression for a JSON object with these columns of `row`, which is a table's alias,
   /// "new" or "old". Numbers keep all their digits.
   virtual std::string row_json(const capture& source, const std::string& row) const = 0;
-  /// An expression for a value of any type, from which `literal` makes the same value again:
+  /// An expression for a value of any type, from which `parameter` makes the same value again:
   /// NULL, or t (text), n (number) or x (hexadecimal) followed by the value; "!" if it is too
   /// large.
   virtual std::string tagged_value(const local_column& column) const = 0;
@@ -116,7 +121,7 @@ public:
                                       std::span<const cell_row> rows) const;
   /// Lets the application's triggers, defaults and checks find what they name. The statement
   /// itself must name only qualified tables and operators.
-  std::string for_application(const std::string& statement) const;
+  statements for_application(const std::string& statement) const;
 
   /// Where definitions can be rolled back, puts these statements into a transaction.
   statements atomically(const statements& work) const;

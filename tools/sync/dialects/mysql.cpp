@@ -132,9 +132,9 @@ public:
   result<local_table> describe(database::session& session, const std::string& name,
                                lookup) const override {
     local_table found{name, table(name)};
-    const sql_arguments arguments{{"table_name", text(name)},
+    const sql_arguments arguments{{"table_name", quoted(name)},
                                   {"table", found.sql_name},
-                                  {"mark", text(derived_name(name))},
+                                  {"mark", quoted(derived_name(name))},
                                   {"innodb_name", innodb_name(name)}};
     TALLYMESH_CHECK(describe_columns(session, arguments, found));
     TALLYMESH_CHECK(describe_indexes(session, arguments, found));
@@ -268,7 +268,7 @@ public:
         column.type.starts_with("varchar") || column.type == "mediumtext";
     return identifier(column.name) + " " + column.type + (has_collation ? " " + exact_ : "")
            + (column.is_key ? " not null" : "")
-           + (column.comment.empty() ? "" : " comment " + text(column.comment));
+           + (column.comment.empty() ? "" : " comment " + quoted(column.comment));
   }
 
   serial_plan plan_serial(const local_column& column, serial_range range) const override {
@@ -314,7 +314,7 @@ public:
     std::vector<definition> definitions;
     for (const std::string action : {"insert", "update", "delete"}) {
       auto arguments = trigger_arguments(source);
-      arguments.insert(arguments.end(), {{"action", text(action)},
+      arguments.insert(arguments.end(), {{"action", quoted(action)},
                                          {"new_json", action == "delete" ? "null" : new_json},
                                          {"old_json", action == "insert" ? "null" : old_json}});
       const auto staging =
@@ -379,7 +379,7 @@ private:
     const auto encoded = [&](const std::string& name) {
       return is_mariadb_ ? "binary convert(" + name + " using filename)" : name;
     };
-    return "concat(" + encoded("database()") + ", '/', " + encoded(text(table)) + ")";
+    return "concat(" + encoded("database()") + ", '/', " + encoded(quoted(table)) + ")";
   }
 
   result<std::vector<text_row>> keys_from_other_databases(database::session& session) const {
@@ -422,7 +422,7 @@ private:
             .parent_table = table_in(row, "parent"),
             .child_name = row["child_schema"] == row["own_schema"] ? row["child"] : "",
             .on_delete = action("on_delete"),
-            .acts_on_update = action("on_update") != foreign_key::action::none,
+
             .on_update = action("on_update")};
   }
 
@@ -485,7 +485,7 @@ private:
     if (table.name.starts_with("tally_")) return {};
     TALLYMESH_TRY(
         const auto guards,
-        rows_of(session, fill("describe_triggers", {{"table_name", text("tally_outbox")}})));
+        rows_of(session, fill("describe_triggers", {{"table_name", quoted("tally_outbox")}})));
     if (guards.empty()) table.triggers.clear();
     if (!table.all_triggers.empty()) return {};
     TALLYMESH_TRY(table.all_triggers,
@@ -498,9 +498,9 @@ private:
                                                      const local_table& table) const {
     const auto& body = row["body"];
     application_trigger trigger{row["name"]};
-    TALLYMESH_TRY(
-        const auto others,
-        first_column_of(session, fill("tables_without_transactions", {{"body", text(body)}})));
+    TALLYMESH_TRY(const auto others,
+                  first_column_of(
+                      session, fill("tables_without_transactions", {{"body", quoted(body)}})));
     for (const auto& other : others)
       if (has_word(body, other))
         trigger.failed_precondition =
@@ -517,9 +517,9 @@ private:
   /// fails no statement.
   std::string json_member(const local_column& column, const std::string& value,
                           std::string content) const {
-    auto label = text(column.name);
+    auto label = quoted(column.name);
     const auto mark_if = [&](const std::string& condition, const std::string& mark) {
-      label = "if(" + condition + ", " + text(mark + column.name) + ", " + label + ")";
+      label = "if(" + condition + ", " + quoted(mark + column.name) + ", " + label + ")";
     };
     if (!column.charset.empty() && !column.charset.starts_with("utf8")
         && column.charset != "latin1")
@@ -536,8 +536,8 @@ private:
 
   /// What all parts of a table's triggers need.
   sql_arguments trigger_arguments(const capture& source) const {
-    sql_arguments arguments{{"table_name", text(source.table.name)},
-                            {"target", text(source.target)},
+    sql_arguments arguments{{"table_name", quoted(source.table.name)},
+                            {"target", quoted(source.target)},
                             {"table", source.table.sql_name},
                             {"last_staged", "@" + derived_name(source.table.name)}};
     if (!source.is_atomic) arguments.emplace_back("transaction_number", "now(6)");
@@ -584,8 +584,8 @@ private:
         blocks.push_back(
             fill("stage_rows",
                  {{"query", is_incomplete ? unreadable_rows(ways) : cascaded_rows(root, ways)},
-                  {"table_name", text(child->table.name)},
-                  {"target", text(child->target)},
+                  {"table_name", quoted(child->table.name)},
+                  {"target", quoted(child->target)},
                   {"last_staged", "@" + derived_name(root.table.name)}}));
       }
     arguments.emplace_back("stage_children", join(blocks, std::identity(), "\n    "));
@@ -597,7 +597,8 @@ private:
     std::vector<std::string> changes;
     for (const auto& key : root.foreign_keys)
       for (const auto& part : key.parts)
-        if (key.parent_table == root.table.sql_name && key.acts_on_update)
+        if (key.parent_table == root.table.sql_name
+            && key.on_update != foreign_key::action::none)
           changes.push_back("not (binary old." + identifier(part.parent) + " <=> binary new."
                             + identifier(part.parent) + ")");
     return join(changes, std::identity(), " or ");

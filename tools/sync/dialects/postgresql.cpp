@@ -52,7 +52,7 @@ column_kind kind_in_postgresql(std::string_view type, std::string_view category)
 
 const std::string catalog_equals = "operator(pg_catalog.=)";
 
-/// `code`: pg_constraint.confdeltype.
+/// `code`: pg_constraint.confdeltype or confupdtype.
 foreign_key::action action_with_code(std::string_view code) {
   using enum foreign_key::action;
   return code == "c" ? cascade : code == "n" ? set_null : code == "d" ? other : none;
@@ -92,12 +92,7 @@ public:
       escaped.append(c == '\\' ? 2 : 1, c);
     return escaped;
   }
-  std::string text(std::string_view content) const override {
-    return quoted(without_nul(content));
-  }
-  std::string bytes(std::string_view hex) const override {
-    return "'\\x" + std::string(hex) + "'";
-  }
+  std::string storable(std::string_view content) const override { return without_nul(content); }
 
   std::string restored(std::string_view json) const override {
     std::string out;
@@ -243,7 +238,7 @@ public:
                         .parent_table = row["parent_table"],
                         .child_name = row["child_name"],
                         .on_delete = action_with_code(row["on_delete"]),
-                        .acts_on_update = row.is_true("acts_on_update"),
+                        .on_update = action_with_code(row["on_update"]),
                         .is_deferrable = row.is_true("is_deferrable"),
                         .matches_full = row.is_true("matches_full"),
                         .read_child_grant = row["read_child_grant"],
@@ -393,7 +388,7 @@ public:
     };
     add("", "after insert or update or delete", "row");
     add("_truncate", "before truncate", "statement");
-    if (pairs_moves(source)) add("_move", "before update", "row");
+    if (source.table.is_partitioned) add("_move", "before update", "row"); // R6.3
     return all;
   }
 
@@ -419,9 +414,10 @@ private:
     const auto is_same = [&](const cell_row* row) {
       return (*row)[column].type == first.type && (*row)[column].text == first.text;
     };
-    if (std::ranges::all_of(rows, is_same)) return literal(first);
-    return "(array[" + join(rows, [&](const cell_row* row) { return literal((*row)[column]); })
-           + "])[" + place + "]";
+    if (std::ranges::all_of(rows, is_same)) return parameter(first);
+    return "(array["
+           + join(rows, [&](const cell_row* row) { return parameter((*row)[column]); }) + "])["
+           + place + "]";
   }
 
   std::string text_array(const std::vector<std::string>& texts) const {
@@ -443,11 +439,6 @@ private:
     return fill("run_block", {{"body", quoted(fill(section, arguments))}});
   }
 
-  /// R6.3
-  static bool pairs_moves(const capture& source) {
-    return source.table.is_partitioned && !source.has_all_fields;
-  }
-
   std::string function_body(const capture& source) const {
     auto key = source;
     std::erase_if(key.columns, [](const auto& column) { return !column.is_key; });
@@ -464,7 +455,7 @@ private:
                             {"old_key", row_json(key, "old")}};
     arguments.emplace_back("capture_truncated", quoted(fill("capture_truncated", arguments)));
     if (!source.table.is_partitioned) arguments.emplace_back("check_partition", "");
-    if (!pairs_moves(source))
+    if (!source.table.is_partitioned)
       arguments.insert(arguments.end(), {{"pair_moves", ""}, {"note_move", ""}});
     return fill("capture_body", arguments);
   }

@@ -20,6 +20,14 @@ std::uint64_t number_in(std::string_view text) {
   return number;
 }
 
+std::set<std::string> words_in(std::string_view text) {
+  std::set<std::string> words;
+  for (std::size_t at = 0, end = 0; at < text.size(); at = end + 1)
+    if (end = std::min(text.find(' ', at), text.size()); end > at)
+      words.emplace(text.substr(at, end - at));
+  return words;
+}
+
 const std::string& text_row::operator[](std::string_view column) const {
   const auto found = std::ranges::find(*names, column);
   TALLYMESH_INVARIANT(found != names->end());

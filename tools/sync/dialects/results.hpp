@@ -5,6 +5,8 @@
 #include "tools/tables/database/connection.hpp"
 #include "tools/tables/database/session.hpp"
 
+#include <set>
+
 namespace tallymesh::tally::sync {
 
 using cell_row = std::vector<database::cell>;
@@ -14,6 +16,8 @@ database::cell text_or_null(std::string text);
 database::cell number_cell(std::uint64_t number);
 /// 0 unless the text begins with digits.
 std::uint64_t number_in(std::string_view text);
+/// Of a column that has several, with spaces between them.
+std::set<std::string> words_in(std::string_view text);
 
 /// NULL is an empty text. The result must have each column that is asked for.
 struct text_row {

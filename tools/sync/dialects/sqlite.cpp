@@ -72,16 +72,11 @@ public:
     static_assert(contracts::max_key_fields == 8); // the columns of tally_replaced
   }
 
-  std::string quoted(std::string_view content) const override {
-    if (content.find('\0') == content.npos) return dialect::quoted(content);
-    return "cast(" + bytes(to_hex(as_bytes(content))) + " as text)";
-  }
-
   std::string row_json(const capture& source, const std::string& row) const override {
     const auto member = [&](const local_column& column) {
       const auto value = row + "." + identifier(column.name);
       return fill("json_member",
-                  {{"label", text(tallymesh::text::json_quoted(column.name) + ":")},
+                  {{"label", quoted(tallymesh::text::json_quoted(column.name) + ":")},
                    {"value", value},
                    {"text", column.type.empty() ? fill("marked_json_text", {{"value", value}})
                                                 : fill("json_text", {{"value", value}})}});
@@ -99,8 +94,8 @@ public:
   result<local_table> describe(database::session& session, const std::string& name,
                                lookup) const override {
     local_table found{name, table(name)};
-    const sql_arguments arguments{{"table_name", text(name)},
-                                  {"mark", text(derived_name(name))}};
+    const sql_arguments arguments{{"table_name", quoted(name)},
+                                  {"mark", quoted(derived_name(name))}};
     TALLYMESH_TRY(const auto columns, rows_of(session, fill("describe_columns", arguments)));
     for (const auto& row : columns)
       found.columns.push_back({.name = row["name"],
@@ -146,7 +141,8 @@ public:
                         .child_table = child,
                         .parent_table = parent,
                         .child_name = row["child"],
-                        .on_delete = action_named(row["on_delete"])});
+                        .on_delete = action_named(row["on_delete"]),
+                        .on_update = action_named(row["on_update"])});
       // With the plus sign, the value is converted as for the parent's column.
       keys.back().parts.push_back({row["child_column"], row["parent_column"],
                                    row.is_true("has_same_type") ? "=" : "= +"});
@@ -273,8 +269,8 @@ private:
     };
     const auto& conflicts = source.table.conflicts;
     const sql_arguments arguments{
-        {"table_name", text(source.table.name)},
-        {"target", text(source.target)},
+        {"table_name", quoted(source.table.name)},
+        {"target", quoted(source.target)},
         {"table", source.table.sql_name},
         {"row", row_json(source, "tally_row")},
         {"new_json", row_json(source, "new")},
@@ -300,8 +296,8 @@ private:
       all.push_back(
           {"after", action,
            fill("capture_change",
-                {{"table_name", text(source.table.name)},
-                 {"target", text(source.target)},
+                {{"table_name", quoted(source.table.name)},
+                 {"target", quoted(source.target)},
                  {"new_json", action == "delete" ? "null" : row_json(source, "new")},
                  {"old_json", action == "insert" ? "null" : row_json(source, "old")}})});
     return all;

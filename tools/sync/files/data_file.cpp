@@ -87,10 +87,6 @@ const char* kind_of(const chain_event& change) {
 
 } // namespace
 
-event_place event_place::from_id(std::string_view id) {
-  return {number_in(id), number_in(id.substr(id.find('-') + 1))};
-}
-
 std::string day_of(std::int64_t time_ms) { return utc_text(time_ms).substr(0, day_bytes); }
 
 std::string data_file_name(std::string_view day, event_place first) {
@@ -113,7 +109,7 @@ std::string key_prefix(const table_schema& schema, const json::array& key) {
 }
 
 std::string line_of(const table_schema& schema, const chain_event& change) {
-  const auto [height, number] = event_place::from_id(change.id);
+  const auto [height, number] = change.place();
   std::string line;
   text::json_out out(line);
   write_key(out, schema, list_of(change.key.json));
@@ -128,7 +124,7 @@ std::string line_of(const table_schema& schema, const chain_event& change) {
   return line;
 }
 
-result<std::string> without_erased(std::string_view lines, const erased_keys& erased) {
+result<std::string> without_erased(std::string_view lines, const erasures& erased) {
   // No value contains these, because JSON escapes the quotes in a string.
   constexpr std::string_view height_key = R"(,"_height":)", number_key = R"(,"_number":)",
                              change_key = R"(,"_change":)";
@@ -142,8 +138,9 @@ result<std::string> without_erased(std::string_view lines, const erased_keys& er
     if (change_at == line.npos) return make_error(errc::damaged, "a line is not a change");
     const event_place changed{number_in(line.substr(height_at + height_key.size())),
                               number_in(line.substr(number_at + number_key.size()))};
-    const auto order = erased.find(line.substr(0, height_at));
-    if (order == erased.end() || changed > order->second)
+    const auto order = erased.keys.find(line.substr(0, height_at));
+    if ((order == erased.keys.end() || changed > order->second)
+        && !erased.changes.contains(changed))
       kept += line;
     else
       kept.append(line.substr(0, change_at + change_key.size())).append("\"erased\"}\n");

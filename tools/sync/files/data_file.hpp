@@ -5,16 +5,9 @@
 
 #include "tools/sync/chain.hpp"
 #include "tools/sync/files/schema.hpp"
+#include "tools/sync/target.hpp"
 
 namespace tallymesh::tally::sync::files {
-
-struct event_place {
-  std::uint64_t height = 0, number = 0;
-
-  /// Reads the beginning of an event's id: "75-1".
-  static event_place from_id(std::string_view id);
-  auto operator<=>(const event_place&) const = default;
-};
 
 /// In UTC: "2026-11-05".
 std::string day_of(std::int64_t time_ms);
@@ -33,10 +26,14 @@ std::string key_prefix(const table_schema& schema, const json::array& key);
 /// With its line end.
 std::string line_of(const table_schema& schema, const chain_event& change);
 
-/// By `key_prefix`, the last erasure of a row.
-using erased_keys = std::map<std::string, event_place, std::less<>>;
-/// Removes the values of the changes before these erasures. Errors: damaged.
-result<std::string> without_erased(std::string_view lines, const erased_keys& erased);
+struct erasures {
+  std::map<std::string, event_place, std::less<>> keys; ///< by `key_prefix`, the last one
+  std::set<event_place> changes;                        ///< see chain_event::only_changes
+
+  bool empty() const { return keys.empty() && changes.empty(); }
+};
+/// Removes the values of the changes that these erasures cover. Errors: damaged.
+result<std::string> without_erased(std::string_view lines, const erasures& erased);
 
 bytes gzip(std::string_view text);
 /// Errors: damaged, also if the text is longer than `max_bytes`.

@@ -150,7 +150,7 @@ private:
     TALLYMESH_CHECK(store_.keep_alive());
     if (readable_.empty()) poll_until(report_interval, 50ms, options_.is_stopping);
     std::ranges::sort(readable_, {}, [](const table_writer* writer) {
-      return event_place::from_id(writer->cursor());
+      return event_place::from_id(writer->cursor().id);
     });
     auto wait = lowest_height() < head_ ? 0ms : idle_wait;
     for (writer_span rest = readable_; !rest.empty();) {
@@ -166,23 +166,11 @@ private:
   }
 
   result<void> read_page(writer_span writers, std::chrono::milliseconds wait) {
-    auto page = chain_.node.poll_events({.table = join(writers, &table_writer::table, ","),
-                                         .kinds = "change,erase",
-                                         .after = writers.front()->cursor()},
-                                        wait);
-    if (!page) {
-      TALLYMESH_CHECK(check_rules());
-      return page.error();
-    }
-    for (auto& received : page->events) {
-      TALLYMESH_TRY(const auto event, chain_event_of(std::move(received)));
-      for (auto* writer : writers)
-        if (writer->table() == event.table) writer->add(event);
-    }
-    for (auto* writer : writers)
-      writer->advance(*page);
-    chain_.node.read_after(page->height);
-    return {};
+    const auto delivered =
+        feed_.deliver(std::vector<target*>(writers.begin(), writers.end()), wait);
+    if (!delivered) TALLYMESH_CHECK(check_rules());
+    chain_.node.read_after(writers.front()->height());
+    return delivered;
   }
 
   result<void> limit_buffers() {
@@ -199,6 +187,7 @@ private:
   const settings& file_;
   const export_options& options_;
   chain_view chain_;
+  change_feed feed_{chain_};
   leased_store store_;
   std::deque<table_writer> writers_;
   std::vector<table_writer*> readable_;

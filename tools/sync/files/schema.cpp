@@ -70,8 +70,7 @@ std::string granted_rows(const std::vector<contracts::grantee>& list,
 
 std::string visibility_of(const contracts::table& declared, const client::session& session) {
   const auto account = client::principal_of(session);
-  std::vector parts{std::to_string(session.recoveries.size()),
-                    granted_rows(declared.readers, account.actor())};
+  std::vector parts{granted_rows(declared.readers, account.actor())};
   const auto add_field = [&](const char* rule, auto number, const auto& readers) {
     if (const auto rows = granted_rows(readers, account.actor()); rows != "all")
       parts.push_back(rule + declared.fields[number].name + " " + rows);

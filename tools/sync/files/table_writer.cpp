@@ -29,8 +29,7 @@ std::string table_writer::path_of(event_place file) const {
 
 /// F4. A new column needs no reload, because engines read it as NULL in older lines.
 std::string table_writer::reason_to_reload(const manifest& stored) const {
-  if (stored.visibility != schema_.visibility)
-    return "the account's rights have changed, or the mesh was recovered";
+  if (stored.visibility != schema_.visibility) return "the account's rights have changed";
   for (const auto& old : stored.columns)
     if (std::ranges::count(schema_.columns, old) == 0)
       return "the column " + old.name + " has changed";
@@ -47,9 +46,14 @@ result<std::string> table_writer::open(const client::session& session,
       if (const auto file = parse_data_file_name(name.substr(folder.size())))
         files_[file->first] = file->day;
   TALLYMESH_TRY(const auto stored, read_manifest(store_.reader(), table_));
-  const auto reason = stored ? reason_to_reload(*stored) : "";
+  TALLYMESH_TRY(const auto survived,
+                last_surviving_height(session, stored ? stored->recoveries : 0));
+  const auto reason = !stored    ? ""
+                      : survived ? "the mesh was recovered"
+                                 : reason_to_reload(*stored);
   if (stored) committed_json_ = api::to_json(*stored);
   if (stored && reason.empty()) next_ = *stored;
+  next_.recoveries = session.recoveries.size();
   next_.chain = session.chain;
   next_.account = session.account;
   next_.visibility = schema_.visibility;
@@ -74,7 +78,7 @@ result<void> table_writer::write_manifest(const manifest& content) {
 
 result<void> table_writer::write_declarations() {
   for (const auto& [name, sql] :
-       declarations_of(schema_.columns, table_, target_.location.url)) {
+       declarations_of(schema_.columns, table_, settings_.location.url)) {
     const auto stored = store_.reader().get(table_ + "/" + name, sql.size());
     if (stored && as_text(*stored) == sql) continue;
     TALLYMESH_CHECK(store_.put(table_ + "/" + name, as_bytes(sql)));
@@ -83,27 +87,32 @@ result<void> table_writer::write_declarations() {
 }
 
 void table_writer::add(const chain_event& event) {
-  const auto at = event_place::from_id(event.id);
+  const auto at = event.place();
   const auto& key = list_of(event.key.json);
   // Another key is from a removed table that had the same name.
-  if (at <= event_place::from_id(next_.cursor) || key.size() != schema_.declared->key.size())
-    return;
+  if (event.table != table_ || key.size() != schema_.declared->key.size()) return;
   if (event.kind == "change") {
     changes_.push_back({at, day_of(event.time_ms), line_of(schema_, event)});
     buffered_bytes_ += sizeof(buffered_change) + changes_.back().line.capacity();
+  } else if (event.only_changes) {
+    for (const auto& change : *event.only_changes)
+      mark_files(change.height, change.height);
+    erased_.changes.insert(event.only_changes->begin(), event.only_changes->end());
   } else if (event.kind == "erase") {
     constexpr std::size_t overhead_bytes = 256;
     const auto prefix = key_prefix(schema_, key);
-    erased_[prefix] = at;
+    erased_.keys[prefix] = at;
     unlocated_.push_back(client::texts_of(event.key.json));
     buffered_bytes_ += overhead_bytes + 2 * prefix.size();
   }
 }
 
-void table_writer::advance(const client::event_page& page) {
-  if (event_place::from_id(page.next) < event_place::from_id(next_.cursor)) return;
-  next_.cursor = page.next;
-  next_.height = std::max(next_.height, page.height);
+result<void> table_writer::take(std::span<const chain_event> events, const feed_cursor& end) {
+  for (const auto& event : events)
+    add(event);
+  next_.cursor = end.id;
+  next_.height = std::max(next_.height, end.height);
+  return {};
 }
 
 void table_writer::mark_files(std::uint64_t first_height, std::uint64_t last_height) {
@@ -119,7 +128,8 @@ result<void> table_writer::locate_erasures(client::connection& node) {
     std::optional<std::string> before;
     while (files_to_erase_in_.size() < files_.size()) {
       TALLYMESH_CHECK(store_.keep_alive());
-      const auto page = node.history(table_, key, {{"limit", 1000}, {"before", before}});
+      const auto page =
+          node.history(table_, key, {{"limit", 1000}, {"before", before}, {"follow", "false"}});
       if (!page && !is_absent_or_forbidden(page.error())) return page.error();
       if (!page) {
         mark_files(0, UINT64_MAX);
@@ -176,7 +186,7 @@ result<void> table_writer::append_changes() {
   for (; !changes_.empty(); changes_.pop_front()) {
     const auto& change = changes_.front();
     if (files_.empty() || files_.rbegin()->second != change.day
-        || lines.size() >= target_.file_bytes) {
+        || lines.size() >= settings_.file_bytes) {
       if (!files_.empty()) TALLYMESH_CHECK(write_lines(last_file(), lines));
       files_[change.place] = change.day;
       lines.clear();
@@ -196,7 +206,7 @@ result<void> table_writer::erase_in_files() {
     TALLYMESH_TRY(const auto kept, without_erased(lines, erased_));
     if (kept != lines) TALLYMESH_CHECK(store_.put(path_of(file), gzip(kept)));
   }
-  erased_.clear();
+  erased_ = {};
   return {};
 }
 
@@ -207,8 +217,9 @@ result<void> table_writer::commit() {
   if (written) written = erase_in_files();
   if (written) return write_manifest(next_);
   if (written.error().code != errc::damaged) return written;
-  TALLYMESH_CHECK(write_manifest(
-      {next_.format, next_.chain, next_.account, next_.visibility, next_.columns})); // F4
+  manifest first{next_.format, next_.chain, next_.account, next_.visibility, next_.columns};
+  first.recoveries = next_.recoveries;
+  TALLYMESH_CHECK(write_manifest(first)); // F4
   return make_error(errc::expired, "writing " + table_ + " again: " + written.error().context);
 }
 

@@ -3,6 +3,7 @@
 // make a new writer. One thread.
 #pragma once
 
+#include "tools/sync/feed.hpp"
 #include "tools/sync/files/data_file.hpp"
 #include "tools/sync/files/leased_store.hpp"
 
@@ -19,30 +20,34 @@ struct manifest {
   std::uint64_t height = 0;   ///< the files have all changes and erasures up to this block
   std::string cursor = "0-0"; ///< in the events
   std::uint64_t files = 0, changes = 0, changes_in_last_file = 0;
+  std::uint64_t recoveries = 0; ///< of the mesh
 };
 BOOST_DESCRIBE_STRUCT(manifest, (),
                       (format, chain, account, visibility, columns, height, cursor, files,
-                       changes, changes_in_last_file))
+                       changes, changes_in_last_file, recoveries))
 
 /// Nothing if there is none. Errors: also bad_config, if it cannot be read.
 result<std::optional<manifest>> read_manifest(objects::object_store& store,
                                               const std::string& table);
 
-class table_writer {
+class table_writer final : public target {
 public:
-  table_writer(const files_settings& target, leased_store& store, std::string table,
+  table_writer(const files_settings& settings, leased_store& store, std::string table,
                table_schema schema)
-      : target_(target), store_(store), table_(std::move(table)), schema_(std::move(schema)) {}
+      : settings_(settings), store_(store), table_(std::move(table)),
+        schema_(std::move(schema)) {}
 
   /// Removes what was not committed. `names`: all objects of the store. Returns why the table
   /// starts again from the first block, or an empty text.
   result<std::string> open(const client::session& session,
                            const std::vector<std::string>& names);
 
-  /// Buffers an event of this table, unless it is before the cursor.
-  void add(const chain_event& event);
-  /// Call it after the events of the page.
-  void advance(const client::event_page& page);
+  std::set<std::string> tables() const override { return {table_}; }
+  /// It includes the buffer.
+  feed_cursor cursor() const override { return {next_.cursor, next_.height}; }
+  /// Only buffers them.
+  result<void> take(std::span<const chain_event> events, const feed_cursor& end) override;
+
   /// Asks the node which files the buffered erasures concern. Call it before `commit`.
   result<void> locate_erasures(client::connection& node);
   /// Errors: also expired, if a file was damaged; the next writer then starts from the first
@@ -51,8 +56,7 @@ public:
 
   const std::string& table() const { return table_; }
   bool is_readable() const { return schema_.declared != nullptr; }
-  /// These two include the buffer.
-  const std::string& cursor() const { return next_.cursor; }
+
   std::uint64_t height() const { return next_.height; }
   std::size_t buffered_bytes() const { return buffered_bytes_; }
   bool has_erasures() const { return !erased_.empty(); }
@@ -63,6 +67,7 @@ private:
     std::string day, line;
   };
 
+  void add(const chain_event& event);
   std::string path_of(event_place file) const;
   std::string reason_to_reload(const manifest& stored) const;
   result<void> write_manifest(const manifest& content);
@@ -74,7 +79,7 @@ private:
   result<void> erase_in_files();
   void mark_files(std::uint64_t first_height, std::uint64_t last_height);
 
-  const files_settings& target_;
+  const files_settings& settings_;
   leased_store& store_;
   std::string table_;
   table_schema schema_;
@@ -82,7 +87,7 @@ private:
   std::string committed_json_;               ///< the manifest in the store
   std::map<event_place, std::string> files_; ///< by its first change, the day of a file
   std::deque<buffered_change> changes_;
-  erased_keys erased_;
+  erasures erased_;
   std::vector<client::row_key> unlocated_; ///< of `erased_`
   std::set<event_place> files_to_erase_in_;
   std::size_t buffered_bytes_ = 0;

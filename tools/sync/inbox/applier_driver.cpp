@@ -8,7 +8,7 @@
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <algorithm>
-#include <sstream>
+
 #include <thread>
 
 namespace tallymesh::tally::sync {
@@ -20,8 +20,6 @@ using namespace std::chrono_literals;
 constexpr char accounts_table[] = "mesh.accounts";
 /// Rows that depend on each other must be in one batch.
 constexpr std::size_t max_inbox_batch = 50'000;
-/// A stream of events can select 64, and one is that of the accounts.
-constexpr std::size_t max_selected_tables = 63;
 
 /// Between two attempts to lock a row that the application has locked.
 constexpr auto lock_pause = 10ms;
@@ -40,12 +38,14 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   // A key of an earlier version may not fit any more.
   const auto key_parts = typed_key(declared, list_of(event.key.json));
   const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
-  if (!key || !binding.has_constants(*key_parts, true)) return std::nullopt;
+  if (!key || !binding.has_constants(*key_parts, true) || event.spares_row) return std::nullopt;
   if (binding.rules.is_keyless && (!before.is_null() || after.is_null())) return std::nullopt;
   row_change change{.key = *key,
                     .transaction = event.author + " " + event.operation,
                     .identities = ids_of(binding.identities, *key_parts)};
   const bool is_delete = event.action == "delete";
+  if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
+  change.ends_rekey = event.old_key.has_value();
   if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
     change.action = change_action::erase;
     change.fields = binding.shared_fields();
@@ -89,6 +89,40 @@ value_map fitting_values(const contracts::table& declared, const json::value& ro
   return typed_row(declared, fitting).value();
 }
 
+/// The rows of mirrors after these changes. R2.7: an operation is left out if it is a part of a
+/// large transaction, or changes a row of one. Its rows are added to `waiting` instead.
+result<std::map<row_key, mirrored_row>> newest_mirrored(
+    const plan& planned, std::span<const std::pair<row_key, const chain_event*>> changes,
+    const ended_transactions& ended, std::map<row_key, std::set<std::string>>& waiting) {
+  std::map<row_key, mirrored_row> newest;
+  for (auto first = changes.begin(), end = first; first != changes.end(); first = end) {
+    auto awaited = awaited_by(*first->second);
+    std::erase_if(awaited, [&](const auto& name) { return ended.names.contains(name); });
+    for (; end != changes.end() && end->second->operation == first->second->operation; ++end)
+      if (const auto held = waiting.find(end->first);
+          held != waiting.end() && !first->second->independent)
+        awaited.insert(held->second.begin(), held->second.end());
+    for (const auto& [key, event] : std::span(first, end)) {
+      const auto held = waiting.find(key);
+      const bool is_erased = event->kind == "erase" || event->erased; // R4.2
+      if (is_erased && held != waiting.end()) held->second.clear();
+      if (!is_erased
+          && (!awaited.empty() || (held != waiting.end() && !held->second.empty()))) {
+        waiting[key].insert(awaited.begin(), awaited.end());
+        continue;
+      }
+      const auto& declared = *planned.receiver_of(key.table)->declared;
+      const auto& after = event->after.json;
+      TALLYMESH_TRY(auto values,
+                    after.is_null() ? key_values(declared, key) : typed_row(declared, after));
+      const auto [place, is_first] = newest.try_emplace(key);
+      place->second = {std::move(values), !after.is_null(),
+                       is_first ? event->before.json.is_null() : place->second.is_new};
+    }
+  }
+  return newest;
+}
+
 /// Of the tables that are in tally_history.
 std::string history_version(const plan& planned) {
   std::string versions;
@@ -104,15 +138,11 @@ applier_driver::applier_driver(const settings& file, const plan& planned, local_
     : plan_(planned), local_(std::move(local)), chain_(std::move(chain)),
       machine_(file.max_deletes, state.deletes_applied) {}
 
-client::event_filter applier_driver::filter(std::string after) const {
-  client::event_filter selected{.table = accounts_table,
-                                .kinds = "change,erase,contract,block",
-                                .after = std::move(after)};
+std::set<std::string> applier_driver::tables() const {
+  std::set<std::string> names{accounts_table, transaction_ends_table};
   for (const auto& binding : plan_.tables)
-    if (binding.receives && binding.settings.chain != accounts_table)
-      selected.table += "," + binding.settings.chain;
-  if (plan_.receivers.size() > max_selected_tables) selected.table.clear();
-  return selected;
+    if (binding.receives) names.insert(binding.settings.chain);
+  return names;
 }
 
 // --- Loads
@@ -130,7 +160,7 @@ result<void> applier_driver::start(const progress_report& report) {
   }
   mirror_height_ = loaded_.height;
   local_height_ = loaded_.local_height.value_or(0);
-  next_ = position_ = loaded_.position;
+  position_ = loaded_.position;
   chain_.node.read_after(mirror_height_);
   return load_local_tables(loaded_, count);
 }
@@ -149,7 +179,7 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
     }
   const auto history = history_version(plan_);
   const bool keeps_history = !history.empty() && history == state.history_for;
-  TALLYMESH_TRY(const auto position, history.empty() ? position_after(local_height)
+  TALLYMESH_TRY(const auto position, history.empty() ? feed_.id_after(local_height)
                                      : keeps_history ? state.position
                                                      : "0-0");
   const auto done = [&]() -> result<void> {
@@ -205,16 +235,6 @@ result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t
   return take_back_side_effects();
 }
 
-/// After a recovery, ids have a suffix. Events up to the heights of the tables are skipped, so
-/// the first id is always right.
-result<std::string> applier_driver::position_after(std::uint64_t height) {
-  if (!chain_.self.recoveries.empty() && height <= std::ranges::max(chain_.self.recoveries))
-    return std::string("0-0");
-  TALLYMESH_TRY(const auto page, chain_.node.poll_events(filter(""), 0ms));
-  const auto suffix = std::min(page.next.find('-', page.next.find('-') + 1), page.next.size());
-  return std::to_string(height + 1) + "-0" + page.next.substr(suffix);
-}
-
 result<void> applier_driver::load_mirror(const table_binding& binding, std::uint64_t at,
                                          const progress_report& count) {
   constexpr std::size_t rows_at_once = 5000;
@@ -268,20 +288,20 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
 result<void> applier_driver::advance_mirrors(const std::set<const table_binding*>& mirrors,
                                              std::uint64_t at, const progress_report& count) {
   if (mirrors.empty()) return {};
-  TALLYMESH_TRY(auto after, position_after(mirror_height_));
+  TALLYMESH_TRY(auto after, feed_.id_after(mirror_height_));
   for (auto height = mirror_height_; height < at;) {
-    TALLYMESH_TRY(auto page, chain_.node.poll_events(filter(after), 100ms));
-    std::vector<chain_event> events;
-    for (auto& received : page.events) {
-      TALLYMESH_TRY(auto event, chain_event_of(std::move(received)));
-      if (height_of(event) <= at && mirrors.contains(plan_.receiver_of(event.table)))
-        events.push_back(std::move(event));
-    }
-    TALLYMESH_CHECK(write_mirrors(events));
+    TALLYMESH_TRY(auto run, feed_.read(tables(), after, 100ms));
+    std::erase_if(run.events, [&](const chain_event& event) {
+      return event.height() > at
+             || !(event.table == transaction_ends_table
+                  || mirrors.contains(plan_.receiver_of(event.table)));
+    });
+    height = std::min(run.end.height, at);
+    TALLYMESH_TRY(const auto ended, ended_by(local_, run.events));
+    TALLYMESH_CHECK(write_mirrors(run.events, ended, std::max(height, mirror_height_)));
     TALLYMESH_CHECK(local_.execute("keep_alive"));
-    if (!count(events.size())) return load_stopped();
-    after = page.next;
-    height = page.height;
+    if (!count(run.events.size())) return load_stopped();
+    after = run.end.id;
   }
   return {};
 }
@@ -420,47 +440,37 @@ result<void> applier_driver::advance(std::chrono::milliseconds wait) {
 }
 
 result<void> applier_driver::apply_page(std::chrono::milliseconds wait) {
-  TALLYMESH_TRY(auto page, chain_.node.poll_events(filter(next_), wait));
-  std::vector<chain_event> events;
-  for (auto& event : page.events) {
-    TALLYMESH_TRY(events.emplace_back(), chain_event_of(std::move(event)));
-  }
-  next_ = page.next;
-  std::ranges::move(events, std::back_inserter(unapplied_));
-  const auto end = std::ranges::find_if(
-      unapplied_, [&](const auto& event) { return height_of(event) > page.height; });
-  const std::span whole(unapplied_.begin(), end);
-  // Within a block, the cursor stays behind the last whole one.
-  const auto position = place_in_block(next_) == 0 ? next_
-                        : whole.empty()            ? position_
-                                                   : whole.back().id;
-  if (position == position_ && page.height <= local_height_) return {};
-  const auto local_height = std::max(local_height_, page.height),
-             mirror_height = std::max(mirror_height_, page.height);
+  return feed_.deliver(std::array<target*, 1>{this}, wait);
+}
+
+result<void> applier_driver::take(std::span<const chain_event> events, const feed_cursor& end) {
+  if (end.id == position_ && end.height <= local_height_) return {};
+  const auto local_height = std::max(local_height_, end.height),
+             mirror_height = std::max(mirror_height_, end.height);
+  TALLYMESH_CHECK(check_for_new_rights(events));
+  TALLYMESH_TRY(auto changes, local_changes(events));
+  TALLYMESH_TRY(const auto ended, ended_by(local_, events));
+  applying::batch_received batch{.changes = std::move(changes), .ended = ended.names};
+  std::ranges::copy_if(
+      ended.keys, std::inserter(batch.inbox_keys, batch.inbox_keys.end()),
+      [&](const row_key& key) { return is_local(plan_.receiver_of(key.table)); });
   const auto move_cursor = [&]() -> result<void> { // E4
     TALLYMESH_TRY(const auto stored, local_.select("lock_cursor"));
     if (stored.empty() || stored.front()["value"] != position_)
       return make_error(errc::conflict, "another process has moved the cursor");
     TALLYMESH_CHECK(
-        local_.set_state({{state_key::position, position},
+        local_.set_state({{state_key::position, end.id},
                           {state_key::height, std::to_string(mirror_height)},
                           {state_key::local_height, std::to_string(local_height)}}));
-    TALLYMESH_CHECK(write_history(local_, plan_, whole));
-    TALLYMESH_CHECK(suspect_keyless(whole));
-    return write_mirrors(whole);
+    TALLYMESH_CHECK(write_history(local_, plan_, events));
+    TALLYMESH_CHECK(suspect_keyless(events));
+    return write_mirrors(events, ended, mirror_height);
   };
-  const auto done = [&]() -> result<std::size_t> {
-    TALLYMESH_CHECK(check_for_new_rights(whole));
-    TALLYMESH_TRY(auto changes, local_changes(whole));
-    return apply({std::move(changes)}, local_height, move_cursor);
-  }();
-  if (!done) {
-    next_ = position_;
-    unapplied_.clear();
-    return done.error();
-  }
-  unapplied_.erase(unapplied_.begin(), end);
-  position_ = position;
+  waiting_rows_.follow(plan_, events, end.height);
+  const auto done = apply(std::move(batch), local_height, move_cursor);
+  if (!done || !ended.names.empty()) waiting_rows_ = {};
+  if (!done) return done.error();
+  position_ = end.id;
   local_height_ = local_height;
   mirror_height_ = mirror_height;
   return {};
@@ -471,7 +481,7 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
   const json::array own_account{chain_.self.home, chain_.self.name};
   bool has_changed = false;
   for (const auto& event : events) {
-    if (height_of(event) <= mirror_height_) continue;
+    if (event.height() <= mirror_height_) continue;
     const bool is_account = event.table == accounts_table && event.key.json == own_account;
     for (const auto& binding : plan_.tables) {
       const bool is_other_version = event.contract == binding.contract->name
@@ -479,7 +489,7 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
       if (!binding.receives || (!is_account && !is_other_version)) continue;
       has_changed = true;
       // The next plan compares the tables with a newer version, but not with one in between.
-      if (!is_account && height_of(event) > plan_.height) continue;
+      if (!is_account && event.height() > plan_.height) continue;
       TALLYMESH_CHECK(local_.change_table(binding.settings.local, table_events::invalidated{}));
       TALLYMESH_CHECK(
           local_.set_state({{state_key::history_for, ""}, {state_key::loaded_for, ""}}));
@@ -494,7 +504,8 @@ result<void> applier_driver::suspect_keyless(std::span<const chain_event> events
   std::set<const table_binding*> tables;
   for (const auto& event : events)
     if (const auto* binding = plan_.receiver_of(event.table);
-        is_local(binding) && binding->rules.is_keyless && height_of(event) > local_height_
+        is_local(binding) && binding->rules.is_keyless && !event.spares_row
+        && event.height() > local_height_
         && (event.kind == "erase" || event.action == "delete" || !event.before.json.is_null()))
       tables.insert(binding);
   for (const auto* binding : tables) {
@@ -513,15 +524,16 @@ applier_driver::own_operations(std::span<const chain_event> events) {
   for (const auto& event : events)
     if (is_local(plan_.receiver_of(event.table)) && event.author == chain_.self.account)
       candidates.insert(event.operation);
-  if (candidates.empty()) return found;
-  TALLYMESH_TRY(
-      const auto rows,
-      local_.select("own_operations", {{"operations", local_.sql().text_list(candidates)},
-                                       {"first", height_of(events.front())},
-                                       {"last", height_of(events.back())}}));
-  for (const auto& row : rows)
-    found[chain_.self.account + " " + row["operation_id"]].insert(
-        row_key::from_text(row["inserted_key"]));
+  TALLYMESH_CHECK(in_parts(candidates, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto rows,
+                  local_.select("own_operations", {{"operations", local_.sql().text_list(part)},
+                                                   {"first", events.front().height()},
+                                                   {"last", events.back().height()}}));
+    for (const auto& row : rows)
+      found[chain_.self.account + " " + row["operation_id"]].insert(
+          row_key::from_text(row["inserted_key"]));
+    return {};
+  }));
   return found;
 }
 
@@ -532,7 +544,7 @@ applier_driver::local_changes(std::span<const chain_event> events) {
   for (const auto& event : events) {
     const auto* binding = plan_.receiver_of(event.table);
     if (!is_local(binding)
-        || height_of(event) <= std::max(
+        || event.height() <= std::max(
                local_height_, loaded_.table(binding->settings.local).receives_from.value_or(0)))
       continue;
     auto change = local_change_in(*binding, event);
@@ -542,37 +554,87 @@ applier_driver::local_changes(std::span<const chain_event> events) {
     if (change->is_own && local_operations.at(change->transaction).contains(change->key))
       change->is_new = true; // here, even if the chain had a row with this key
     if (event.independent) change->transaction = event.operation + " " + event.id; // R2.6
+    if (event.part_of && !change->is_own) {                                        // R2.7
+      change->transaction = event.author + " " + *event.part_of;
+      change->awaited = awaited_by(event);
+    }
     changes.push_back(std::move(*change));
   }
   return changes;
 }
 
-result<void> applier_driver::write_mirrors(std::span<const chain_event> events) {
-  std::map<const table_binding*, std::map<row_key, mirrored_row>> newest;
+/// R2.7: those of these rows that have waited, with what they still wait for.
+result<applier_driver::awaited_rows>
+applier_driver::incomplete_among(const std::set<row_key>& keys,
+                                 const ended_transactions& ended) {
+  awaited_rows found;
+  if (keys.empty()) return found;
+  TALLYMESH_TRY(const bool has_any,
+                local_.exists("has_inbox_rows_with_status",
+                              {{"status", constant(inbox_status::incomplete)}}));
+  if (!has_any) return found;
+  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto rows,
+                  local_.select("incomplete_rows", {{"keys", local_.sql().key_list(part)}}));
+    for (const auto& row : rows) {
+      auto& awaited = found[row_key::from_text(row["row_key"])] = words_in(row["awaited"]);
+      std::erase_if(awaited, [&](const auto& name) { return ended.names.contains(name); });
+    }
+    return {};
+  }));
+  return found;
+}
+
+result<void> applier_driver::write_mirrors(std::span<const chain_event> events,
+                                           const ended_transactions& ended, std::uint64_t at) {
+  const auto is_mirror = [&](const std::string& table) {
+    return plan_.receiver_of(table) != nullptr && !is_local(plan_.receiver_of(table));
+  };
+  std::vector<std::pair<row_key, const chain_event*>> changes;
+  std::set<row_key> keys;
   for (const auto& event : events) {
-    const auto* binding = plan_.receiver_of(event.table);
-    if (binding == nullptr || is_local(binding) || height_of(event) <= mirror_height_) continue;
-    // R1.6: the erasure of a retired row comes without a delete.
-    if (event.kind != "change"
-        && (!binding->declared->retire
-            || !typed_key(*binding->declared, list_of(event.key.json))))
+    if (!is_mirror(event.table) || event.height() <= mirror_height_ || event.spares_row)
       continue;
-    const auto& after = event.after.json;
-    TALLYMESH_TRY(auto values, after.is_null()
-                                   ? typed_key(*binding->declared, list_of(event.key.json))
-                                   : typed_row(*binding->declared, after));
-    TALLYMESH_TRY(const auto key, row_key_of(*binding->declared, values));
-    const auto [place, is_first] = newest[binding].try_emplace(key);
-    place->second = {std::move(values), !after.is_null(),
-                     is_first ? event.before.json.is_null() : place->second.is_new};
+    if (const auto key = key_of(*plan_.receiver_of(event.table), event.key.json))
+      keys.insert(changes.emplace_back(*key, &event).first);
   }
-  for (auto& [binding, by_key] : newest) {
-    std::vector<mirrored_row> rows;
-    for (auto& [key, row] : by_key)
-      rows.push_back(std::move(row));
+  for (const auto& key : ended.keys)
+    if (is_mirror(key.table) && key_values(*plan_.receiver_of(key.table)->declared, key))
+      keys.insert(key);
+  TALLYMESH_TRY(auto waiting, incomplete_among(keys, ended));
+  TALLYMESH_TRY(auto newest, newest_mirrored(plan_, changes, ended, waiting));
+  std::set<row_key> outdated;
+  std::vector<row_change> held;
+  for (const auto& [key, awaited] : waiting) {
+    outdated.insert(key);
+    if (!awaited.empty()) {
+      held.push_back({.key = key,
+                      .transaction = *awaited.begin(),
+                      .awaited = awaited,
+                      .status = inbox_status::incomplete});
+    } else if (!newest.contains(key)) {
+      TALLYMESH_TRY(newest[key], fetch_mirrored(*plan_.receiver_of(key.table), key, at));
+      TALLYMESH_CHECK(keep_alive());
+    }
+  }
+  TALLYMESH_CHECK(in_parts(outdated, [&](const auto& part) {
+    return local_.execute("delete_inbox_keys", {{"keys", local_.sql().key_list(part)}});
+  }));
+  std::map<const table_binding*, std::vector<mirrored_row>> by_table;
+  for (auto& [key, row] : newest)
+    by_table[plan_.receiver_of(key.table)].push_back(std::move(row));
+  for (const auto& [binding, rows] : by_table) {
     TALLYMESH_CHECK(write_mirror(local_, *binding, rows, false));
   }
+  TALLYMESH_CHECK(local_.append_to_inbox(held));
   return newest.empty() ? result<void>() : take_back_side_effects();
+}
+
+/// For long work with the gateway. The server ends an idle session.
+result<void> applier_driver::keep_alive() {
+  if (clock::now() - last_sign_of_life_ < 10s) return {};
+  last_sign_of_life_ = clock::now();
+  return local_.execute("keep_alive");
 }
 
 /// Of the application's triggers on mirrors.
@@ -641,19 +703,24 @@ result<std::size_t> applier_driver::apply_untried() {
   return written;
 }
 
+result<mirrored_row> applier_driver::fetch_mirrored(const table_binding& binding,
+                                                    const row_key& key, std::uint64_t at) {
+  const auto& declared = *binding.declared;
+  TALLYMESH_TRY(const auto row, row_at(binding, key, at));
+  TALLYMESH_TRY(auto values, !row              ? key_values(declared, key)
+                             : declared.retire ? fitting_values(declared, *row)
+                                               : typed_row(declared, *row));
+  return mirrored_row{std::move(values), row.has_value()}; // R1.3
+}
+
 result<void> applier_driver::refresh_mirrored(const std::set<row_key>& keys) {
   return in_parts(keys, [&](const auto& part) -> result<void> {
     std::map<const table_binding*, std::vector<mirrored_row>> fetched;
     for (const auto& key : part) {
       const auto& binding = *plan_.receiver_of(key.table);
-      auto key_parts = key_values(*binding.declared, key);
-      if (!key_parts) continue;
-      TALLYMESH_TRY(const auto row, row_at(binding, key, mirror_height_));
-      TALLYMESH_TRY(auto values, !row ? key_parts
-                                 : binding.declared->retire
-                                     ? fitting_values(*binding.declared, *row)
-                                     : typed_row(*binding.declared, *row));
-      fetched[&binding].push_back({std::move(values), row.has_value()}); // R1.3
+      if (!key_values(*binding.declared, key)) continue;
+      TALLYMESH_TRY(fetched[&binding].emplace_back(),
+                    fetch_mirrored(binding, key, mirror_height_));
     }
     const auto write_rows = [&]() -> result<void> {
       TALLYMESH_CHECK(
@@ -697,10 +764,12 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
       .status = enum_named<inbox_status>(row["status"]).value_or(inbox_status::waiting),
       .confirmed = enum_named<consent>(row["confirmed"]).value_or(consent::none),
       .problem = row["problem"]};
+  change.awaited = words_in(row["awaited"]);
+  change.origin = row_key::from_text(row["origin_key"]);
+  change.has_left = row.is_true("has_left");
   if (change.action == change_action::upsert) change.action = change_action::refresh;
   const auto& binding = *plan_.receiver_of(change.key.table);
-  std::istringstream names(row["fields"]);
-  for (std::string name; names >> name;) {
+  for (const auto& name : words_in(row["fields"])) {
     const auto* field = binding.declared->find_renamed(name);
     change.fields.insert(field != nullptr ? field->name : name);
   }
@@ -747,12 +816,16 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
   }));
   std::ranges::sort(found.changes, {}, &row_change::number);
   TALLYMESH_TRY(found.parents, held_parents(request.keys));
+  TALLYMESH_TRY(const auto moves, local_.select("inbox_moves"));
+  for (const auto& row : moves)
+    found.moves.emplace_back(row_key::from_text(row["row_key"]),
+                             row_key::from_text(row["origin_key"]));
   return found;
 }
 
 applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& request) {
   applying::rows_fetched fetched;
-  auto last_sign_of_life = clock::now();
+
   for (const auto& row : request.rows) {
     TALLYMESH_TRY(fetched.rows[row.key], fetch_row(row));
     if (fetched.rows[row.key].state == chain_row::presence::erased) {
@@ -762,9 +835,7 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
       if (is_inserted) fetched.inserted_again.insert(row.key);
     }
 
-    if (clock::now() - last_sign_of_life < 10s) continue;
-    last_sign_of_life = clock::now();
-    TALLYMESH_CHECK(local_.execute("keep_alive"));
+    TALLYMESH_CHECK(keep_alive());
   }
   return fetched;
 }
@@ -773,6 +844,7 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
 /// last values (R1.6).
 result<std::optional<json::value>>
 applier_driver::row_at(const table_binding& binding, const row_key& key, std::uint64_t height) {
+  if (auto known = waiting_rows_.find(key, height)) return known;
   const auto key_parts = key_values(*binding.declared, key);
   if (!key_parts) return std::nullopt;
   const auto response = chain_.node.row_details(

@@ -3,13 +3,16 @@
 // Errors are those of the database and the gateway. One thread.
 #pragma once
 
+#include "tools/sync/feed.hpp"
+#include "tools/sync/inbox/large_transactions.hpp"
+#include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/inbox/replica.hpp"
 
 #include <deque>
 
 namespace tallymesh::tally::sync {
 
-class applier_driver {
+class applier_driver final : public target {
 public:
   /// Gets the number of rows so far. Returns false to stop.
   using progress_report = std::function<bool(std::uint64_t)>;
@@ -28,6 +31,10 @@ public:
   /// Applies all of the inbox that can be applied.
   result<void> drain_inbox();
 
+  std::set<std::string> tables() const override;
+  feed_cursor cursor() const override { return {position_, local_height_}; }
+  result<void> take(std::span<const chain_event> events, const feed_cursor& end) override;
+
   /// Whether tables and history have this block.
   bool has_read(std::uint64_t height) const { return number_in(position_) > height; }
 
@@ -44,7 +51,7 @@ private:
                                  std::uint64_t at, const progress_report& count);
   result<void> advance_mirrors(const std::set<const table_binding*>& mirrors, std::uint64_t at,
                                const progress_report& count);
-  result<std::string> position_after(std::uint64_t height);
+
   result<void> load_local_tables(const sync_state& state, const progress_report& count);
   result<void> insert_missing_rows(const table_binding& binding, const progress_report& count);
   result<void> catch_up(const table_binding& binding, const progress_report& count);
@@ -54,11 +61,19 @@ private:
   result<std::vector<row_change>> local_changes(std::span<const chain_event> events);
   result<std::map<std::string, std::set<row_key>>>
   own_operations(std::span<const chain_event> events);
-  result<void> write_mirrors(std::span<const chain_event> events);
+  /// `at`: the height of the last block.
+  result<void> write_mirrors(std::span<const chain_event> events,
+                             const ended_transactions& ended, std::uint64_t at);
+  using awaited_rows = std::map<row_key, std::set<std::string>>;
+  result<awaited_rows> incomplete_among(const std::set<row_key>& keys,
+                                        const ended_transactions& ended);
+  result<mirrored_row> fetch_mirrored(const table_binding& binding, const row_key& key,
+                                      std::uint64_t at);
   result<void> suspect_keyless(std::span<const chain_event> events);
   result<std::vector<row_change>> held_parents(const std::set<row_key>& keys);
   row_change inbox_change_in(const text_row& row) const;
   result<void> take_back_side_effects();
+  result<void> keep_alive();
 
   result<std::size_t> retry_inbox(bool only_waiting);
   result<std::size_t> apply_untried();
@@ -79,11 +94,10 @@ private:
   result<std::optional<json::value>> row_at(const table_binding& binding, const row_key& key,
                                             std::uint64_t height);
 
-  client::event_filter filter(std::string after) const;
-
   const plan& plan_;
   local_database local_;
   chain_view chain_;
+  change_feed feed_{chain_};
   replica replica_{local_, plan_};
   applying::applier machine_;
 
@@ -91,10 +105,9 @@ private:
   std::uint64_t mirror_height_ = 0, local_height_ = 0;
   std::string position_; ///< of the last event that is applied. It is behind both heights while
                          ///< a history is filled
-  std::string next_;     ///< of the last event that is read
-  std::vector<chain_event> unapplied_;    ///< of a block whose end has not come yet
+  waiting_rows waiting_rows_;
   std::deque<std::set<row_key>> untried_; ///< see applying::commit
-  clock::time_point next_waiting_, next_retry_;
+  clock::time_point next_waiting_, next_retry_, last_sign_of_life_ = clock::now();
   clock::duration retry_time_{}; ///< of the last time that all of the inbox was tried
 
   struct batch_state {

@@ -107,9 +107,17 @@ result<void> write_history(local_database& local, const plan& planned,
         hash(digest_kind::record, as_bytes(binding->settings.chain + key)).hex().substr(0, 32);
     if (event.kind == "erase") {
       TALLYMESH_CHECK(flush());
-      TALLYMESH_CHECK(local.execute("erase_from_history", {{"row_id", sql.text(row_id)}}));
+      if (!event.only_changes)
+        TALLYMESH_CHECK(local.execute("erase_from_history", {{"row_id", sql.text(row_id)}}));
+      for (const auto& [height, number] :
+           event.only_changes.value_or(std::set<event_place>())) {
+        TALLYMESH_CHECK(local.execute(
+            "erase_change_from_history",
+            {{"row_id", sql.text(row_id)}, {"height", height}, {"number", number}}));
+      }
+      if (event.spares_row) continue;
     }
-    rows.push_back({number_cell(height_of(event)), number_cell(place_in_block(event.id)),
+    rows.push_back({number_cell(event.height()), number_cell(event.place().number),
                     text_or_null(binding->settings.chain), text_or_null(key),
                     text_or_null(row_id),
                     number_cell(static_cast<std::uint64_t>(event.time_ms)),

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/sync/survey.hpp"
+#include "tools/sync/target.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -22,12 +23,5 @@ result<void> write_history(local_database& local, const plan& planned,
 
 /// R1.3: for an account that the node has disabled. Returns whether they had to be emptied.
 result<bool> empty_mirrors(local_database& local);
-
-/// The block of an event.
-inline std::uint64_t height_of(const chain_event& event) { return number_in(event.id); }
-/// The place of an event in its block.
-inline std::uint64_t place_in_block(std::string_view id) {
-  return number_in(id.substr(id.find('-') + 1));
-}
 
 } // namespace tallymesh::tally::sync

@@ -51,7 +51,7 @@ std::string matching(const dialect& sql, const local_table& table, const exact_r
       [&](const auto& column) {
         const auto* described = table.find(column.first);
         return identifier(column.first) + " " + (described ? described->equals : "=") + " "
-               + sql.literal(column.second);
+               + sql.parameter(column.second);
       },
       " and ");
 }
@@ -211,7 +211,7 @@ result<void> replica::insert(const local_table& table, const exact_row& row) {
   for (const auto& column : table.columns)
     if (const auto found = row.find(column.name); found != row.end() && !column.is_generated) {
       names.push_back(identifier(column.name));
-      values.push_back(sql.literal(found->second));
+      values.push_back(sql.parameter(found->second));
     }
   return local.write_rows("insert_row", {{"conflict_clause", table.conflict_clause},
                                          {"table", table.sql_name},
@@ -227,7 +227,7 @@ result<void> replica::update(const local_table& table, const exact_row& values,
     const auto name = identifier(column.name);
     if (const auto found = values.find(column.name);
         found != values.end() && !column.is_generated)
-      assignments.push_back(name + " = " + sql.literal(found->second));
+      assignments.push_back(name + " = " + sql.parameter(found->second));
     else if (column.updates_itself) // R1.1
       unchanged.push_back(name + " = " + name);
   }
@@ -314,7 +314,7 @@ result<std::string> replica::missing_parent(const local_table& table, const exac
   };
   const auto is_parent = [&](const auto& part) {
     return identifier(part.parent) + " " + part.equals + " "
-           + local.sql().literal(row.at(part.child));
+           + local.sql().parameter(row.at(part.child));
   };
   for (const auto& key : foreign_keys()) {
     if (key.child_table != table.sql_name || !(skips_foreign_keys_ || key.is_deferrable)
@@ -375,7 +375,7 @@ replica::referrers_of(const foreign_key& key, const local_table& parent, const e
         for (std::size_t i = 0; i < key.parts.size(); ++i)
           found.condition += (i > 0 ? " and " : "") + identifier(key.parts[i].child) + " "
                              + key.parts[i].equals + " "
-                             + sql.literal(untagged(values.values[i + 1]));
+                             + sql.parameter(untagged(values.values[i + 1]));
       }));
   found.condition = "(" + found.condition + ")";
   return found;

@@ -7,7 +7,7 @@
 
 namespace tallymesh::tally::sync {
 
-/// By column, values that dialect::literal writes exactly as they were read.
+/// By column, values that dialect::parameter writes exactly as they were read.
 using exact_row = std::map<std::string, database::cell>;
 
 /// "column = value and …" for those columns of the table that `row` has.

@@ -59,7 +59,7 @@ public:
     std::set<const table_binding*> deleting;
     for (const auto& write : writes) {
       TALLYMESH_CHECK(add_goal(write));
-      if (write.action != row_write::kind::insert && write.action != row_write::kind::update)
+      if (write.action > row_write::kind::update || !write.origin.empty())
         deleting.insert(goals_.back().binding);
     }
     TALLYMESH_CHECK(replica_.read_catalog(deleting));
@@ -85,6 +85,13 @@ public:
   }
 
 private:
+  /// Rows of a table that is not shared, which follow their parent to its new key.
+  struct follower {
+    const local_table* table = nullptr;
+    std::string condition;
+    exact_row values;
+  };
+
   /// What a row must be at the end.
   struct goal {
     const table_binding* binding = nullptr;
@@ -98,6 +105,8 @@ private:
     std::vector<std::pair<foreign_key, replica::referrers>> referrers{}; ///< of the old row
     field_names outdated{};    ///< an update writes these of `values`
     bool is_taken_out = false; ///< we have deleted it, to insert it again
+    exact_row carried{};       ///< the unshared columns of its origin
+    std::vector<follower> followers{};
     bool is_checked = false;
     bool meets_constraints = false; ///< known without a query of its own
   };
@@ -105,6 +114,32 @@ private:
   const local_table& table_of(const goal& row) const { return replica_.table_of(*row.binding); }
   static bool is(const goal& row, row_write::kind action) {
     return row.write != nullptr && row.write->action == action;
+  }
+  /// The columns that are neither shared nor generated.
+  std::vector<std::string> local_columns(const goal& row) const {
+    std::vector<std::string> names;
+    for (const auto& column : table_of(row).columns)
+      if (!column.is_generated
+          && std::ranges::none_of(row.binding->fields, [&](const auto& shared) {
+               return shared.column.name == column.name;
+             }))
+        names.push_back(column.name);
+    return names;
+  }
+  /// Whether an UPDATE can make the present row the one that it must be.
+  bool is_update(const goal& row) const {
+    return is(row, row_write::kind::update)
+           || (is(row, row_write::kind::displace) && local_columns(row).empty());
+  }
+  bool is_shared(const std::string& sql_name) const {
+    return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
+      return binding.table.sql_name == sql_name;
+    });
+  }
+  bool fires_triggers(const local_table& table) const {
+    return std::ranges::any_of(table.application_triggers, [&](const auto& trigger) {
+      return trigger.fires_on_replica || !plan_.acts_as_replica;
+    });
   }
   void blame(const goal& row, std::string problem, bool is_referenced = false) {
     violations_.try_emplace(row.cause, violation{is_referenced && deleted_.contains(row.cause),
@@ -203,12 +238,14 @@ private:
   std::vector<const foreign_key*> keys_into(const goal& row) const {
     std::vector<const foreign_key*> keys;
     if (row.write == nullptr || is(row, row_write::kind::insert)) return keys;
-    const auto written = cells_for(*row.binding, row.write->values);
+    auto written = cells_for(*row.binding, row.write->values);
+    for (const auto* shared : row.binding->columns())
+      if (shared->column.is_key) written.erase(shared->column.name);
     for (const auto& key : replica_.foreign_keys())
       if (key.parent_table == row.binding->table.sql_name
-          && (!is(row, row_write::kind::update)
-              || std::ranges::any_of(
-                  key.parts, [&](const auto& part) { return written.contains(part.parent); })))
+          && (!is_update(row) || std::ranges::any_of(key.parts, [&](const auto& part) {
+               return written.contains(part.parent);
+             })))
         keys.push_back(&key);
     return keys;
   }
@@ -220,12 +257,17 @@ private:
   }
 
   result<void> prepare(goal& row) {
-    const bool is_copied = is(row, row_write::kind::remove) || !row.write->copied.empty();
+    if (!row.write->origin.empty()) TALLYMESH_CHECK(prepare_move(row));
+    const bool is_lost =
+        (is(row, row_write::kind::remove) || is(row, row_write::kind::displace))
+        && !row.write->has_moved;
+    const bool is_copied = is_lost || !row.write->copied.empty();
     if (is(row, row_write::kind::clear) || (!is_copied && keys_into(row).empty())) return {};
     TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
     if (found.size() != 1) return rejected("the row cannot be read");
     row.old_row = std::move(found.front());
-    if (row.write->cascades) {
+    if (is_lost && row.values) TALLYMESH_CHECK(check_unreferenced(row));
+    if (row.write->cascades && !row.write->has_moved) {
       TALLYMESH_CHECK(cascade(row, table_of(row), row.binding->table.sql_name, row.old_row, 0));
     }
     row.referrers.clear();
@@ -240,11 +282,79 @@ private:
       if (row.write->copied.contains(shared->field->name))
         copied.push_back(shared->column.name);
     }
-    return replica_.keep({row.binding->settings.local,
-                          row.values ? undo_copy::kind::update : undo_copy::kind::remove,
-                          part_of(row.old_row, id),
-                          row.values ? part_of(row.old_row, copied) : row.old_row, row.key,
-                          height_});
+    return replica_.keep(
+        {row.binding->settings.local,
+         is_lost ? undo_copy::kind::remove : undo_copy::kind::update, part_of(row.old_row, id),
+         is_lost ? row.old_row : part_of(row.old_row, copied), row.key, height_});
+  }
+
+  /// R6.3: for a row whose key another one takes.
+  result<void> check_unreferenced(const goal& row) {
+    for (const auto& key : replica_.foreign_keys()) {
+      if (key.parent_table != row.binding->table.sql_name || is_shared(key.child_table))
+        continue;
+      TALLYMESH_TRY(const auto children,
+                    replica_.referrers_of(key, table_of(row), row.old_row));
+      if (children.count > 0)
+        return rejected("another row gets the key of a deleted one, and "
+                        + dependents_text(key, children.count));
+    }
+    return {};
+  }
+
+  /// R6.3: reads what the row takes along from its old key.
+  result<void> prepare_move(goal& row) {
+    TALLYMESH_TRY(const auto old_key, key_values(*row.binding->declared, row.write->origin));
+    TALLYMESH_TRY(const auto found, replica_.read(table_of(row), row.binding->key_condition(
+                                                                     local_.sql(), old_key)));
+    if (found.size() != 1) return rejected("the row cannot be read under its old key");
+    row.carried = part_of(found.front(), local_columns(row));
+    row.followers.clear();
+    for (const auto& key : replica_.foreign_keys())
+      if (key.parent_table == row.binding->table.sql_name && !is_shared(key.child_table)) {
+        TALLYMESH_CHECK(add_followers(row, key, found.front()));
+      }
+    return {};
+  }
+
+  /// Follows ON UPDATE CASCADE, which no database does for a replica.
+  result<void> add_followers(goal& row, const foreign_key& key, const exact_row& old_row) {
+    exact_row values;
+    for (const auto* shared : row.binding->columns())
+      for (const auto& part : key.parts)
+        if (shared->column.is_key && part.parent == shared->column.name)
+          values[part.child] = cell_for(*shared, *row.values);
+    if (values.empty()) return {};
+    TALLYMESH_TRY(const auto children, replica_.referrers_of(key, table_of(row), old_row));
+    if (children.count == 0) return {};
+    const auto refusal = [&](const std::string& remedy) {
+      return rejected("it has a new key, and " + dependents_text(key, children.count) + "; "
+                      + remedy);
+    };
+    if (key.on_update != foreign_key::action::cascade)
+      return refusal("give the foreign key " + key.name
+                     + " ON UPDATE CASCADE, or let them refer to another row");
+    TALLYMESH_TRY(const auto* child, replica_.describe(key.child_name));
+    const auto refers_to_values = [&](const foreign_key& next) {
+      return next.parent_table == key.child_table
+             && std::ranges::any_of(
+                 next.parts, [&](const auto& part) { return values.contains(part.parent); });
+    };
+    // If another row takes the old key, its children could be taken for these.
+    const auto successor = places_.find({&row.binding->rules, row.write->origin});
+    const bool needs_keys = successor != places_.end() && goals_[successor->second].values;
+    TALLYMESH_TRY(const auto rows, child->sql_name == key.child
+                                       ? replica_.read(*child, children.condition)
+                                       : std::vector<exact_row>());
+    if (rows.size() != children.count || fires_triggers(*child)
+        || (needs_keys && child->key.empty())
+        || std::ranges::any_of(replica_.foreign_keys(), refers_to_values))
+      return refusal("only you can change them (foreign key " + key.name + ")");
+    if (!needs_keys) row.followers.push_back({child, children.condition, values});
+    for (const auto& child_row : needs_keys ? std::span(rows) : std::span<const exact_row>())
+      row.followers.push_back(
+          {child, matching(local_.sql(), *child, part_of(child_row, child->key)), values});
+    return {};
   }
 
   /// Follows ON DELETE CASCADE and SET NULL, but not into shared tables.
@@ -253,20 +363,14 @@ private:
     for (const auto& key : replica_.foreign_keys()) {
       if (key.parent_table != whole_table) continue;
       TALLYMESH_TRY(const auto children, replica_.referrers_of(key, parent, row));
-      const bool is_shared =
-          std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
-            return binding.table.sql_name == key.child_table;
-          });
-      if (children.count == 0 || (is_shared && depth == 0))
+      if (children.count == 0 || (is_shared(key.child_table) && depth == 0))
         continue; // the chain may delete them too
       TALLYMESH_TRY(const auto* described, replica_.describe(key.child_name));
       const auto& child = *described;
-      const auto fires = [&](const auto& trigger) {
-        return trigger.fires_on_replica || !plan_.acts_as_replica;
-      };
+
       const bool deletes = key.on_delete == foreign_key::action::cascade;
-      if (is_shared || depth == max_cascade_depth || child.sql_name != key.child
-          || std::ranges::any_of(child.application_triggers, fires)
+      if (is_shared(key.child_table) || depth == max_cascade_depth
+          || child.sql_name != key.child || fires_triggers(child)
           || !(deletes
                || (key.on_delete == foreign_key::action::set_null && !child.key.empty())))
         return rejected("rows of " + key.child
@@ -311,8 +415,12 @@ private:
       if (is(goals_[i], row_write::kind::replace) || is(goals_[i], row_write::kind::clear)) {
         TALLYMESH_CHECK(remove_erased_values(goals_[i]));
       }
+      if (is(goals_[i], row_write::kind::displace) && !is_update(goals_[i])) {
+        TALLYMESH_CHECK(remove_displaced(goals_[i]));
+      }
       if (!is(goals_[i], row_write::kind::clear)) left.push_back(i);
     }
+    if (!violations_.empty()) return {};
     // A trigger may insert a row that arrives too, and would fail if that were there first.
     std::stable_partition(left.begin(), left.end(), [&](auto i) {
       return goals_[i].binding->fires_triggers && !goals_[i].exists;
@@ -349,6 +457,19 @@ private:
     return {};
   }
 
+  /// R6.3: an insert then gives the unshared columns the values of the new row.
+  result<void> remove_displaced(goal& row) {
+    if (!row.referrers.empty()) TALLYMESH_CHECK(replica_.skip_foreign_keys());
+    auto old = row;
+    old.values.reset();
+    old.followers.clear();
+    row.is_taken_out = true;
+    row.exists = false;
+    TALLYMESH_TRY(auto reason, local_.attempt([&] { return write(old); }));
+    if (reason) blame(row, "another row takes its key, but " + *reason);
+    return {};
+  }
+
   /// Changes the goal only if it succeeds.
   result<void> write(goal& row) {
     auto exists = row.exists;
@@ -382,8 +503,12 @@ private:
       TALLYMESH_CHECK(deletes_alone ? replica_.remove_alone(table_of(row), row.condition)
                                     : replica_.remove(table_of(row), row.condition));
     }
+    for (const auto& [table, condition, values] : row.followers) {
+      TALLYMESH_CHECK(replica_.update(*table, values, condition));
+    }
     TALLYMESH_TRY(const auto deleted_after, counts_deletes ? deleted_rows() : 0);
     row.exists = row.values.has_value();
+    row.followers.clear();
     if (!fires_triggers_) return {};
     TALLYMESH_TRY(const auto shared_deletes, note_side_effects(row.cause));
     if (deleted_after - deleted_before > shared_deletes) // R2.5
@@ -397,7 +522,8 @@ private:
   /// For an insert. A row that was taken out gets its other columns back.
   exact_row whole_row(const goal& row) const {
     auto cells = cells_for(*row.binding, *row.values);
-    if (is(row, row_write::kind::update)) cells.insert(row.old_row.begin(), row.old_row.end());
+    cells.insert(row.carried.begin(), row.carried.end());
+    if (is_update(row)) cells.insert(row.old_row.begin(), row.old_row.end());
     for (const auto* shared : row.binding->columns())
       cells.try_emplace(shared->column.name);
     return cells;
@@ -412,8 +538,8 @@ private:
   /// change these rows.
   result<std::string> dependents_of(const goal& row, bool only_acting) {
     for (const auto& [key, children] : row.referrers) {
-      const bool acts =
-          row.values ? key.acts_on_update : key.on_delete != foreign_key::action::none;
+      const bool acts = row.values ? key.on_update != foreign_key::action::none
+                                   : key.on_delete != foreign_key::action::none;
       if ((only_acting && !acts) || is(row, row_write::kind::replace)) continue;
       const auto others =
           key.child_table == key.parent_table ? " and not (" + row.condition + ")" : "";
@@ -517,12 +643,11 @@ private:
   }
 
   /// Whether it is an update of a column with this property.
-  static bool writes_column(const goal& row, bool local_column::*property) {
-    return is(row, row_write::kind::update)
-           && std::ranges::any_of(row.outdated, [&](const auto& name) {
-                const auto* shared = row.binding->column_of(name);
-                return shared != nullptr && !shared->column.is_key && shared->column.*property;
-              });
+  bool writes_column(const goal& row, bool local_column::*property) const {
+    return is_update(row) && std::ranges::any_of(row.outdated, [&](const auto& name) {
+             const auto* shared = row.binding->column_of(name);
+             return shared != nullptr && !shared->column.is_key && shared->column.*property;
+           });
   }
 
   /// Deletes rows, to insert them again with their new values, where nothing else can notice
@@ -805,6 +930,10 @@ result<std::map<row_key, local_row>> lock_local_rows(local_database& local, cons
              for_delete = local.sql().fill("lock_for_delete");
   std::map<row_key, local_row> rows;
   std::optional<error> fatal;
+  // A busy row only waits. Without this, `attempt` would give up the transaction.
+  const auto not_locked = [](const error& cause) {
+    return cause.code == errc::overloaded ? rejected(cause.context) : cause;
+  };
   const auto lock = [&](const row_key& key) -> result<void> {
     auto row = read_local_row(local, *planned.receiver_of(key.table), key,
                               request.deleted.contains(key) ? for_delete : for_update);
@@ -815,13 +944,13 @@ result<std::map<row_key, local_row>> lock_local_rows(local_database& local, cons
             : local_row{is_locked ? local_row::presence::locked : local_row::presence::absent};
     if (row) return {};
     if (!is_locked && row.error().code != errc::refused) fatal = row.error();
-    return rejected("it cannot be locked");
+    return fatal.value_or(not_locked(row.error()));
   };
   TALLYMESH_TRY(const auto failure, local.attempt([&]() -> result<void> {
     if (auto found = lock_together(local, planned, request))
       rows = std::move(*found);
     else
-      return rejected("they cannot be locked");
+      return not_locked(found.error());
     for (const auto& key : request.keys)
       if (!rows.contains(key)) {
         TALLYMESH_CHECK(lock(key));

@@ -31,7 +31,8 @@ bool chain_had(const chain_row& row, const value_map& local) {
 bool is_same_in_inbox(const row_change& left, const row_change& right) {
   const auto stored = [](const row_change& change) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
-                    change.status, change.confirmed, change.problem);
+                    change.status, change.confirmed, change.problem, change.awaited,
+                    change.origin, change.has_left);
   };
   return stored(left) == stored(right);
 }
@@ -60,15 +61,32 @@ std::vector<effect> applier::handle(event happened) {
 }
 
 void applier::on(batch_received batch) {
-  batch_ = {phase::reading_inbox, batch.now_ms, std::move(batch.changes), batch.inbox_keys};
+  batch_ = {phase::reading_inbox, batch.now_ms,           std::move(batch.changes),
+            batch.inbox_keys,     std::move(batch.ended), batch.inbox_keys};
   for (const auto& change : batch_.received)
-    batch.inbox_keys.insert(change.key);
-  if (batch.inbox_keys.empty()) return finish();
-  effects_.emplace_back(read_inbox{std::move(batch.inbox_keys)});
+    batch_.keys.insert(change.key);
+  if (batch_.keys.empty()) return finish();
+  effects_.emplace_back(read_inbox{batch_.keys});
+}
+
+/// R6.3: both keys of a row that moves must be in one batch. Returns whether some were missing.
+bool applier::reads_linked_rows(const inbox_read& inbox) {
+  std::multimap<row_key, row_key> links;
+  for (const auto& [key, origin] : inbox.moves)
+    links.insert({{key, origin}, {origin, key}});
+  if (links.empty()) return false;
+  std::vector<row_key> reached(batch_.keys.begin(), batch_.keys.end());
+  const auto known = reached.size();
+  for (std::size_t i = 0; i < reached.size(); ++i)
+    for (auto [link, end] = links.equal_range(reached[i]); link != end; ++link)
+      if (batch_.keys.insert(link->second).second) reached.push_back(link->second);
+  if (reached.size() > known) effects_.emplace_back(read_inbox{batch_.keys});
+  return reached.size() > known;
 }
 
 void applier::on(inbox_read inbox) {
   TALLYMESH_INVARIANT(batch_.now == phase::reading_inbox);
+  if (reads_linked_rows(inbox)) return;
   batch_.has_paused = inbox.has_paused;
   for (const auto& parent : inbox.parents)
     for (const auto& link : parent.identities)
@@ -90,8 +108,12 @@ void applier::on(inbox_read inbox) {
     if (stuck != nullptr && !stuck->transaction.empty() && !row.has_erasure
         && (stuck->status == inbox_status::rejected || stuck->status == inbox_status::behind))
       hold(row, stuck->status, stuck->problem);
+    std::erase_if(row.change.awaited,
+                  [&](const auto& name) { return batch_.ended.contains(name); });
+    if (row.has_erasure || row.change.was_erased) row.change.awaited.clear(); // R4.2
+    if (!row.change.awaited.empty()) hold(row, inbox_status::incomplete);     // R2.7
   }
-  hold_transactions();
+  hold_dependents();
 
   fetch_rows missing;
   for (const auto& [key, row] : batch_.tasks) {
@@ -113,12 +135,14 @@ void applier::fold(row_change later) {
   row.catches_up = row.catches_up || later.action == catch_up;
   row.has_erasure = row.has_erasure || later.action == erase;
   if (!later.transaction.empty()) row.transactions.insert(later.transaction);
+  follow_move(row, later);
   if (is_first) return;
 
   auto& change = row.change;
   for (auto& [name, old] : later.before)
     if (!change.fields.contains(name)) put(change.before, name, std::move(old));
   change.fields.merge(later.fields);
+  change.awaited.merge(later.awaited);
   const bool was_erased = change.was_erased || change.action == erase || later.was_erased;
   // A change of the chain has a transaction, and replaces the action. A request has none.
   const auto action = later.needs_values() && later.transaction.empty()
@@ -136,6 +160,38 @@ void applier::fold(row_change later) {
   if (std::exchange(change.action, action) == action) return;
   change.status = inbox_status::waiting;
   change.confirmed = consent::none;
+}
+
+/// R6.3. `row` has the state before the change, unless that is its first one.
+void applier::follow_move(task& row, const row_change& later) {
+  auto& change = row.change;
+  if (later.number != 0) { // the inbox has what earlier batches have found
+    if (!later.origin.empty()) change.origin = later.origin;
+    change.has_left = change.has_left || later.has_left;
+  }
+  // The application has put another row here, or has removed this one.
+  const bool is_replaced = later.is_own && (later.is_new || later.is_delete());
+  if (is_replaced || later.action == change_action::keep) change.has_left = false;
+  if (is_replaced) change.origin = {};
+  if (later.is_own) return;
+  if (!later.new_key.empty()) {
+    const bool is_local_row = change.origin.empty() && !change.has_left && !change.was_erased;
+    batch_.moving[later.new_key] = is_local_row ? change.key : std::exchange(change.origin, {});
+    change.has_left = change.has_left || is_local_row;
+  } else if (later.ends_rekey) {
+    change.origin = std::exchange(batch_.moving[change.key], {});
+    change.has_left = change.origin != change.key; // also if it was deleted
+    if (!change.has_left) change.origin = {};
+  } else if (later.is_delete() && later.number == 0) {
+    const auto former = batch_.tasks.find(std::exchange(change.origin, {}));
+    if (later.action != change_action::erase || former == batch_.tasks.end()) return;
+    auto& [key, left] = *former; // R4.2: the local row is still there
+    left.has_erasure = true;
+    if (!std::exchange(left.change.has_left, false)) return;
+    if (left.change.is_delete()) left.change.action = change_action::erase;
+    left.change.was_erased = !left.change.is_delete();
+    left.change.status = inbox_status::waiting;
+  }
 }
 
 void applier::on(rows_fetched answer) {
@@ -165,7 +221,8 @@ void applier::lock() {
     request.keys.insert(key);
     const bool deletes =
         row.change.is_delete() || row.fetched.state >= chain_row::presence::deleted;
-    if (deletes || row.change.was_erased) request.deleted.insert(key);
+    if (deletes || row.change.was_erased || row.change.has_left || !row.change.origin.empty())
+      request.deleted.insert(key);
     if (deletes) ++request.deletes[key.table];
   }
   std::erase_if(request.deletes,
@@ -192,6 +249,7 @@ void applier::on(rows_locked answer) {
       answer.rows.at(key).state = local_row::presence::locked;
   for (const auto& [key, local] : answer.rows)
     plan(batch_.tasks.at(key), local);
+  carry_moved_rows(answer.rows);
   pause_mass_deletes(answer.table_sizes);
   hold_dependents();
 
@@ -237,8 +295,24 @@ void applier::plan(task& row, const local_row& local) {
   if (const bool exists = local.state == local_row::presence::present;
       !exists || change.was_erased)
     row.write = {change.key, exists ? replace : insert, change.values};
+  else if (change.has_left || !change.origin.empty())
+    row.write = {change.key, displace, change.values};
   else
     plan_update(row, local);
+}
+
+/// R6.3. If either row is held, `hold_moves` takes the writes back.
+void applier::carry_moved_rows(const std::map<row_key, local_row>& local) {
+  for (auto& [key, row] : batch_.tasks) {
+    const auto former = batch_.tasks.find(row.change.origin);
+    if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
+    auto& left = former->second.write;
+    const auto source = local.find(former->first);
+    if (left) left->has_moved = row.held || row.write;
+    if (row.write && source != local.end()
+        && source->second.state == local_row::presence::present)
+      row.write->origin = former->first;
+  }
 }
 
 void applier::plan_update(task& row, const local_row& local) {
@@ -293,7 +367,7 @@ void applier::pause_mass_deletes(const std::map<std::string, std::size_t>& table
   std::map<std::string, std::size_t> by_table;
   bool empties_table = false;
   for (auto& [key, row] : batch_.tasks) {
-    if (!row.write || row.write->action != row_write::kind::remove
+    if (!row.write || row.write->action != row_write::kind::remove || row.write->has_moved
         || row.change.confirmed != consent::none)
       continue;
     unconfirmed.push_back(&row);
@@ -340,7 +414,32 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
 void applier::hold_dependents() {
   do
     hold_transactions();
-  while (hold_children());
+  while (hold_moves() || hold_children());
+}
+
+/// R6.3: a row leaves its key and arrives at the new one at once. An erasure does not wait for
+/// that. Returns whether it has held any.
+bool applier::hold_moves() {
+  std::multimap<task*, task*> links;
+  std::vector<task*> causes;
+  for (auto& [key, row] : batch_.tasks) {
+    const auto former = batch_.tasks.find(row.change.origin);
+    if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
+    links.insert({{&row, &former->second}, {&former->second, &row}});
+    for (auto* linked : {&row, &former->second})
+      if (linked->held) causes.push_back(linked);
+  }
+  const auto known = causes.size();
+  for (std::size_t i = 0; i < causes.size(); ++i)
+    for (auto [link, end] = links.equal_range(causes[i]); link != end; ++link) {
+      auto &cause = *link->first, &row = *link->second;
+      if (row.held || row.has_erasure) continue;
+      const bool is_brief = cause.held == inbox_status::waiting;
+      hold(row, is_brief ? inbox_status::waiting : inbox_status::behind);
+      if (!is_brief) row.change.transaction = cause.change.transaction;
+      causes.push_back(&row);
+    }
+  return causes.size() > known;
 }
 
 /// R7.2. Returns whether it has held any.
@@ -424,7 +523,7 @@ void applier::finish() {
     if (row.has_unsent && !row.held) done.held.push_back({key, change_action::refresh});
     if (row.differs) done.differing.insert(key.table);
     done.written += row.write && !row.held ? 1 : 0;
-    if (row.write && row.write->action == row_write::kind::remove
+    if (row.write && row.write->action == row_write::kind::remove && !row.write->has_moved
         && change.confirmed == consent::none) {
       deletes.add(batch_.now_ms, 1);
       done.deletes = deletes;

@@ -29,8 +29,9 @@ struct row_write {
   enum class kind {
     insert,
     update,
-    replace, ///< an erased row by a new one, so that its local columns go
-    remove,  ///< keeps a copy of the whole row for undo
+    replace,  ///< an erased row by a new one, so that its local columns go
+    displace, ///< a row by another one, which has moved here or is new
+    remove,   ///< keeps a copy of the whole row for undo
     erase,
     clear, ///< the shared columns of an erased row that cannot be deleted yet
   };
@@ -39,6 +40,10 @@ struct row_write {
   value_map values{};    ///< the fields to write
   field_names copied{};  ///< of an update: these old values are kept for undo
   bool cascades = false; ///< the actions of foreign keys may change rows that are not shared
+  /// R6.3: the new row gets the unshared columns of this local row, and what refers to it.
+  row_key origin{};
+  bool has_moved =
+      false; ///< the present row is the `origin` of another write, so it needs no copy
 };
 
 struct violation {
@@ -53,12 +58,15 @@ struct batch_received {
   std::vector<row_change> changes;
   std::set<row_key> inbox_keys{};
   std::uint64_t now_ms = 0;
+  std::set<std::string> ended{}; ///< large transactions; `inbox_keys` has all their rows
 };
 
 struct inbox_read {
   std::vector<row_change> changes;   ///< ascending
   bool has_paused = false;           ///< of any key
   std::vector<row_change> parents{}; ///< of other keys: those that these rows could refer to
+  std::vector<std::pair<row_key, row_key>>
+      moves{}; ///< key and origin, of all rows that have one
 };
 
 struct rows_fetched {
@@ -160,7 +168,11 @@ private:
   void on(rows_locked answer);
   void on(rows_written answer);
 
+  bool reads_linked_rows(const inbox_read& inbox);
   void fold(row_change later);
+  void follow_move(task& row, const row_change& later);
+  void carry_moved_rows(const std::map<row_key, local_row>& local);
+  bool hold_moves();
   void lock();
   void plan(task& row, const local_row& local);
   void plan_update(task& row, const local_row& local);
@@ -181,6 +193,10 @@ private:
     std::uint64_t now_ms = 0;
     std::vector<row_change> received{};
     std::set<row_key> inbox_keys{};
+    std::set<std::string> ended{};
+    std::set<row_key> keys{}; ///< that the inbox was read for
+    std::map<row_key, row_key>
+        moving{}; ///< by new key, the origins of rows that have not arrived
     std::map<row_key, task> tasks{};
     std::map<link_id, inbox_status> missing_parents{}; ///< they are in the inbox
     bool has_paused = false, has_deletes = false;

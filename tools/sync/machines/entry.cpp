@@ -23,11 +23,27 @@ step store_step(const captured_table& table, value_map row, value expect) {
   return {entry_action::store, table.chain, std::move(row), std::move(expect)};
 }
 
-step delete_step(const captured_table& table, const row_image& row, value expect) {
+value_list key_in(const captured_table& table, const row_image& row) {
   value_list key;
   for (const auto& name : table.key)
     key.push_back(*find(row.values, name));
-  return {entry_action::remove, table.chain, std::move(key), std::move(expect)};
+  return key;
+}
+
+step delete_step(const captured_table& table, const row_image& row, value expect) {
+  return {entry_action::remove, table.chain, key_in(table, row), std::move(expect)};
+}
+
+/// A NULL only stands for a value that is not received, unless the application has set it.
+value_map written_values(const captured_table& table, const row_image* before,
+                         const row_image& after) {
+  auto row = after.values;
+  std::erase_if(row, [&](const auto& field) {
+    const auto* old = before ? find(before->values, field.first) : nullptr;
+    return table.receives && field.second.is_null() && after.opaque.contains(field.first)
+           && (old == nullptr || old->is_null());
+  });
+  return row;
 }
 
 bool is_known_on_chain(const row_image& row, const std::string& name) {
@@ -177,8 +193,8 @@ struct row_path {
   bool is_uncertain = false;
 };
 
-/// Turns changes of keys into deletes and stores (R6.3). With a deferrable key, two rows can
-/// have the same key for a moment, so the entries are not replayed one by one.
+/// Gives each row one step for its whole path (R6.3). With a deferrable key, two rows can have
+/// the same key for a moment, so the entries are not replayed one by one.
 class move_planner {
 public:
   explicit move_planner(const std::map<row_key, chain_row>& on_chain) : on_chain_(on_chain) {}
@@ -200,15 +216,10 @@ public:
       if (path.current != nullptr && !final_keys.insert(path.current->key).second)
         return refusal_of(*path.last, "two rows would get one key, because a part of its "
                                       "transaction was discarded; discard the rest");
-    for (const auto& path : paths_) {
-      if (path.origin == nullptr) continue;
-      if (path.current != nullptr && loses_values(path))
-        return refusal_of(*path.first, "a new key would lose values that this account cannot "
-                                       "read; change the key back");
-      add_delete(path);
-    }
     for (const auto& path : paths_)
-      if (path.current != nullptr) add_store(path);
+      if (is_on_chain(path)) path.current != nullptr ? add_move(path) : add_delete(path);
+    for (const auto& path : paths_)
+      if (!is_on_chain(path) && path.current != nullptr) add_store(path);
     return std::nullopt;
   }
 
@@ -241,42 +252,53 @@ private:
               });
   }
 
-  bool loses_values(const row_path& path) const {
-    const auto& table = *path.first->table;
-    const auto& old = row_on_chain(path.origin->key);
-    const auto is_opaque = [&](const std::string& name) { return old.opaque.contains(name); };
-    return (!table.unmapped.empty() && (!table.may_read || !old.problem.empty()))
-           || std::ranges::any_of(table.unmapped, is_opaque)
-           || (table.receives && !path.origin->opaque.empty());
+  /// R4.2: an erased row keeps its condition, which then fails.
+  bool overwrites(const row_path& path) const {
+    return path.first->overwrites() && !path.is_uncertain
+           && row_on_chain(path.origin->key).state != chain_row::presence::erased;
   }
 
-  /// The fields that have no column, with null for those without a value.
-  value_map carried_values(const row_path& path) const {
-    value_map carried;
-    if (path.origin == nullptr || path.current == nullptr) return carried;
-    for (const auto& name : path.first->table->unmapped) {
-      const auto* old = find(row_on_chain(path.origin->key).values, name);
-      carried.emplace_back(name, old != nullptr ? *old : value());
-    }
-    return carried;
+  /// False if the transaction has inserted the row, or overwrites one that is gone.
+  bool is_on_chain(const row_path& path) const {
+    if (path.origin == nullptr) return false;
+    const auto& table = *path.first->table;
+    const auto state = row_on_chain(path.origin->key).state;
+    // An unknown row can be a hidden one, with values in the fields that have no column.
+    const bool may_be_hidden = state == chain_row::presence::unknown && path.current != nullptr
+                               && !table.unmapped.empty();
+    return !overwrites(path) || !table.may_read || state == chain_row::presence::present
+           || may_be_hidden;
   }
 
   void add_delete(const row_path& path) {
     const auto& table = *path.first->table;
-    const auto state = row_on_chain(path.origin->key).state;
-    const bool overwrites =
-        path.first->overwrites() && !path.is_uncertain && state != chain_row::presence::erased;
-    // R6.3: an unknown row can be a hidden one, with values in the fields that have no column.
-    const bool may_be_hidden =
-        state == chain_row::presence::unknown && !carried_values(path).empty();
-    if (overwrites && table.may_read && state != chain_row::presence::present && !may_be_hidden)
-      return;
-    auto expected = overwrites ? value_map() : expected_values(table, *path.origin);
-    for (auto& [name, old] : carried_values(path))
-      put(expected, name, std::move(old));
     path.first->steps.push_back(delete_step(
         table, *path.origin,
-        overwrites && expected.empty() ? value() : or_present(std::move(expected))));
+        overwrites(path) ? value() : or_present(expected_values(table, *path.origin))));
+  }
+
+  /// The chain lets a row wait for its new key until a later step has freed it.
+  void add_move(const row_path& path) {
+    const auto& table = *path.first->table;
+    auto row = written_values(table, path.origin, *path.current);
+    auto expected = overwrites(path) ? value_map() : expected_values(table, *path.origin);
+    const auto& target = path.current->key;
+    // A ciphertext opens only under its key. The chain refuses a rekey that would lose one.
+    for (const auto& [name, old] : row_on_chain(path.origin->key).values)
+      if (table.encrypted.contains(name) && table.unmapped.contains(name)) {
+        put(row, name, old);
+        put(expected, name, old);
+      }
+    auto move = store_step(table, std::move(row),
+                           table.may_read ? or_present(std::move(expected)) : value());
+    if (target != path.origin->key) {
+      move.action = entry_action::rekey;
+      move.old_key = key_in(table, *path.origin);
+    }
+    if (path.last->decision == decision::overwrite && !left_at_.contains(target)
+        && (!table.may_read || row_on_chain(target).state == chain_row::presence::present))
+      path.first->steps.push_back(delete_step(table, *path.current, {}));
+    path.first->steps.push_back(std::move(move));
   }
 
   void add_store(const row_path& path) {
@@ -284,17 +306,15 @@ private:
     if (const auto vacated = left_at_.find(path.current->key);
         vacated != left_at_.end() && vacated->second->number > place->number)
       place = vacated->second;
-    auto row = path.current->values;
-    for (auto& [name, old] : carried_values(path))
-      put(row, name, std::move(old));
     const auto& table = *path.last->table;
     const bool replaces = path.last->decision == decision::overwrite || !table.may_read;
-    place->steps.push_back(store_step(table, std::move(row), replaces ? value() : "absent"));
+    place->steps.push_back(
+        store_step(table, path.current->values, replaces ? value() : "absent"));
   }
 
   const std::map<row_key, chain_row>& on_chain_;
   std::vector<row_path> paths_;
-  std::map<row_key, entry*> left_at_; ///< where the row that had this key is deleted
+  std::map<row_key, entry*> left_at_; ///< where the row that had this key leaves it
 };
 
 } // namespace
@@ -323,6 +343,13 @@ std::string merged_id_of(const unit& entries, const std::string& instance) {
   for (const auto* change : entries) // a restored database uses numbers again
     name += attempt_name(*change) + " " + std::to_string(change->created_ms) + ",";
   return id_with(*entries.front(), instance, name);
+}
+
+std::string whole_of(const entry& part, const std::string& instance) {
+  if (!part.is_split) return {};
+  return hash(digest_kind::record, as_bytes(instance + part.transaction))
+      .hex()
+      .substr(0, id_digits);
 }
 
 std::optional<std::uint64_t> created_ms_of(std::string_view id, const std::string& instance) {
@@ -427,14 +454,8 @@ insert_way way_to_insert(const entry& change, const chain_row& row) {
 }
 
 step unconditional_store(const entry& change) {
-  auto row = change.after->values;
-  // Such a NULL only stands for a value that is not received, unless the change has set it.
-  std::erase_if(row, [&](const auto& field) {
-    const auto* old = change.before ? find(change.before->values, field.first) : nullptr;
-    return change.table->receives && field.second.is_null()
-           && change.after->opaque.contains(field.first) && (old == nullptr || old->is_null());
-  });
-  return store_step(*change.table, std::move(row), {});
+  const auto* before = change.before ? &*change.before : nullptr;
+  return store_step(*change.table, written_values(*change.table, before, *change.after), {});
 }
 
 field_names changed_fields(const entry& change) {

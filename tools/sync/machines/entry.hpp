@@ -21,11 +21,21 @@ constexpr auto names_of(entry_status) {
 }
 
 /// The set-up writes the first two, and triggers the next four. Applications write store,
-/// remove and call.
-enum class entry_action { load, backfill, insert, update, truncate, remove, store, call };
+/// remove and call. Only steps have rekey.
+enum class entry_action {
+  load,
+  backfill,
+  insert,
+  update,
+  truncate,
+  remove,
+  store,
+  call,
+  rekey
+};
 constexpr auto names_of(entry_action) {
-  return std::array{"load",     "backfill", "insert", "update",
-                    "truncate", "delete",   "store",  "call"};
+  return std::array{"load",   "backfill", "insert", "update", "truncate",
+                    "delete", "store",    "call",   "rekey"};
 }
 
 /// Of a person.
@@ -48,11 +58,12 @@ struct row_image {
 };
 
 struct step {
-  entry_action action = entry_action::store; ///< store, remove or call
+  entry_action action = entry_action::store; ///< remove, or one of those after it
   std::string target;                        ///< "contract.table" or "contract.action"
   value arguments; ///< the map of a row or a call, or the list of a key
   value expect{};  ///< null, a word such as "absent", or old values
   value_map add{}; ///< of a store
+  value old_key{}; ///< of a rekey: a list
 };
 
 struct entry {
@@ -70,7 +81,9 @@ struct entry {
   std::string operation{};   ///< its id, from the moment that it may have been sent
   std::vector<step> steps{}; ///< of a captured change: only with `operation`
   sync::decision decision = decision::none;
-  bool is_split = false;      ///< its transaction does not fit into one operation
+  bool is_split = false; ///< its transaction does not fit into one operation
+                         /// E6: it was in the backup that the database was restored from.
+  bool is_in_doubt = false;
   std::uint64_t attempts = 0; ///< operations that have ended without effect
   std::uint64_t height = 0;   ///< of the last outcome
   std::uint64_t created_ms = 0, size_bytes = 0;
@@ -116,6 +129,9 @@ void each_key(const entry& change, const auto& visit) {
 std::string operation_id_of(const entry& first, const std::string& instance);
 /// The id of an operation that has several transactions (R7.3). It depends on all its entries.
 std::string merged_id_of(const unit& entries, const std::string& instance);
+
+/// R2.7: what the operations of a split transaction have in "part_of". Empty for other entries.
+std::string whole_of(const entry& part, const std::string& instance);
 
 /// The time in such an id. Nothing if it is not one of this instance.
 std::optional<std::uint64_t> created_ms_of(std::string_view id, const std::string& instance);

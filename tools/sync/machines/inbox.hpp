@@ -24,10 +24,11 @@ enum class inbox_status {
   rejected,   ///< by the local table
   paused,     ///< one of too many deletes
   referenced, ///< a delete of a row that other rows depend on
-  behind, ///< its parent, or another row of its transaction, is rejected, paused or referenced
+  behind,     ///< its parent, or another row of its transaction, has one of the other statuses
+  incomplete, ///< a part of a large transaction whose end has not come (R2.7)
 };
 constexpr auto names_of(inbox_status) {
-  return std::array{"waiting", "rejected", "paused", "referenced", "behind"};
+  return std::array{"waiting", "rejected", "paused", "referenced", "behind", "incomplete"};
 }
 
 /// What a person has allowed a delete to do.
@@ -41,6 +42,11 @@ struct row_change {
   bool was_erased = false;   ///< the local row is an earlier one, which the chain has erased
   std::string transaction{}; ///< changes with the same one are applied together
 
+  std::set<std::string> awaited{}; ///< the large transactions that it is a part of (R2.7)
+  /// R6.3: the row has had this key, so the local row there has its other columns.
+  row_key origin{};
+  bool has_left = false; ///< the local row here has another key on the chain, or none
+
   // Only in tally_inbox:
   std::uint64_t number = 0;
   inbox_status status = inbox_status::waiting;
@@ -53,6 +59,9 @@ struct row_change {
   bool is_own = false; ///< this database has sent it, so the local row has it already
   bool is_new = false; ///< it has created the row
   link_ids identities{}, parents{}; ///< of its row; the second only with `values`
+
+  row_key new_key{};       ///< of a delete that begins a rekey
+  bool ends_rekey = false; ///< of the store that follows it
 
   bool is_delete() const {
     return action == change_action::remove || action == change_action::erase;

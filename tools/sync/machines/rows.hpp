@@ -92,7 +92,8 @@ struct captured_table {
   bool may_store = true;
   bool is_keyless = false; ///< the local table has no key, and each insert is a new row (R7.5)
   bool retires = false;    ///< the chain's table does (R1.6)
-  field_names with_digest{};     ///< a condition can name their values by a digest
+  field_names with_digest{}; ///< a condition can name their values by a digest
+  field_names encrypted{};
   bool has_deferred_key = false; ///< within a transaction, two local rows can have one key
 };
 

@@ -242,14 +242,18 @@ private:
     });
   }
 
-  /// A restored database would merge otherwise, and so get other ids. Then only conditions keep
-  /// a transaction from taking effect again.
+  /// A restored database would merge otherwise, and so get other ids (E6). Conditions then keep
+  /// a transaction from taking effect again, even if the account cannot read the history.
   bool may_merge(const unit& entries, const group& hot) const {
     const auto is_plain = [&](const entry* change) {
       const auto is_readable = [](const auto& image) {
         return !image || image->problem.empty();
       };
-      return change->is_captured && change->operation.empty()
+      // R2.7: an operation is a part of one transaction at most.
+      const auto* first = hot.place ? out_[*hot.place].entries.front() : change;
+      return change->is_captured && change->operation.empty() && !change->is_in_doubt
+             && change->is_split == first->is_split
+             && (!change->is_split || change->transaction == first->transaction)
              && change->decision == decision::none && change->action > entry_action::backfill
              && change->old_key.empty() && !change->overwrites() && !change->problem
              && is_readable(change->before) && is_readable(change->after)

@@ -401,11 +401,7 @@ std::vector<const field_binding*> table_binding::columns() const {
 }
 
 capture table_binding::capture() const {
-  sync::capture source{table,
-                       settings.chain,
-                       {},
-                       true,
-                       rules.is_keyless || fields.size() == declared->fields.size()};
+  sync::capture source{table, settings.chain, {}};
   for (const auto* binding : columns())
     source.columns.push_back(binding->column);
   return source;
@@ -413,8 +409,8 @@ capture table_binding::capture() const {
 
 sql_arguments table_binding::arguments(const dialect& sql, sql_arguments more) const {
   more.insert(more.end(), {{"table", table.sql_name},
-                           {"table_name", sql.text(settings.local)},
-                           {"target", sql.text(settings.chain)},
+                           {"table_name", sql.quoted(settings.local)},
+                           {"target", sql.quoted(settings.chain)},
                            {"row", sql.row_json(capture(), "tally_row")}});
   return more;
 }
@@ -437,7 +433,7 @@ std::string table_binding::key_condition(const dialect& sql, const value_map& ke
   for (const auto& binding : fields)
     if (binding.column.is_key && !binding.column.name.empty())
       all += (all.empty() ? "" : " and ") + identifier(binding.column.name) + " "
-             + binding.column.equals + " " + sql.literal(cell_for(binding, key));
+             + binding.column.equals + " " + sql.parameter(cell_for(binding, key));
   return all.empty() ? "true" : all;
 }
 

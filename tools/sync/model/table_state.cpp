@@ -117,7 +117,8 @@ void handle(table_state& state, const events::catalog_seen& event) {
 }
 
 void handle(table_state& state, const events::restore_noticed& event) {
-  state.verified.suspicion = "the database was restored from an older copy";
+  if (!event.receives)
+    state.verified.suspicion = "the database was restored from an older copy";
   state.verified.restore_seen = event.operation;
 }
 

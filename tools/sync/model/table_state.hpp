@@ -187,6 +187,7 @@ struct catalog_seen {
 };
 struct restore_noticed {
   std::string operation;
+  bool receives = false; ///< then it gets its lost changes back
 };
 struct witness_chosen {
   witness row;

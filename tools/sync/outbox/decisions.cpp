@@ -115,6 +115,9 @@ result<std::uint64_t> decide(local_database& local, const selection& entries, de
       TALLYMESH_CHECK(
           local.execute("release_inbox_rows", {{"status", constant(inbox_status::rejected)}}));
     }
+    if (entries.incomplete) {
+      TALLYMESH_CHECK(add(local.run(local.sql().fill("release_incomplete_rows"))));
+    }
     return entries.chain_deletes ? add(decide_chain_deletes(local, choice)) : result<void>();
   };
   TALLYMESH_CHECK(local.transaction(mark_all, "begin_load"));

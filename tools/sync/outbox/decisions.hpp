@@ -12,6 +12,7 @@ struct selection {
   bool only = false;                  ///< of a transaction, only the named entries
   bool local_deletes = false;         ///< paused entries of the outbox
   bool chain_deletes = false;         ///< deletes of the chain that wait for a person
+  bool incomplete = false; ///< rows of the chain that wait for the end of their transaction
 };
 
 /// The rows that a decision would remove (R4.4).

@@ -80,7 +80,8 @@ result<void> decode_change(entry& written, const outbox_row& stored,
 
 result<void> decode_written(entry& written, const outbox_row& stored,
                             const contracts::contract* contract) {
-  if (name_of(written.action) != stored.action || written.action < entry_action::remove)
+  if (name_of(written.action) != stored.action || written.action < entry_action::remove
+      || written.action > entry_action::call)
     return unreadable_entry("action must be store, delete or call");
   const bool is_call = written.action == entry_action::call;
   const auto dot = stored.target.find('.');
@@ -127,10 +128,12 @@ std::vector<step> steps_in(const std::string& request) {
     const auto contract = text_at(item, "contract") + ".", action = text_at(item, "action");
     const auto kind = enum_named<entry_action>(action);
     const auto added = part("add").as<value_map>() ? part("add") : value();
-    if (kind == entry_action::store || kind == entry_action::remove)
+    if (kind == entry_action::store || kind == entry_action::remove
+        || kind == entry_action::rekey)
       steps.push_back({*kind, contract + text_at(*arguments, "table"),
-                       part(kind == entry_action::store ? "row" : "key"), part("expect"),
-                       added.is_null() ? value_map() : *added.as<value_map>()});
+                       part(kind == entry_action::remove ? "key" : "row"), part("expect"),
+                       added.is_null() ? value_map() : *added.as<value_map>(),
+                       kind == entry_action::rekey ? part("key") : value()});
     else
       steps.push_back({entry_action::call, contract + action, value_of(*arguments)});
   }
@@ -149,7 +152,8 @@ void write_members(text::json_out& out, const step& change) {
       .key("arguments")
       .begin_object()
       .field("table", name);
-  out.key(change.action == entry_action::store ? "row" : "key").typed(change.arguments);
+  if (change.action == entry_action::rekey) out.key("key").typed(change.old_key);
+  out.key(change.action == entry_action::remove ? "key" : "row").typed(change.arguments);
   if (!change.expect.is_null()) out.key("expect").typed(change.expect);
   if (!change.add.empty()) out.key("add").typed(change.add);
   out.end_object();
@@ -209,6 +213,22 @@ std::string set_text(const std::string& id, const std::vector<const step*>& step
   return text;
 }
 
+/// `whole`: see whole_of.
+std::string transaction_text(const std::string& id, const std::vector<const step*>& steps,
+                             const std::string& whole = {}) {
+  std::string text;
+  text::json_out out(text);
+  out.begin_object().field("id", id);
+  if (!whole.empty()) out.field("part_of", whole);
+  out.key("steps").begin_array();
+  for (const auto* change : steps) {
+    write_members(out.begin_object(), *change);
+    out.end_object();
+  }
+  out.end_array().end_object().end_line();
+  return text;
+}
+
 /// `section`: a query for key_columns.
 result<void> each_entry(local_database& local, const plan& planned, std::string_view section,
                         const sql_arguments& arguments,
@@ -251,6 +271,7 @@ outbox_row outbox_row::from(const dialect& sql, database::session::row values) {
           .old_key = text("old_key"),
           .decision = text("decision"),
           .is_split = text("is_split"),
+          .is_in_doubt = text("is_in_doubt"),
           .attempts = text("attempts"),
           .height = text("height"),
           .created_ms = text("created_ms")};
@@ -265,6 +286,7 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
                .operation = stored.operation,
                .decision = enum_named<decision>(stored.decision).value_or(decision::none),
                .is_split = stored.is_split == "1",
+               .is_in_doubt = stored.is_in_doubt == "1",
                .attempts = number_in(stored.attempts),
                .height = number_in(stored.height),
                .created_ms = number_in(stored.created_ms),
@@ -298,35 +320,34 @@ std::string steps_text(const std::vector<step>& steps) {
 std::string operation_text(const std::string& id, const std::vector<const step*>& steps,
                            bool is_load) {
   if (fit_into_set(steps)) return set_text(id, steps, is_load);
+  if (steps.size() > 1) return transaction_text(id, steps);
   std::string text;
   text::json_out out(text);
-  out.begin_object().field("id", id);
-  if (steps.size() == 1) {
-    write_members(out, *steps.front());
-  } else {
-    out.key("steps").begin_array();
-    for (const auto* change : steps) {
-      write_members(out.begin_object(), *change);
-      out.end_object();
-    }
-    out.end_array();
-  }
+  write_members(out.begin_object().field("id", id), *steps.front());
   out.end_object().end_line();
   return text;
 }
 
-std::string operation_text(const unit& entries) {
+std::string operation_text(const unit& entries, const std::string& instance) {
   std::vector<const step*> steps;
   for (const auto* change : entries)
     for (const auto& part : change->steps)
       steps.push_back(&part);
-  return operation_text(entries.front()->operation, steps, is_load(entries));
+  const auto& first = *entries.front();
+  return first.is_split ? transaction_text(first.operation, steps, whole_of(first, instance))
+                        : operation_text(first.operation, steps, is_load(entries));
 }
 
 result<void> each_captured(local_database& local, const plan& planned,
                            const std::string& condition,
                            const std::function<void(const entry&)>& visit) {
   return each_entry(local, planned, "captured_keys", {{"condition", condition}}, visit);
+}
+
+result<bool> knows_operation(local_database& local, const std::string& id,
+                             std::uint64_t height) {
+  return local.exists("knows_operation",
+                      {{"operation", local.sql().text(id)}, {"height", height}});
 }
 
 result<unsent_rows> unsent_among(local_database& local, const plan& planned, std::uint64_t at,

@@ -10,7 +10,7 @@ namespace tallymesh::tally::sync {
 /// A row of tally_outbox. NULL is an empty text.
 struct outbox_row {
   std::string number, local_table, target, action, arguments, expect, transaction, operation,
-      request, key, old_key, decision, is_split, attempts, height, created_ms;
+      request, key, old_key, decision, is_split, is_in_doubt, attempts, height, created_ms;
 
   /// `values`: of the section entry_columns.
   static outbox_row from(const dialect& sql, database::session::row values);
@@ -31,13 +31,17 @@ std::string steps_text(const std::vector<step>& steps);
 /// A line for POST /v1/operations. `is_load`: receivers may apply its rows one by one.
 std::string operation_text(const std::string& id, const std::vector<const step*>& steps,
                            bool is_load = false);
-/// The same for entries that have their id and their steps.
-std::string operation_text(const unit& entries);
+/// The same for entries that have their id and their steps. `instance`: of the database.
+std::string operation_text(const unit& entries, const std::string& instance);
 
 /// Calls `visit` with number, action and keys of the captured entries that satisfy `condition`.
 result<void> each_captured(local_database& local, const plan& planned,
                            const std::string& condition,
                            const std::function<void(const entry&)>& visit);
+
+/// Whether an entry has this operation, which the chain has executed at this height.
+result<bool> knows_operation(local_database& local, const std::string& id,
+                             std::uint64_t height);
 
 using unsent_rows = std::map<row_key, applying::local_row::outbox>;
 /// Which of these rows, of tables that receive, have captured changes that the chain did not

@@ -1,5 +1,6 @@
 #include "tools/sync/outbox/maintenance.hpp"
 
+#include "tools/sync/feed.hpp"
 #include "tools/sync/outbox/entries.hpp"
 
 #include <algorithm>
@@ -15,11 +16,17 @@ struct erasure {
   row_key key;
   std::uint64_t height = 0;
   std::string operation;
+  bool has_other_row =
+      false; ///< this is an earlier key of the row, and another one has had it since
 };
 
 /// Also the calls that have changed the row, which only its history knows.
 result<std::string> entries_of_erased(local_database& local, chain_view& chain,
                                       const erasure& order) {
+  const auto& sql = local.sql();
+  if (order.has_other_row)
+    return sql.fill("is_finished_with_key",
+                    {{"height", order.height}, {"key", sql.text(order.key.to_text())}});
   std::set<std::string> operations{order.operation};
   TALLYMESH_TRY(const auto* declared, chain.table(order.key.table));
   if (declared != nullptr) {
@@ -30,7 +37,6 @@ result<std::string> entries_of_erased(local_database& local, chain_view& chain,
                                   return true;
                                 }));
   }
-  const auto& sql = local.sql();
   return sql.fill("is_of_erased_row", {{"height", order.height},
                                        {"key", sql.text(order.key.to_text())},
                                        {"operations", sql.text_list(operations)}});
@@ -69,7 +75,7 @@ result<void> purge_while_paused(local_database& local, const plan& planned,
   if (!is_paused) return {};
   std::set<row_key> erased;
   for (const auto& order : orders)
-    erased.insert(order.key);
+    if (!order.has_other_row) erased.insert(order.key);
   std::vector<std::uint64_t> numbers;
   TALLYMESH_CHECK(
       each_captured(local, planned, sql.fill("is_held_by_pause"), [&](const entry& change) {
@@ -85,6 +91,29 @@ result<void> purge_while_paused(local_database& local, const plan& planned,
                            {{"condition", sql.fill("has_numbers", arguments)}});
     });
   });
+}
+
+/// The operation of the newest such change that this account has made above a height. Empty if
+/// there is none among the first thousands.
+result<std::string>
+newest_own_change(chain_view& chain, const std::string& table, std::uint64_t above,
+                  const std::function<result<bool>(const api::row_change&)>& is_such) {
+  std::optional<std::string> before;
+  std::string last;
+  for (const std::int64_t limit : {1, 1000, 1000, 1000}) {
+    const auto page = chain.node.changes(
+        table, {{"author", chain.self.account}, {"limit", limit}, {"before", before}});
+    if (!page && !is_absent_or_forbidden(page.error())) return page.error();
+    for (const auto& change :
+         page ? std::span(page->changes) : std::span<const api::row_change>()) {
+      if (change.height <= above) return std::string();
+      if (std::exchange(last, change.operation) == change.operation) continue;
+      TALLYMESH_TRY(const bool is_found, is_such(change));
+      if (is_found) return last;
+    }
+    if (!page || !(before = page->next)) break;
+  }
+  return std::string();
 }
 
 std::string fingerprint_text(const table_binding& binding) {
@@ -132,11 +161,20 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
         if (orders.size() >= 50 * orders_at_once && height > through) return false;
         through = height;
         if (!order.text("row_key").empty())
-          orders.push_back(
-              {{order.text("table"), order.text("row_key")}, height, order.text("id")});
+          orders.push_back({{order.text("table"), order.text("row_key")},
+                            height,
+                            order.text("id"),
+                            member(order.fields, "created_height") != nullptr});
         return true;
       }));
   if (through == 0) return {};
+  for (auto& order : orders) {
+    TALLYMESH_TRY(const auto* declared,
+                  order.has_other_row ? chain.table(order.key.table) : nullptr);
+    if (declared == nullptr) continue;
+    TALLYMESH_TRY(const auto last, last_change_of(chain.node, *declared, order.key));
+    order.has_other_row = last.state != chain_row::presence::erased;
+  }
   TALLYMESH_CHECK(purge_while_paused(local, planned, orders));
   // These get their outcome later, so the erasures must be applied again then.
   TALLYMESH_TRY(const bool is_incomplete, local.exists("has_open_outcomes"));
@@ -162,13 +200,10 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
 
 result<bool> notice_recovery(local_database& local, chain_view& chain) {
   TALLYMESH_TRY(const auto state, local.state());
-  const std::span all(chain.self.recoveries);
-  if (state.recoveries > all.size())
-    return make_error(errc::unavailable,
-                      "this node has not accepted the last recovery of the mesh");
-  if (state.recoveries == all.size()) return false;
-  const auto base = std::ranges::min(all.subspan(state.recoveries));
-  TALLYMESH_CHECK(local.transaction([&] { return rewind(local, base, all.size()); }));
+  TALLYMESH_TRY(const auto base, last_surviving_height(chain.self, state.recoveries));
+  if (!base) return false;
+  TALLYMESH_CHECK(
+      local.transaction([&] { return rewind(local, *base, chain.self.recoveries.size()); }));
   return true;
 }
 
@@ -176,25 +211,27 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
                             std::uint64_t keep_days) {
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto now_ms, local.number("read_clock"));
+  TALLYMESH_TRY(const auto known_height, local.number("newest_height"));
   for (const auto& binding : planned.tables) {
     const auto& table = binding.settings;
-    if (table.way != direction::capture) continue; // the others get their changes back
-    const auto page =
-        chain.node.changes(table.chain, {{"author", chain.self.account}, {"limit", 1}});
-    if (!page && !is_absent_or_forbidden(page.error())) return page.error();
-    if (!page || page->changes.empty()) continue;
-    const auto& newest = page->changes.front();
-    const auto created_ms = created_ms_of(newest.operation, state.instance);
-    if (!created_ms || *created_ms + keep_days * day_ms <= now_ms
-        || newest.operation == state.table(table.local).verified.restore_seen)
-      continue;
-    TALLYMESH_TRY(
-        const bool is_known,
-        local.exists("knows_operation", {{"operation", local.sql().text(newest.operation)},
-                                         {"height", newest.height}}));
-    if (is_known) continue;
-    TALLYMESH_CHECK(
-        local.change_table(table.local, table_events::restore_noticed{newest.operation}));
+    if (!table.sends()) continue;
+    const auto is_lost = [&](const api::row_change& change) -> result<bool> {
+      const auto created_ms = created_ms_of(change.operation, state.instance);
+      // The outbox no longer has old entries. If it is empty, it has no height either.
+      if (!created_ms || (known_height == 0 && *created_ms + keep_days * day_ms <= now_ms))
+        return false;
+      TALLYMESH_TRY(const bool is_known,
+                    knows_operation(local, change.operation, change.height));
+      return !is_known;
+    };
+    TALLYMESH_TRY(const auto lost,
+                  newest_own_change(chain, table.chain, known_height, is_lost));
+    if (lost.empty() || lost == state.table(table.local).verified.restore_seen) continue;
+    TALLYMESH_CHECK(local.transaction([&]() -> result<void> {
+      TALLYMESH_CHECK(local.execute("doubt_entries"));
+      return local.change_table(table.local,
+                                table_events::restore_noticed{lost, binding.receives});
+    }));
   }
   return {};
 }

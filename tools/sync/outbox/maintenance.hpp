@@ -14,7 +14,8 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
 /// their ids, so none is executed twice. Returns whether there was one.
 result<bool> notice_recovery(local_database& local, chain_view& chain);
-/// Asks for a comparison if the chain has a newer operation of this outbox than the outbox.
+/// E6: if the chain has an operation of this outbox that the outbox lacks, its unfinished
+/// entries are in doubt, and the tables that only send are compared.
 result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,
                             std::uint64_t keep_days);
 /// R6.1: the captured tables whose catalog has changed since `note_fingerprints`.

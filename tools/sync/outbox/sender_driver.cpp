@@ -6,7 +6,6 @@
 #include "tools/sync/outbox/entries.hpp"
 
 #include <algorithm>
-#include <sstream>
 
 namespace tallymesh::tally::sync {
 
@@ -16,6 +15,9 @@ constexpr std::size_t max_window_bytes = 32 << 20;
 /// E5. One day is left for the clocks, and for the way into a block.
 constexpr std::uint64_t max_resend_ms =
     (contracts::checkpoints::id_days - 1) * contracts::checkpoints::day_ms;
+
+/// E6: by so much, the clock of the database may be ahead of the chain's.
+constexpr std::int64_t max_clock_skew_ms = 60'000;
 
 /// `code`: the node's, for an operation that has not taken effect.
 sending::receipt::outcome outcome_named(std::string_view code) {
@@ -80,7 +82,8 @@ sender_driver::sender_driver(const settings& file, const plan& planned, local_da
       machine_({state.instance, file.is_atomic, file.max_deletes,
                 local.sql().traits.knows_transactions},
                state.deletes_sent),
-      truncates_(planned, local, chain, state) {}
+      truncates_(planned, local, chain, state), instance_(state.instance),
+      end_marks_(local, state.instance) {}
 
 result<sending::end_round> sender_driver::round() {
   end_ = {.has_progress = true}; // if entries are folded, the round ends there
@@ -89,6 +92,8 @@ result<sending::end_round> sender_driver::round() {
       TALLYMESH_TRY(
           next, std::visit([&](const auto& request) { return carry_out(request); }, effect));
     }
+  TALLYMESH_TRY(const bool has_ended, end_marks_.release());
+  end_.has_progress |= has_ended;
   return end_;
 }
 
@@ -182,20 +187,33 @@ result<void> sender_driver::find_blockers(sending::window_read& window) {
   std::set<row_key> keys;
   for (const auto& change : window.entries)
     if (has_stuck) each_key(change, [&](const row_key& key) { keys.insert(key); });
-  if (keys.empty()) return {};
-  const sql_arguments arguments{{"keys", local_.sql().key_list(keys)}};
-  TALLYMESH_TRY(const auto found, local_.select("stuck_keys", arguments));
   std::size_t count = 0, size = 0;
-  for (const auto& row : found) {
-    count += row.number("entries");
-    size += row.number("size_bytes");
-    for (const auto& key : {row["row_key"], row["old_key"]})
-      window.earlier.keys.try_emplace(row_key::from_text(key), row.number("first_entry"));
-  }
+  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto found,
+                  local_.select("stuck_keys", {{"keys", local_.sql().key_list(part)}}));
+    for (const auto& row : found) {
+      count += row.number("entries");
+      size += row.number("size_bytes");
+      for (const auto& key : {row["row_key"], row["old_key"]}) {
+        auto& first =
+            window.earlier.keys.try_emplace(row_key::from_text(key), UINT64_MAX).first->second;
+        first = std::min(first, row.number("first_entry"));
+      }
+    }
+    return {};
+  }));
   if (count == 0 || count > max_stuck_entries || size > max_window_bytes) return {};
+  std::erase_if(keys, [&](const row_key& key) { return !window.earlier.keys.contains(key); });
+  return pass_blockers(window, keys);
+}
+
+/// R7.10
+result<void> sender_driver::pass_blockers(sending::window_read& window,
+                                          const std::set<row_key>& keys) {
   std::vector<stuck_entry> stuck;
-  TALLYMESH_CHECK(
-      local_.each_row("stuck_entries", arguments, [&](database::session::row values) {
+  TALLYMESH_CHECK(local_.each_row(
+      "stuck_entries", {{"keys", local_.sql().key_list(keys)}},
+      [&](database::session::row values) {
         const auto row = outbox_row::from(local_.sql(), values);
         auto change = decode_entry(row, plan_.of_local(row.local_table), nullptr);
         change.key = row_key::from_text(row.key); // also of an entry that cannot be decoded
@@ -232,8 +250,7 @@ result<void> sender_driver::find_stuck_links(sending::window_read& window) {
       [&](database::session::row row) {
         const auto last_dependent = row["last_dependent"]; // only of a discarded entry
         const auto number = number_in(last_dependent.value_or(*row["number"]));
-        std::istringstream links{std::string(*row["links"])};
-        for (link_id link; links >> link;) {
+        for (const auto& link : words_in(*row["links"])) {
           if (!needed.contains(link)) continue;
           auto& known = (last_dependent ? window.earlier.discarded : window.earlier.links)
                             .try_emplace(link, number)
@@ -320,8 +337,7 @@ result<chain_row::origin> sender_driver::origin_of_counters(const row_key& key) 
       local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(std::set{key})}}));
   const bool is_on_its_way = std::ranges::any_of(held, [&](const text_row& row) {
     // Only an insert changes the key.
-    return (" " + row["fields"] + " ").find(" " + binding->rules.key.front() + " ")
-           != std::string::npos;
+    return words_in(row["fields"]).contains(binding->rules.key.front());
   });
   return is_on_its_way ? only_others : also_here;
 }
@@ -367,6 +383,14 @@ sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
   std::vector<std::size_t> sent;
   for (std::size_t i = 0; i < request.operations.size(); ++i) {
     const auto& operation = request.operations[i];
+    TALLYMESH_TRY(const bool is_doubtful, may_repeat(operation.entries));
+    if (is_doubtful) {
+      received.receipts[i] = {
+          sending::receipt::outcome::forgotten, "outcome_unknown",
+          "the database was restored, and it may have taken effect after the "
+          "backup; see `tally history`, then discard or retry it"};
+      continue;
+    }
     if (may_be_forgotten(operation, now_ms)) {
       if (operation.is_resent) {
         TALLYMESH_TRY(received.receipts[i], look_up(operation));
@@ -374,7 +398,7 @@ sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
       }
       first_sent_ms_[operation.entries.front()->operation] = now_ms;
     }
-    lines += operation_text(operation.entries);
+    lines += operation_text(operation.entries, instance_);
     sent.push_back(i);
   }
   if (sent.empty()) return received;
@@ -388,6 +412,42 @@ sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
       first_sent_ms_.erase(operation.entries.front()->operation);
   }
   return received;
+}
+
+/// E6: whether the chain can have these changes under another id. Under the same one, sending
+/// is idempotent.
+result<bool> sender_driver::may_repeat(const unit& entries) {
+  if (std::ranges::none_of(entries, &entry::is_in_doubt)) return false;
+  const auto known = chain_.node.operation_status(entries.front()->operation);
+  if (known) return false;
+  if (!is_absent_or_forbidden(known.error())) return known.error();
+  for (const auto* change : entries)
+    for (const auto& key : {change->key, change->old_key}) {
+      TALLYMESH_TRY(const bool is_lost, key.empty() ? false : has_lost_change(*change, key));
+      if (is_lost) return true;
+    }
+  return false;
+}
+
+/// Whether this outbox has changed the row since the entry was captured, and has no trace of
+/// it.
+result<bool> sender_driver::has_lost_change(const entry& change, const row_key& key) {
+  TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
+  std::map<std::string, std::uint64_t> operations; // with their heights
+  const auto collect = [&](const api::row_change& past) {
+    if (past.time_ms + max_clock_skew_ms < static_cast<std::int64_t>(change.created_ms))
+      return false;
+    if (past.author == chain_.self.account && created_ms_of(past.operation, instance_))
+      operations[past.operation] = past.height;
+    return true;
+  };
+  if (declared != nullptr)
+    TALLYMESH_CHECK(each_change(chain_.node, *declared, key, UINT64_MAX, collect));
+  for (const auto& [id, height] : operations) {
+    TALLYMESH_TRY(const bool is_known, knows_operation(local_, id, height));
+    if (!is_known) return true;
+  }
+  return false;
 }
 
 /// E5. The outbox does not say when an entry was first sent, only when it was created.
@@ -468,6 +528,9 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
       rows.push_back(outbox_cells(update, newest));
   }
   const auto store = [&]() -> result<void> {
+    for (const auto& update : request.updates) {
+      TALLYMESH_CHECK(end_marks_.add_for(*update.changed));
+    }
     TALLYMESH_CHECK(sql.update_entries(local_.session(), columns, rows));
     for (const auto& [height, numbers] : executed_at) {
       TALLYMESH_CHECK(local_.execute(
@@ -502,8 +565,10 @@ sender_driver::answer sender_driver::carry_out(const sending::persist& request) 
           {{"condition", sql.fill("has_numbers", {{"numbers", number_list(erased)}})}});
     return request.releases_waiting ? local_.execute("release_waiting") : result<void>();
   };
-  TALLYMESH_CHECK(local_.transaction(store));
-  return std::nullopt;
+  const auto stored = local_.transaction(store);
+  if (stored) return std::nullopt;
+  end_marks_.forget();
+  return stored.error();
 }
 
 } // namespace tallymesh::tally::sync

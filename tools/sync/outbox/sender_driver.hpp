@@ -4,6 +4,7 @@
 
 #include "tools/sync/machines/sender.hpp"
 #include "tools/sync/machines/superseding.hpp"
+#include "tools/sync/outbox/end_marks.hpp"
 #include "tools/sync/outbox/truncate_watch.hpp"
 
 namespace tallymesh::tally::sync {
@@ -34,6 +35,7 @@ private:
   result<void> look_behind(sending::window_read& window, entry_status status);
   result<void> look_at_deletes(sending::window_read& window);
   result<void> find_blockers(sending::window_read& window);
+  result<void> pass_blockers(sending::window_read& window, const std::set<row_key>& keys);
   result<void> fold(const std::vector<superseding>& replaced);
   result<void> find_stuck_links(sending::window_read& window);
   result<sending::store_effect> effect_by_reading(const row_key& key, const step& store,
@@ -41,6 +43,8 @@ private:
   result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
   result<chain_row::origin> origin_of_counters(const row_key& key);
   bool may_be_forgotten(const sending::submit::operation& sent, std::uint64_t now_ms) const;
+  result<bool> may_repeat(const unit& entries);
+  result<bool> has_lost_change(const entry& change, const row_key& key);
   result<sending::receipt> look_up(const sending::submit::operation& sent);
   result<sending::receipt> receipt_in(api::result_line response,
                                       const sending::submit::operation& sent);
@@ -50,6 +54,8 @@ private:
   chain_view& chain_;
   sending::sender machine_;
   truncate_watch truncates_;
+  const std::string instance_;
+  end_marks end_marks_;
   bool may_be_paused_ = true;
   /// By id, for operations without an outcome whose entries were already old at that time.
   std::map<std::string, std::uint64_t> first_sent_ms_;

@@ -30,14 +30,16 @@ std::string definition_of(const dialect& sql, const table_binding& binding,
     return sql.definition(column) + " " + sql.fill("serial_attribute");
   if (field->default_value.is_null()) return sql.definition(column);
   return sql.definition(column) + " default ("
-         + sql.literal(cell_for(shared, {{field->name, field->default_value}})) + ")";
+         + sql.with_literals(
+             sql.parameter(cell_for(shared, {{field->name, field->default_value}})))
+         + ")";
 }
 
 statements comment_on(const dialect& sql, const local_table& table,
                       const local_column& column) {
   return sql.script("comment_on_column", {{"table", table.sql_name},
                                           {"column", identifier(column.name)},
-                                          {"comment", sql.text(column.comment)},
+                                          {"comment", sql.quoted(sql.storable(column.comment))},
                                           {"definition", sql.definition(column)}});
 }
 
@@ -151,8 +153,8 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
   append(all, sql.script("take_table", {{"table", table.sql_name}}));
   append(all, sql.limit_readers());
   if (const auto label = label_text(*binding.declared, ""); !label.empty())
-    append(all, sql.script("comment_on_table",
-                           {{"table", table.sql_name}, {"comment", sql.text(label)}}));
+    append(all, sql.script("comment_on_table", {{"table", table.sql_name},
+                                                {"comment", sql.quoted(sql.storable(label))}}));
   for (const auto& column : table.columns)
     if (!column.comment.empty()) append(all, comment_on(sql, table, column));
   return {set_up_step::kind::create_tables,

@@ -97,7 +97,7 @@ result<std::string> script_of(const dialect& sql, const plan& planned) {
     if (!step.description.empty()) script += "\n-- " + printable(step.description) + "\n";
     for (const auto* part : {&step.grants, &step.sql})
       for (const auto& statement : *part)
-        script += sql.in_script(statement);
+        script += sql.in_script(sql.with_literals(statement));
   };
   for (const auto* grants : {&planned.grants, &planned.later_grants})
     if (!grants->empty())

@@ -95,6 +95,7 @@ private:
                opaque = opaque_fields(declared, builder_.account, {});
     for (const auto& field : declared.fields) {
       if (has_digest(field)) rules.with_digest.insert(field.name);
+      if (field.is_encrypted) rules.encrypted.insert(field.name);
       if (!shared.contains(field.name))
         rules.unmapped.insert(field.name);
       else if (opaque.contains(field.name))
@@ -164,8 +165,8 @@ private:
 
   /// R1.3
   void empty_mirror() {
-    out_.emptied.push_back(sql_.for_application(
-        sql_.fill("delete_all_rows", {{"table", binding_.table.sql_name}})));
+    append(out_.emptied, sql_.for_application(sql_.fill("delete_all_rows",
+                                                        {{"table", binding_.table.sql_name}})));
   }
 
   void bind_all_fields() {

@@ -4,7 +4,7 @@
 status in ('paused', 'referenced')
 
 -- name: inbox_columns
-number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem
+number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left
 
 -- name: has_inbox_rows
 select 1 from {tally_inbox} limit 1
@@ -18,6 +18,18 @@ select {inbox_columns} from {tally_inbox} where row_key in {keys}
 -- name: inbox_rows_of_tables
 select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 
+-- name: inbox_moves
+-- With a range, the index serves it.
+select row_key, origin_key from {tally_inbox} where origin_key > ''
+
+-- name: incomplete_rows
+select {inbox_columns} from {tally_inbox} where status = 'incomplete' and row_key in {keys}
+
+-- name: keys_of_large_transaction
+-- Also the rows that wait only because of these.
+select row_key from {tally_inbox} where transaction_id in (
+  select transaction_id from {tally_inbox} where status = 'incomplete' and awaited like {pattern})
+
 -- name: inbox_keys
 select row_key from {tally_inbox}
 
@@ -25,7 +37,7 @@ select row_key from {tally_inbox}
 select row_key from {tally_inbox} where status = {status}
 
 -- name: all_inbox_transactions
-select row_key, transaction_id, action from {tally_inbox} order by transaction_id, number
+select row_key, transaction_id, action from {tally_inbox} where status <> 'incomplete' order by transaction_id, number
 
 -- name: waiting_inbox_transactions
 select row_key, transaction_id, action from {tally_inbox}
@@ -45,6 +57,9 @@ delete from {tally_inbox} where chain_table not in {targets}
 
 -- name: release_inbox_rows
 update {tally_inbox} set status = 'waiting' where status = {status}
+
+-- name: release_incomplete_rows
+update {tally_inbox} set status = 'waiting', awaited = null where status = 'incomplete'
 
 -- name: tables_with_waiting_deletes
 select distinct chain_table from {tally_inbox} where {waits_for_confirmation}
@@ -109,3 +124,6 @@ delete from {tally_history}
 
 -- name: erase_from_history
 update {tally_history} set old_row = null, new_row = null where row_id = {row_id}
+
+-- name: erase_change_from_history
+{erase_from_history} and height = {height} and number = {number}

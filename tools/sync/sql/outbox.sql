@@ -29,7 +29,7 @@ status between {status} and {status} order by status, number limit {count}
 
 -- name: entry_columns
 number, local_table, target, action, {readable}(arguments) as arguments, {readable}(expect) as expect, transaction_id,
-  operation_id, request, row_key, old_key, decision, is_split, attempts, height, {created_ms} as created_ms
+  operation_id, request, row_key, old_key, decision, is_split, is_in_doubt, attempts, height, {created_ms} as created_ms
 
 -- name: newest_entry
 select max(number) from {tally_outbox}
@@ -41,7 +41,7 @@ select 1 from {tally_outbox} where {is_paused} limit 1
 select 1 from {tally_outbox} where {is_unfinished} limit 1
 
 -- name: has_unsent_entries
-select 1 from {tally_outbox} where {is_unsent} and number <= {last} limit 1
+select 1 from {tally_outbox} where {is_unsent} and (number <= {last} or {is_end_mark}) limit 1
 
 -- name: count_loading_entries
 select count(*) from {tally_outbox} where status = 'loading'
@@ -120,6 +120,46 @@ update {tally_outbox} set status = 'done', reason = 'done', height = {height} wh
 -- name: release_waiting
 update {tally_outbox} set {pending_again} where status = 'waiting'
 
+-- Transactions that are too large for one operation (R2.7)
+
+-- name: is_end_mark
+target = 'distribution.end_transaction'
+
+-- name: add_end_mark
+-- It becomes pending when all entries of its transaction have their outcome. Its transaction_id is theirs after a '$'.
+insert into {tally_outbox} (target, action, arguments, status, transaction_id)
+values ('distribution.end_transaction', 'call', {arguments}, 'ending', {mark_name})
+
+-- name: waiting_end_marks
+select number, transaction_id from {tally_outbox} where status = 'ending'
+
+-- name: has_unfinished_parts
+select 1 from {tally_outbox} where {is_unfinished} and is_split = 1 and transaction_id = {transaction} limit 1
+
+-- name: release_end_mark
+update {tally_outbox} set status = 'pending' where number = {number}
+
+-- name: split_transaction
+update {tally_outbox} set is_split = 1
+where {is_unfinished} and operation_id is null and transaction_id = {transaction} and (local_table is not null) = {is_captured}
+
+-- name: counted_entries
+-- SQLite has no transaction ids. Its entries have a counter, which grows within a connection.
+select number, transaction_id from {tally_outbox} where status = 'pending' and number >= {first} and transaction_id like '~%'
+order by number
+
+-- name: name_counted_entries
+update {tally_outbox} set transaction_id = {transaction}
+where status = 'pending' and number between {first} and {last} and transaction_id like '~%'
+
+-- After a restore (E6)
+
+-- name: newest_height
+select max(height) from {tally_outbox}
+
+-- name: doubt_entries
+update {tally_outbox} set is_in_doubt = 1 where {is_unfinished} and local_table is not null and action not in ('load', 'backfill')
+
 -- What the applier and the comparison need to know (E3)
 
 -- name: key_columns
@@ -180,6 +220,10 @@ coalesce(height, 0) <= {height}
 -- name: is_of_erased_row
 {is_before_erasure} and (row_key = {key} or old_key = {key} or action = 'call' and operation_id in {operations})
 
+-- name: is_finished_with_key
+-- An earlier key of an erased row, which another row has had since. What is unfinished can be of that one.
+{is_before_erasure} and status in ('done', 'discarded') and (row_key = {key} or old_key = {key})
+
 -- name: is_stuck_among
 {is_stuck} and ({condition})
 
@@ -234,9 +278,10 @@ select operation_id from {tally_outbox} where {is_failed} and number = {number}
 select attempts, operation_id from {tally_outbox} where number = {number}
 
 -- name: decide_entries
--- A discarded entry keeps its height, so that its row waits until the applier has that block.
+-- MySQL assigns from left to right. A discarded entry keeps its height, so that its row waits until the applier has that block.
 update {tally_outbox}
-set {pending_again}, height = case when {decision} = 'discard' then height end,
+set is_in_doubt = case when reason = 'outcome_unknown' then null else is_in_doubt end,
+  {pending_again}, height = case when {decision} = 'discard' then height end,
   attempts = attempts + case when operation_id is null then 0 else 1 end, operation_id = null, decision = {decision}
 where {condition}
 

@@ -77,6 +77,8 @@ for update
 -- name: lock_parent
 -- name: overriding
 -- name: readable
+-- name: bytes_literal
+x'{digits}'
 -- name: relax_conversions
 -- name: restore_conversions
 -- name: pass_key

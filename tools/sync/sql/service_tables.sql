@@ -24,11 +24,11 @@
 -- name: create_tally_outbox
 {create_service_table} {tally_outbox} (
   number {outbox_key}, created_at {created_at},
-  target varchar(200), action varchar(16), arguments {long_text}, expect {long_text}, transaction_id varchar(100),
+  target varchar(200), action varchar(16), arguments {long_text}, expect {long_text}, transaction_id varchar(101),
   status varchar(16) not null default 'pending', reason varchar(64), detail {long_text}, height bigint,
   chain_row {long_text}, local_table varchar(128), operation_id varchar(32), request {long_text},
   row_key {key_text}, old_key {key_text}, decision varchar(16), is_split smallint not null default 0,
-  attempts integer not null default 0, links {long_text}, last_dependent bigint){table_options}{outbox_options};
+  attempts integer not null default 0, links {long_text}, last_dependent bigint, is_in_doubt smallint){table_options}{outbox_options};
 create index tally_outbox_status on {tally_outbox} (status, number);
 create index tally_outbox_height on {tally_outbox} (height);
 
@@ -36,7 +36,9 @@ create index tally_outbox_height on {tally_outbox} (height);
 {create_service_table} {tally_inbox} (
   number {serial_key}, created_at {created_at},
   chain_table varchar(200), row_key {key_text}, action varchar(16), fields {long_text}, was_erased smallint,
-  transaction_id varchar(300), status varchar(16), confirmed varchar(16), problem {long_text}){table_options};
+  transaction_id varchar(300), status varchar(16), confirmed varchar(16), problem {long_text},
+  awaited {long_text}, origin_key {key_text}, has_left smallint){table_options};
+create index tally_inbox_origin_key on {tally_inbox} (origin_key);
 create index tally_inbox_status on {tally_inbox} (status, number);
 create index tally_inbox_row_key on {tally_inbox} (row_key);
 

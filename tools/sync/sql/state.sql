@@ -61,6 +61,7 @@ delete from {tally_history};
 
 -- name: rewind_to_height
 -- After a recovery of the mesh. Entries keep their ids, so none is executed twice.
+update {tally_outbox} set status = 'ending', height = null where height > {height} and {is_end_mark};
 update {tally_outbox} set {pending_again}, height = null where height > {height} and status = 'done' and reason = 'done';
 update {tally_outbox} set height = {height} where height > {height};
 update {tally_undo} set height = {height} where height > {height};

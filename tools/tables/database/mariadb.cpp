@@ -201,6 +201,7 @@ public:
                                 const row_visitor& visit = {}) override {
     if (sql.size() + 2 > max_statement_bytes)
       return statement_failed("54000", "the row is larger than max_allowed_packet allows");
+    if (sql.find('\0') != sql.npos) return execute_with_values(sql, visit);
     if (mysql_real_query(link_.get(), sql.data(), sql.size()) != 0) return failure();
     if (mysql_field_count(link_.get()) == 0) return mysql_affected_rows(link_.get());
     const handle<MYSQL_RES, mysql_free_result> found(mysql_use_result(link_.get()));
@@ -228,10 +229,82 @@ public:
   }
 
 private:
-  /// Some errors have no SQLSTATE that fits.
+  result<std::uint64_t> execute_with_values(const std::string& statement,
+                                            const row_visitor& visit) {
+    std::vector<MYSQL_BIND> parameters;
+    const auto sql = with_placeholders(statement, [&](parameter value) {
+      auto& bound = parameters.emplace_back();
+      bound.buffer_type = value.is_bytes ? MYSQL_TYPE_BLOB : MYSQL_TYPE_STRING;
+      bound.buffer = const_cast<char*>(value.content.data());
+      bound.buffer_length = value.content.size();
+      return "?";
+    });
+    const handle<MYSQL_STMT, mysql_stmt_close> prepared(mysql_stmt_init(link_.get()));
+    if (!prepared) return failure();
+    const auto count = static_cast<unsigned>(parameters.size());
+    // With MariaDB, this takes one round trip.
+    if (mysql_stmt_attr_set(prepared.get(), STMT_ATTR_PREBIND_PARAMS, &count) != 0
+        || mysql_stmt_bind_param(prepared.get(), parameters.data()) != 0
+        || mariadb_stmt_execute_direct(prepared.get(), sql.data(), sql.size()) != 0)
+      return failure(prepared.get());
+    if (mysql_stmt_field_count(prepared.get()) == 0)
+      return mysql_stmt_affected_rows(prepared.get());
+    return read_rows(prepared.get(), visit);
+  }
+
+  /// The client library converts all values to texts.
+  static result<std::uint64_t> read_rows(MYSQL_STMT* statement, const row_visitor& visit) {
+    constexpr std::size_t first_buffer_bytes = 256;
+    const handle<MYSQL_RES, mysql_free_result> described(mysql_stmt_result_metadata(statement));
+    if (!described) return failure(statement);
+    const std::size_t width = mysql_num_fields(described.get());
+    std::vector<std::string> names, buffers(width, std::string(first_buffer_bytes, ' '));
+    std::vector<MYSQL_BIND> columns(width);
+    for (std::size_t i = 0; i < width; ++i) {
+      names.emplace_back(mysql_fetch_fields(described.get())[i].name);
+      columns[i].buffer_type = MYSQL_TYPE_STRING;
+      columns[i].length = &columns[i].length_value;
+      columns[i].is_null = &columns[i].is_null_value;
+    }
+    const auto bind_buffers = [&] {
+      for (std::size_t i = 0; i < width; ++i) {
+        columns[i].buffer = buffers[i].data();
+        columns[i].buffer_length = buffers[i].size();
+      }
+      return mysql_stmt_bind_result(statement, columns.data()) == 0;
+    };
+    if (!bind_buffers()) return failure(statement);
+    std::vector<std::optional<std::string_view>> values(width);
+    for (int code = 0; (code = mysql_stmt_fetch(statement)) != MYSQL_NO_DATA;) {
+      if (code != 0 && code != MYSQL_DATA_TRUNCATED) return failure(statement);
+      for (unsigned i = 0; i < width; ++i) {
+        values[i].reset();
+        if (columns[i].is_null_value != 0) continue;
+        const auto size = columns[i].length_value;
+        if (size > buffers[i].size()) {
+          buffers[i].resize(size);
+          if (!bind_buffers() || mysql_stmt_fetch_column(statement, &columns[i], i, 0) != 0)
+            return failure(statement);
+        }
+        values[i].emplace(buffers[i].data(), size);
+      }
+      if (visit) visit({names, values});
+    }
+    return 0;
+  }
+
   error failure() const {
-    std::string_view state = mysql_sqlstate(link_.get());
-    switch (mysql_errno(link_.get())) {
+    return failure(mysql_errno(link_.get()), mysql_sqlstate(link_.get()),
+                   mysql_error(link_.get()));
+  }
+  static error failure(MYSQL_STMT* statement) {
+    return failure(mysql_stmt_errno(statement), mysql_stmt_sqlstate(statement),
+                   mysql_stmt_error(statement));
+  }
+
+  /// Some errors have no SQLSTATE that fits.
+  static error failure(unsigned number, std::string_view state, std::string_view message) {
+    switch (number) {
     case ER_LOCK_WAIT_TIMEOUT:
     case ER_CHECKREAD:
     case 3572: // MySQL: NOWAIT
@@ -254,7 +327,7 @@ private:
     default:
       break;
     }
-    return statement_failed(state, mysql_error(link_.get()));
+    return statement_failed(state, message);
   }
 
   handle<MYSQL, mysql_close> link_;

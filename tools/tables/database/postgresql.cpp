@@ -189,9 +189,25 @@ public:
   product kind() const override { return product::postgresql; }
 
   result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
-    if (PQsendQuery(link_.get(), sql.c_str()) == 0) return failure(nullptr);
+    const bool has_values = sql.find('\0') != sql.npos;
+    if (has_values ? !send_with_values(sql) : PQsendQuery(link_.get(), sql.c_str()) == 0)
+      return failure(nullptr);
     if (visit) PQsetSingleRowMode(link_.get());
     return finish(visit);
+  }
+
+  result<void> execute_all(std::span<const std::string> statements) override {
+    if (PQenterPipelineMode(link_.get()) == 0
+        || !std::ranges::all_of(statements,
+                                [&](const auto& sql) { return send_with_values(sql); })
+        || PQpipelineSync(link_.get()) == 0)
+      return failure(nullptr);
+    result<void> first_error;
+    for (std::size_t i = 0; i < statements.size(); ++i)
+      if (const auto done = finish({}); !done && first_error) first_error = done.error();
+    const pg_result end(PQgetResult(link_.get()));
+    if (PQexitPipelineMode(link_.get()) == 0 && first_error) return failure(nullptr);
+    return first_error;
   }
 
   result<void> copy(const std::string& sql, std::string_view lines) override {
@@ -213,6 +229,22 @@ public:
   }
 
 private:
+  /// The parameters have no types, so the server reads them like literals.
+  bool send_with_values(const std::string& statement) {
+    std::vector<std::string> values;
+    const auto sql = with_placeholders(statement, [&](parameter value) {
+      values.push_back(value.is_bytes ? "\\x" + to_hex(as_bytes(value.content))
+                                      : std::string(value.content));
+      return "$" + std::to_string(values.size());
+    });
+    std::vector<const char*> texts;
+    for (const auto& value : values)
+      texts.push_back(value.c_str());
+    return PQsendQueryParams(link_.get(), sql.c_str(), static_cast<int>(texts.size()), nullptr,
+                             texts.data(), nullptr, nullptr, 0)
+           == 1;
+  }
+
   error failure(const PGresult* answer) const {
     const auto* state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
     const auto* message = PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY);

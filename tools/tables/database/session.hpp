@@ -10,10 +10,24 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <vector>
 
 namespace tallymesh::tally::database {
 
 enum class product { postgresql, mariadb, mysql, sqlite };
+
+/// These stand for a value in a statement. The session takes them out and binds them as
+/// parameters, so the database never reads them as SQL. A definition cannot have any.
+std::string bound_text(std::string_view content);
+std::string bound_bytes(std::string_view raw);
+
+struct parameter {
+  std::string_view content;
+  bool is_bytes = false;
+};
+/// Replaces each bound value by what `placeholder` returns for it.
+std::string with_placeholders(std::string_view statement,
+                              const std::function<std::string(parameter)>& placeholder);
 
 /// Errors of statements: refused (a value or a constraint; other rows may still fit),
 /// overloaded (a lock or a deadlock; roll back and try again), forbidden, unavailable.
@@ -35,6 +49,8 @@ public:
   /// Runs one statement, and streams its rows. Returns the number of rows that it has written.
   virtual result<std::uint64_t> execute(const std::string& sql,
                                         const row_visitor& visit = {}) = 0;
+  /// Runs them up to the first error, in one round trip if the database can.
+  virtual result<void> execute_all(std::span<const std::string> statements);
   /// Runs COPY … FROM STDIN. Errors: unsupported, except in PostgreSQL.
   virtual result<void> copy(const std::string& /*sql*/, std::string_view /*lines*/) {
     return make_error(errc::unsupported, "this database has no COPY");

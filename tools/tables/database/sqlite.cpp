@@ -84,9 +84,21 @@ public:
     if (sqlite3_get_autocommit(file_.get()) != 0)
       sqlite3_file_control(file_.get(), "main", SQLITE_FCNTL_HAS_MOVED, &has_moved);
     if (has_moved != 0) return connection_failed("the file was replaced or removed");
+    std::vector<parameter> parameters;
+    const auto text = with_placeholders(sql, [&](parameter value) {
+      parameters.push_back(value);
+      return "?";
+    });
     sqlite3_stmt* prepared = nullptr;
-    int code = sqlite3_prepare_v2(file_.get(), sql.c_str(), -1, &prepared, nullptr);
+    int code = sqlite3_prepare_v2(file_.get(), text.c_str(), -1, &prepared, nullptr);
     const handle<sqlite3_stmt, sqlite3_finalize> statement(prepared);
+    for (int i = 0; code == SQLITE_OK && i < std::ssize(parameters); ++i) {
+      const auto [content, is_bytes] = parameters[i];
+      code = is_bytes ? sqlite3_bind_blob64(prepared, i + 1, content.data(), content.size(),
+                                            SQLITE_STATIC)
+                      : sqlite3_bind_text64(prepared, i + 1, content.data(), content.size(),
+                                            SQLITE_STATIC, SQLITE_UTF8);
+    }
     if (code != SQLITE_OK) return failure(code);
     std::vector<std::optional<std::string_view>> values(sqlite3_column_count(prepared));
     std::vector<std::string> names;
@@ -94,9 +106,9 @@ public:
       names.emplace_back(sqlite3_column_name(prepared, i));
     while ((code = sqlite3_step(prepared)) == SQLITE_ROW) {
       for (int i = 0; i < std::ssize(values); ++i) {
-        const auto* text = reinterpret_cast<const char*>(sqlite3_column_text(prepared, i));
+        const auto* content = reinterpret_cast<const char*>(sqlite3_column_text(prepared, i));
         values[i].reset();
-        if (text != nullptr) values[i].emplace(text, sqlite3_column_bytes(prepared, i));
+        if (content != nullptr) values[i].emplace(content, sqlite3_column_bytes(prepared, i));
       }
       if (visit) visit({names, values});
     }

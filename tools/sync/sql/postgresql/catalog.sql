@@ -156,7 +156,7 @@ select count(*), sum(xmin::text::bigint) from (select xmin from pg_trigger union
 
 -- name: foreign_keys
 -- One row for each column of each key.
-select i as place, conname as name, confdeltype as on_delete, confupdtype in ('c', 'n', 'd') as acts_on_update,
+select i as place, conname as name, confdeltype as on_delete, confupdtype as on_update,
   condeferrable as is_deferrable, confmatchtype = 'f' as matches_full,
   (select sql_name from {relations} r where r.oid = conrelid) as child,
   (select sql_name from {relations} r where r.oid = confrelid) as parent,

@@ -42,7 +42,7 @@ pragma schema_version
 
 -- name: foreign_keys
 -- One row for each column of each key.
-select seq + 1 as place, c.name as child, p.name as parent, on_delete,
+select seq + 1 as place, c.name as child, p.name as parent, on_delete, on_update,
   (select name {of_child_column}) as child_column, (select name {of_parent_column}) as parent_column,
   (select upper(type) {of_child_column}) is (select upper(type) {of_parent_column}) as has_same_type
 from sqlite_master c, pragma_foreign_key_list(c.name) k, sqlite_master p

@@ -1,0 +1,118 @@
+# shellcheck shell=bash disable=SC2154 # `run` and lib.sh set these variables
+# A change has the same meaning at a partner: R6.3 for new keys, and R2.7 for large transactions.
+
+# at_partner COMMAND...: for a second database, with an account of its own.
+at_partner() { db_name=partner file=partner.toml "$@"; }
+# add_partner OPTION...: for `init`.
+add_partner() {
+  expect 0 "$tally" account add partner --role clerk --save
+  expect 0 "$tally" sync init partner.toml --db "$(at_partner "${database}_target")" --as partner "$@"
+  at_partner once
+}
+# Both have three items. The partner's costs are 1 to 3.
+share_items_with_partner() {
+  db "create table items (id int primary key $(! is postgresql || echo deferrable), name varchar(20));
+    insert into items values (1, 'a'), (2, 'b'), (3, 'c')"
+  init 0 --both-ways items=trade.items
+  once
+  new_database partner
+  at_partner create_items
+  add_partner --both-ways items=trade.items
+  at_partner db 'update items set cost = id'
+}
+swap_first_keys() {
+  if is postgresql; then
+    db 'update items set id = 3 - id where id < 3'
+  else
+    db 'begin; update items set id = 9 where id = 1; update items set id = 1 where id = 2; update items set id = 2 where id = 9; commit'
+  fi
+}
+
+scenario unshared_columns_follow_new_keys
+unshared_columns_follow_new_keys() {
+  share_items_with_partner
+  swap_first_keys
+  db "update items set id = 4 where id = 3; insert into items values (3, 'new')"
+  once
+  at_partner once
+  at_partner db_gives 'select id, name, coalesce(cost, 0) from items order by id' '1|b|2' '2|a|1' '3|new|0' '4|c|3'
+  at_partner db_gives 'select count(*) from tally_undo' 0
+  expect 0 "$tally" history row trade.items 4 -o json
+  out_satisfies '.changes[-1].key == ["3"] and .changes[-1].after.name == "c"'
+}
+
+scenario unshared_children_follow_a_new_key_or_hold_it_up
+unshared_children_follow_a_new_key_or_hold_it_up() {
+  share_items_with_partner
+  at_partner create_children notes 'restrict on update cascade'
+  at_partner create_children orders restrict
+  at_partner db 'insert into notes values (1, 1), (2, 2); insert into orders values (3, 3)'
+  swap_first_keys
+  once
+  db 'update items set id = 4 where id = 3'
+  once
+  at_partner once 1
+  at_partner db_gives 'select n.id, name from notes n join items i on i.id = parent order by 1' '1|a' '2|b'
+  at_partner db_gives 'select id, cost from items where id > 2' '3|3'
+  at_partner on 1 status
+  out_has 'ON UPDATE CASCADE'
+  at_partner db 'delete from orders'
+  at_partner once
+  at_partner db_gives 'select id, cost from items where id > 2' '4|3'
+}
+
+scenario an_erasure_leaves_nothing_under_an_earlier_key
+an_erasure_leaves_nothing_under_an_earlier_key() {
+  share_items_with_partner
+  db "update items set name = 'SECRET' where id = 1"
+  once
+  at_partner once
+  db "update items set id = 4 where id = 1; insert into items values (1, 'next')"
+  once
+  erase items 4
+  once
+  at_partner once
+  at_partner both_give 'select id, name from items order by id' '1|next' '2|b' '3|c'
+  at_partner db_gives 'select count(cost) from items' 2
+  our_tables_lack SECRET
+  at_partner our_tables_lack SECRET
+}
+
+# Its last row is refused, so the first parts are on the chain without the rest.
+send_half_a_transaction() {
+  create_orders
+  init 0 --capture orders=trade.orders
+  once
+  new_database partner
+  at_partner create_orders
+  add_partner "$@"
+  db "insert into orders (id, amount) $(series 800)
+    select i + 800 * k, case when i + 800 * k = 2400 then 1000 else 1 end from s, (select 0 k union select 1 union select 2) t order by 1"
+  once 1
+  [ "$(count_of orders)" -ge 1000 ] || fail 'no part was sent'
+  put orders "$(new_order other 1)"
+}
+
+scenario a_large_transaction_arrives_whole
+a_large_transaction_arrives_whole() {
+  send_half_a_transaction --both-ways orders=trade.orders
+  at_partner once 1
+  at_partner db_gives 'select id from orders' other
+  on 0 discard "$(first_stuck)" --only
+  db "delete from orders where id = '2400'"
+  once
+  at_partner once
+  at_partner db_gives 'select count(*) from orders' 2400
+}
+
+scenario a_person_can_apply_a_transaction_that_never_ends
+a_person_can_apply_a_transaction_that_never_ends() {
+  send_half_a_transaction --mirror trade.orders=mirrored
+  at_partner once 1
+  at_partner db_gives 'select id from mirrored' other
+  at_partner on 1 status
+  out_has --incomplete
+  at_partner on 0 retry --incomplete
+  at_partner once
+  at_partner db_gives 'select count(*) from mirrored' "$(count_of orders)"
+}

@@ -1,0 +1,140 @@
+#include "tools/sync/feed.hpp"
+
+#include "contracts/rows/row.hpp"
+
+namespace tallymesh::tally::sync {
+
+using namespace std::chrono_literals;
+
+event_place event_place::from_id(std::string_view id) {
+  return {number_in(id), number_in(id.substr(id.find('-') + 1))};
+}
+
+result<void> change_feed::deliver(std::span<target* const> targets,
+                                  std::chrono::milliseconds wait) {
+  const auto place_of = [](const target* each) {
+    return event_place::from_id(each->cursor().id);
+  };
+  std::set<std::string> tables;
+  for (const auto* each : targets)
+    tables.merge(each->tables());
+  TALLYMESH_TRY(const auto run,
+                read(tables, std::ranges::min(targets, {}, place_of)->cursor().id, wait));
+  for (auto* each : targets) {
+    if (event_place::from_id(run.end.id) < place_of(each)) continue;
+    const auto first =
+        std::ranges::upper_bound(run.events, place_of(each), {}, &chain_event::place);
+    TALLYMESH_CHECK(each->take({first, run.events.end()}, run.end));
+  }
+  return {};
+}
+
+result<block_run> change_feed::read(const std::set<std::string>& tables,
+                                    const std::string& after, std::chrono::milliseconds wait) {
+  constexpr std::size_t max_selected_tables = 64; // of the gateway
+  const auto selected =
+      tables.size() > max_selected_tables ? "" : join(tables, std::identity(), ",");
+  const bool continues = std::exchange(end_, {}) == after && selected == tables_;
+  if (!continues) unfinished_.clear();
+  if (!continues) next_ = after;
+  tables_ = selected;
+  for (;;) {
+    TALLYMESH_TRY(
+        auto page,
+        chain_.node.poll_events(
+            {.table = selected, .kinds = "change,erase,contract,block", .after = next_}, wait));
+    for (auto& received : page.events) {
+      TALLYMESH_TRY(unfinished_.emplace_back(), event_of(std::move(received)));
+    }
+    next_ = page.next;
+    const auto end =
+        std::ranges::upper_bound(unfinished_, page.height, {}, &chain_event::height);
+    if (end == unfinished_.begin() && !unfinished_.empty()) continue;
+    block_run run{{std::make_move_iterator(unfinished_.begin()), std::make_move_iterator(end)},
+                  {next_, page.height}};
+    unfinished_.erase(unfinished_.begin(), end);
+    if (event_place::from_id(next_).number != 0)
+      run.end.id = run.events.empty() ? after : run.events.back().id;
+    end_ = run.end.id;
+    return run;
+  }
+}
+
+/// After a recovery, ids have a suffix. Only the newest one can be asked for.
+result<std::string> change_feed::id_after(std::uint64_t height) {
+  if (!chain_.self.recoveries.empty() && height <= std::ranges::max(chain_.self.recoveries))
+    return feed_cursor().id;
+  TALLYMESH_TRY(const auto page, chain_.node.poll_events({.kinds = "contract"}, 0ms));
+  const auto suffix = std::min(page.next.find('-', page.next.find('-') + 1), page.next.size());
+  return std::to_string(height + 1) + "-0" + page.next.substr(suffix);
+}
+
+result<chain_event> change_feed::event_of(client::event received) {
+  chain_event event{{}, std::move(received.id), std::move(received.kind)};
+  api::change_event& change = event;
+  auto& data = received.data.json;
+  if (event.kind == "change") {
+    TALLYMESH_TRY(change, api::from_json<api::change_event>(std::move(data)));
+  } else if (event.kind == "erase") {
+    TALLYMESH_TRY(const auto erased, api::from_json<api::erase_event>(std::move(data)));
+    change = {.table = erased.table,
+              .key = erased.key,
+              .author = erased.author,
+              .operation = erased.operation,
+              .time_ms = erased.time_ms};
+    if (!erased.earlier_key) return event;
+    change.key.json = erased.earlier_key->json;
+    TALLYMESH_CHECK(find_erased_changes(event));
+  } else if (event.kind == "contract") {
+    TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
+    event.contract = installed.contract;
+    event.version = installed.version;
+  }
+  return event;
+}
+
+/// The history of the key names the blocks. Only their events have places.
+result<void> change_feed::find_erased_changes(chain_event& erasure) {
+  const auto key = client::texts_of(erasure.key.json);
+  std::set<std::uint64_t> heights;
+  bool is_newest = true;
+  TALLYMESH_CHECK(each_change(chain_.node, erasure.table, key, erasure.height(),
+                              [&](const api::row_change& change) {
+                                const bool is_erased = change.erased.value_or(false);
+                                if (std::exchange(is_newest, false))
+                                  erasure.spares_row = !is_erased;
+                                if (is_erased) heights.insert(change.height);
+                                return true;
+                              }));
+  auto& places = erasure.only_changes.emplace();
+  client::event_filter filter{.table = erasure.table, .kinds = "change"};
+  for (const auto& part : key)
+    contracts::append_key_part(filter.record, &part == key.data(), part);
+  std::uint64_t reached = 0;
+  for (const auto height : heights) {
+    if (reached < height) {
+      TALLYMESH_TRY(filter.after, id_after(height - 1));
+    }
+    while (reached < height) {
+      TALLYMESH_TRY(const auto page, chain_.node.poll_events(filter, 0ms));
+      for (const auto& event : page.events)
+        if (member(event.data.json, "erased") != nullptr)
+          places.insert(event_place::from_id(event.id));
+      filter.after = page.next;
+      reached = page.height;
+    }
+  }
+  return {};
+}
+
+result<std::optional<std::uint64_t>> last_surviving_height(const client::session& session,
+                                                           std::size_t recoveries_seen) {
+  const std::span all(session.recoveries);
+  if (recoveries_seen > all.size())
+    return make_error(errc::unavailable,
+                      "this node has not accepted the last recovery of the mesh");
+  if (recoveries_seen == all.size()) return std::optional<std::uint64_t>();
+  return std::optional(std::ranges::min(all.subspan(recoveries_seen)));
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,45 @@
+// Reads the events of the chain for targets. It cuts them into whole blocks, finds out what an
+// erasure covers, and knows what a recovery of the mesh does to cursors. Errors are those of
+// the gateway. One thread.
+#pragma once
+
+#include "tools/sync/chain.hpp"
+#include "tools/sync/target.hpp"
+
+namespace tallymesh::tally::sync {
+
+struct block_run {
+  std::vector<chain_event> events;
+  feed_cursor end;
+};
+
+class change_feed {
+public:
+  /// `chain` must outlive it.
+  explicit change_feed(chain_view& chain) : chain_(chain) {}
+
+  /// Gives the next blocks to these targets, with one request for all. Waits up to `wait` if
+  /// there is none. Errors: also those of the targets.
+  result<void> deliver(std::span<target* const> targets, std::chrono::milliseconds wait);
+  /// The next blocks after the event `after`. It can have events of other tables.
+  result<block_run> read(const std::set<std::string>& tables, const std::string& after,
+                         std::chrono::milliseconds wait);
+  /// An id from which `read` goes on with the next block, or with an earlier one.
+  result<std::string> id_after(std::uint64_t height);
+
+private:
+  result<chain_event> event_of(client::event received);
+  result<void> find_erased_changes(chain_event& erasure);
+
+  chain_view& chain_;
+  /// Where the last run has ended, and what was read beyond that.
+  std::string tables_, end_, next_;
+  std::vector<chain_event> unfinished_;
+};
+
+/// If the mesh was recovered since a target has seen so many recoveries: the last of its blocks
+/// that the chain still has. Errors: unavailable, if the node knows fewer.
+result<std::optional<std::uint64_t>> last_surviving_height(const client::session& session,
+                                                           std::size_t recoveries_seen);
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,89 @@
+#include "tools/sync/outbox/outbox_source.hpp"
+
+#include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/outbox/sender_driver.hpp"
+#include "tools/sync/outbox/snapshot_load.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+class outbox_source final : public source {
+public:
+  outbox_source(const settings& file, const plan& planned, local_database& local,
+                chain_view& chain, std::function<result<local_database>()> connect,
+                const sync_state& state)
+      : file_(file), plan_(planned), local_(local), chain_(chain), connect_(std::move(connect)),
+        sender_(file, planned, local, chain, state) {}
+
+  result<void> load(const load_progress& progress) override {
+    if (!plan_.can_send) return {};
+    TALLYMESH_CHECK(local_.while_idle([&] { return send_snapshots(progress); }));
+    TALLYMESH_TRY(const auto total, local_.number("count_loading_entries"));
+    for (bool has_more = total > 0; has_more && sender_.machine().is_loading();) {
+      TALLYMESH_TRY(const auto round, sender_.round());
+      has_more = progress.report("", sender_.machine().finished(), total) && round.has_progress;
+    }
+    return {};
+  }
+
+  result<sending::end_round> send() override {
+    return plan_.can_send ? sender_.round() : sending::end_round();
+  }
+  result<std::uint64_t> end_position() override { return local_.number("newest_entry"); }
+  result<bool> has_unsent(std::uint64_t position) override {
+    return local_.exists("has_unsent_entries", {{"last", position}});
+  }
+
+  result<void> maintain() override {
+    TALLYMESH_CHECK(local_.run_all(local_.sql().limit_readers()));
+    TALLYMESH_CHECK(sender_.look_for_truncates());
+    TALLYMESH_CHECK(index_paused_entries(local_, plan_));
+    TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
+    return remove_old_entries(local_, plan_, file_.keep_days);
+  }
+
+private:
+  /// R7.8
+  result<void> send_snapshots(const load_progress& progress) {
+    TALLYMESH_TRY(const auto state, local_.state());
+    if (!state.unread_rows()) return {};
+    std::vector<const table_binding*> tables;
+    for (const auto& binding : plan_.tables)
+      if (state.table(binding.settings.local).sending == sending_phase::snapshot)
+        tables.push_back(&binding);
+    TALLYMESH_TRY(auto reader, connect_());
+    for (const auto* binding : parents_first(tables)) {
+      const auto& name = binding->settings.local;
+      const auto report = [&](std::uint64_t rows) {
+        return progress.report(name, rows, state.table(name).reserved.rows);
+      };
+      TALLYMESH_TRY(const auto stored,
+                    load_from_snapshot(file_, plan_, *binding, reader, report));
+      progress.on_loaded(name, stored);
+    }
+    return {};
+  }
+
+  const settings& file_;
+  const plan& plan_;
+  local_database& local_;
+  chain_view& chain_;
+  const std::function<result<local_database>()> connect_;
+  sender_driver sender_;
+};
+
+} // namespace
+
+result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& planned,
+                                            local_database& local, chain_view& chain,
+                                            std::function<result<local_database>()> connect) {
+  TALLYMESH_CHECK(local.run_all(local.sql().record_numbering()));
+  TALLYMESH_CHECK(notice_restore(local, chain, planned, file.keep_days));
+  TALLYMESH_CHECK(local.execute("release_waiting"));
+  TALLYMESH_TRY(const auto state, local.state());
+  return std::unique_ptr<source>(
+      std::make_unique<outbox_source>(file, planned, local, chain, std::move(connect), state));
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,34 @@
+// Where the changes of a database come from. A source knows how far the chain has them, and
+// sends each exactly once. Errors are those of the database and the gateway. One thread.
+#pragma once
+
+#include "tools/sync/machines/sender.hpp"
+
+#include <functional>
+
+namespace tallymesh::tally::sync {
+
+/// How long work shows that it goes on.
+struct load_progress {
+  /// `table`: empty for all. `rows` of `total` are done. Returns false to stop.
+  std::function<bool(const std::string& table, std::uint64_t rows, std::uint64_t total)> report;
+  std::function<void(const std::string& table, std::uint64_t rows)> on_loaded;
+};
+
+class source {
+public:
+  virtual ~source() = default;
+
+  /// Sends the rows that the tables had before their changes were captured.
+  virtual result<void> load(const load_progress& progress) = 0;
+  /// Sends the next changes. It does not wait if there are none.
+  virtual result<sending::end_round> send() = 0;
+  /// A position after all changes that are committed now.
+  virtual result<std::uint64_t> end_position() = 0;
+  /// Whether changes before it are still to be sent. Those that wait for a person are not.
+  virtual result<bool> has_unsent(std::uint64_t position) = 0;
+  /// Every few seconds: follows erasures, and looks for changes that were not captured.
+  virtual result<void> maintain() = 0;
+};
+
+} // namespace tallymesh::tally::sync
