@@ -117,7 +117,7 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
 }
 
 storage::history_cursor history_of(const erasure& order) {
-  return {order.table, order.key, {order.height, order.position, order.only_row}};
+  return {order.table, order.key, {order.height, order.position, order.only_row, order.spared}};
 }
 
 std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key) {

@@ -48,7 +48,7 @@ void restorer::erase_ordered(execution& result, const contracts::contract_set& r
       const bool is_ordered =
           height > result.height
           || (height == result.height && each.position <= own_orders[{each.table, each.key}]);
-      if (!is_ordered && !contracts::row_keys::is_erased(rules, tables, each)) continue;
+      if (!contracts::row_keys::is_erased(rules, tables, each).value_or(is_ordered)) continue;
       erase_rows(each);
       erase_events(
           *std::ranges::lower_bound(result.receipts, each.position, {}, &receipt::position));

@@ -32,24 +32,18 @@ static result<std::int64_t, refusal> next_number(transaction& tx) {
   return earlier.empty() ? 0 : number_in(earlier.front(), "number") + 1;
 }
 
-/// Returns the row's encoded key. The row may have been deleted or retired before.
-static result<bytes, refusal> delete_row(transaction& tx, const table& table,
-                                         const value_list& key) {
-  TALLYMESH_TRY(auto row_key, key_of(table, key));
-  TALLYMESH_TRY(const auto held, tx.held(table, row_key));
-  if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key))
-    return refuse(outcome::not_found, table.name);
-  // The row would live on, although its erasure seems to be done.
-  TALLYMESH_TRY(const bool has_new_key,
-                held.row ? false
-                         : row_keys::has_moved_on(tx, table, row_key, held.last_change));
-  if (has_new_key) return refuse(outcome::wrong_state, "the row has a new key");
-  if (held.row) TALLYMESH_CHECK(tx.remove(table, key));
-  tx.note_erased(table, row_key);
-  return row_key;
+/// Others decide how much is attached to a row, and how often keys have changed. So this must
+/// not use up the gas of the operation. All its erasures share the budget.
+static transaction::separate_gas gas_for_work_of_others(transaction& tx) {
+  return {tx, tx.gas_of_activation() - std::min(tx.gas_of_activation(), tx.gas_used())};
 }
 
 namespace {
+
+enum class scope {
+  named_row,
+  deleted_rows, ///< also if the last row that had the key has a new one
+};
 
 /// Writes the orders of one erasure.
 struct order_writer {
@@ -57,26 +51,41 @@ struct order_writer {
   std::string_view reason;
   digest signers;
 
-  /// For all rows that have had this key. Returns it, encoded.
-  result<bytes, refusal> order_key(const table& table, const value_list& key) const {
-    TALLYMESH_TRY(auto row_key, delete_row(tx, table, key));
+  /// For the rows whose last key this is. They may have been deleted or retired before. Returns
+  /// the key, encoded.
+  result<bytes, refusal> order_key(const table& table, const value_list& key,
+                                   scope rows = scope::named_row) const {
+    TALLYMESH_TRY(auto row_key, key_of(table, key));
+    TALLYMESH_TRY(const auto held, tx.held(table, row_key));
+    if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key))
+      return refuse(outcome::not_found, table.name);
+    if (held.row && rows == scope::deleted_rows) return refuse(outcome::conflict, table.name);
+    TALLYMESH_TRY(const auto others, moved_on(table, row_key));
+    std::vector<change_place> spared;
+    for (const auto& other : others) {
+      // The row would live on, although its erasure seems to be done.
+      if (!held.row && other.departure >= held.last_change && rows == scope::named_row)
+        return refuse(outcome::wrong_state, "the row has a new key; see its history");
+      spared.push_back(other.created);
+    }
+    std::ranges::sort(spared);
+    if (held.row) TALLYMESH_CHECK(tx.remove(table, key));
+    tx.note_erased(table, row_key);
     TALLYMESH_CHECK(
         tx.put(erased_rows_table, make_row({{"row", erased_row_id(table.full_name, row_key)},
                                             {"height", height()},
                                             {"whole_height", height()}})));
     tx.count(&effect_counts::erased);
-    TALLYMESH_CHECK(order(table, row_key, {}));
+    TALLYMESH_CHECK(order(
+        table, row_key, spared.empty() ? value_map() : make_row({{"spared", encode(spared)}})));
     return row_key;
   }
 
   result<void, refusal> order_earlier_key(const table& table,
                                           const row_keys::earlier_key& earlier) const {
-    TALLYMESH_TRY(const auto now, tx.held(table, earlier.key));
-    // Unless another row has had the key since, a store could bring the erased one back.
-    if (now.last_change == earlier.departure)
-      TALLYMESH_CHECK(tx.put(erased_rows_table,
-                             make_row({{"row", erased_row_id(table.full_name, earlier.key)},
-                                       {"height", height()}})));
+    TALLYMESH_CHECK(tx.put(erased_rows_table,
+                           make_row({{"row", erased_row_id(table.full_name, earlier.key)},
+                                     {"height", height()}})));
     return order(
         table, earlier.key,
         make_row({{"created_height", static_cast<std::int64_t>(earlier.created.height)},
@@ -95,6 +104,12 @@ struct order_writer {
   }
 
 private:
+  result<std::vector<row_keys::earlier_key>, refusal> moved_on(const table& table,
+                                                               const bytes& key) const {
+    const auto budget = gas_for_work_of_others(tx);
+    return row_keys::moved_on(tx, table, key);
+  }
+
   std::int64_t height() const { return static_cast<std::int64_t>(tx.facts().height); }
 
   result<void, refusal> order(const table& table, const bytes& key,
@@ -123,15 +138,14 @@ private:
 
 static result<void, refusal> erase_under_all_keys(transaction& tx, const table& table,
                                                   const value_list& key,
-                                                  std::string_view reason) {
+                                                  std::string_view reason, scope rows) {
   TALLYMESH_TRY(const auto signers, record_signers(tx));
   const order_writer orders{tx, reason, signers};
-  TALLYMESH_TRY(const auto row_key, orders.order_key(table, key));
   TALLYMESH_CHECK(tx.allow_long_work());
-  // Others decide how much is attached, and how many keys the row has had. So this must not use
-  // up the gas of this operation. The search is paid as usual.
+  TALLYMESH_TRY(const auto row_key, orders.order_key(table, key, rows));
   TALLYMESH_CHECK(tx.charge(prices.walk));
-  const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  const auto budget = gas_for_work_of_others(tx);
+
   TALLYMESH_CHECK(orders.order_attachments(table, row_key));
   TALLYMESH_TRY(const auto earlier_keys, row_keys::erase(tx, table, row_key));
   for (const auto& earlier : earlier_keys) {
@@ -141,18 +155,27 @@ static result<void, refusal> erase_under_all_keys(transaction& tx, const table& 
   return {};
 }
 
-result<void, refusal> erase(transaction& tx, const table& table, const value_list& key,
-                            std::string_view reason) {
+static result<void, refusal> erase_or_rewind(transaction& tx, const table& table,
+                                             const value_list& key, std::string_view reason,
+                                             scope rows) {
   if (reason.empty() || reason.size() > max_reason_bytes)
     return refuse(outcome::out_of_range, "reason");
   const auto before = tx.mark();
-  auto done = erase_under_all_keys(tx, table, key, reason);
+  auto done = erase_under_all_keys(tx, table, key, reason, rows);
   if (!done) tx.rewind(before); // the calling action may continue
   return done;
 }
 
+result<void, refusal> erase(transaction& tx, const table& table, const value_list& key,
+                            std::string_view reason) {
+  return erase_or_rewind(tx, table, key, reason, scope::named_row);
+}
+
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
-                              const value_map& arguments) {
+                              const value_map& given) {
+  const bool expects_absent =
+      !given.empty() && given[0].first == "expect" && given[0].second == value("absent");
+  const auto arguments = std::span(given).subspan(expects_absent ? 1 : 0);
   if (arguments.size() != 3 || arguments[0].first != "key" || arguments[1].first != "reason"
       || arguments[2].first != "table")
     return refuse(outcome::malformed_arguments, "");
@@ -167,7 +190,8 @@ result<void, refusal> perform(transaction& tx, const contracts::contract& contra
   TALLYMESH_CHECK(tx.charge_rights(table->erasers));
   if (!may_erase(*table, acting(tx.facts()), owners_in(*table, *key)))
     return refuse(outcome::forbidden, table->name);
-  return erase(tx, *table, *key, *reason);
+  return erase_or_rewind(tx, *table, *key, *reason,
+                         expects_absent ? scope::deleted_rows : scope::named_row);
 }
 
 tallymesh::erasure order_of(const value_map& row) {
@@ -186,6 +210,8 @@ tallymesh::erasure order_of(const value_map& row) {
   if (find(row, "created_height") != nullptr)
     x.only_row = {static_cast<block_height>(number_in(row, "created_height")),
                   static_cast<std::uint32_t>(number_in(row, "created_index"))};
+  if (find(row, "spared") != nullptr)
+    x.spared = decode<std::vector<change_place>>(bytes_in(row, "spared")).value();
   return x;
 }
 

@@ -18,7 +18,8 @@ return {
                  ordered_ms = number, state = one_of{"ordered", "done"},
                  signers = bytes{max=32, min=32}, -- a row of mesh.signers
                  -- If row_key is an earlier key: the change that has created the erased row.
-                 created_height = optional(number), created_index = optional(number) },
+                 created_height = optional(number), created_index = optional(number),
+                 spared = optional(bytes{max=12004}) }, -- the rows that have left row_key for another key
       index = { {"state", "node", "author", "height", "position", "number"},
                 {"height"}, {"id"}, {"table"} },
       read = everyone,

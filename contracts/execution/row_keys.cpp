@@ -34,12 +34,12 @@ result<void, refusal> store(transaction& tx, const table& table, const bytes& ke
                                       {"erased", false}}));
 }
 
-result<std::vector<value_map>, refusal>
-entries_of_key(transaction& tx, const table& table, const bytes& key, change_place departure) {
-  return tx.find(table_name, by_departure,
-                 {erased_row_id(table.full_name, key), false, number(departure.height),
-                  number(departure.index)},
-                 max_keys);
+result<std::vector<value_map>, refusal> rows_ending_at(transaction& tx, const table& table,
+                                                       const bytes& key) {
+  return tx.find(
+      table_name, by_departure,
+      {erased_row_id(table.full_name, key), false, number(never.height), number(never.index)},
+      max_keys);
 }
 
 } // namespace
@@ -62,7 +62,7 @@ result<void, refusal> note_arrival(transaction& tx, const table& table, const by
                                    change_place created, std::int64_t keys) {
   TALLYMESH_TRY(const auto known, tx.get(table_name, entry_id(table.full_name, key, created)));
   if (!known) ++keys;
-  TALLYMESH_TRY(const auto deleted_here, entries_of_key(tx, table, key, never));
+  TALLYMESH_TRY(const auto deleted_here, rows_ending_at(tx, table, key));
   auto total = keys;
   for (const auto& entry : deleted_here)
     total += number_in(entry, "keys");
@@ -70,17 +70,22 @@ result<void, refusal> note_arrival(transaction& tx, const table& table, const by
   return store(tx, table, key, created, never, keys);
 }
 
-result<bool, refusal> has_moved_on(transaction& tx, const table& table, const bytes& key,
-                                   change_place change) {
-  if (change == never) return false;
-  TALLYMESH_TRY(const auto found, entries_of_key(tx, table, key, change));
-  return !found.empty();
+result<std::vector<earlier_key>, refusal> moved_on(transaction& tx, const table& table,
+                                                   const bytes& key) {
+  TALLYMESH_TRY(const auto entries,
+                tx.find(table_name, by_departure, {erased_row_id(table.full_name, key), false},
+                        max_keys, true));
+  std::vector<earlier_key> found;
+  for (const auto& entry : entries)
+    if (const auto departure = place_in(entry, "left"); departure != never)
+      found.push_back({key, place_in(entry, "created"), departure});
+  return found;
 }
 
 result<std::vector<earlier_key>, refusal> erase(transaction& tx, const table& table,
                                                 const bytes& key) {
   std::vector<earlier_key> found;
-  TALLYMESH_TRY(const auto rows, entries_of_key(tx, table, key, never));
+  TALLYMESH_TRY(const auto rows, rows_ending_at(tx, table, key));
   for (const auto& row : rows) {
     const auto created = place_in(row, "created");
     TALLYMESH_TRY(
@@ -96,10 +101,12 @@ result<std::vector<earlier_key>, refusal> erase(transaction& tx, const table& ta
   return found;
 }
 
-bool is_erased(const contract_set& rules, const table_source& tables, const change& changed) {
+std::optional<bool> is_erased(const contract_set& rules, const table_source& tables,
+                              const change& changed) {
   const auto entry =
       tables.row(table_name, entry_key(rules, changed.table, changed.key, changed.created));
-  return entry.row && row_view(*entry.row).value_of("erased") == value(true);
+  if (!entry.row) return std::nullopt;
+  return row_view(*entry.row).value_of("erased") == value(true);
 }
 
 } // namespace tallymesh::contracts::row_keys

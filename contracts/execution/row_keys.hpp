@@ -23,19 +23,21 @@ result<std::int64_t, refusal> note_departure(transaction& tx, const table& table
 result<void, refusal> note_arrival(transaction& tx, const table& table, const bytes& key,
                                    change_place created, std::int64_t keys);
 
-/// Whether this change has given a row another key, under which it was not erased since.
-result<bool, refusal> has_moved_on(transaction& tx, const table& table, const bytes& key,
-                                   change_place change);
-
 struct earlier_key {
   bytes key;
   change_place created, departure;
 };
+/// The rows that have left this key for another one, and are not erased. The last `max_keys`.
+result<std::vector<earlier_key>, refusal> moved_on(transaction& tx, const table& table,
+                                                   const bytes& key);
+
 /// Notes that the rows whose last key is `key` are erased, and returns their other keys.
 result<std::vector<earlier_key>, refusal> erase(transaction& tx, const table& table,
                                                 const bytes& key);
 
-/// Whether the change is of such a row. It charges no gas.
-bool is_erased(const contract_set& rules, const table_source& tables, const change& changed);
+/// Whether the change is of such a row. Nothing if the row has had only one key. It charges no
+/// gas.
+std::optional<bool> is_erased(const contract_set& rules, const table_source& tables,
+                              const change& changed);
 
 } // namespace tallymesh::contracts::row_keys

@@ -439,7 +439,7 @@ private:
                                    [&](const auto& x) { return x.first == name; });
       if (name == "table")
         table = &member.value();
-      else if (name == "expect" && out_.action != "erase" && out_.action != "distribute")
+      else if (name == "expect" && out_.action != "distribute")
         expect_ = &member.value();
       else if (name == "add" && out_.action == "store" && !is_set())
         add_ = &member.value();
@@ -698,7 +698,12 @@ private:
   result<void> read_erase() {
     const json::value *given = nullptr, *reason = nullptr;
     TALLYMESH_CHECK(read_table({{"key", &given}, {"reason", &reason}}));
+    const auto* expect = std::exchange(expect_, nullptr);
     TALLYMESH_CHECK(read_key(*given, table_->erasers, "erase from"));
+    if (expect != nullptr && *expect != "absent")
+      return make_refusal(outcome::malformed_arguments,
+                          R"(an erasure can only expect "absent")");
+    if (expect != nullptr) put(typed_, "expect", "absent");
     const auto* text = reason->if_string();
     if (!text || text->empty())
       return make_refusal(outcome::malformed_arguments,

@@ -39,9 +39,12 @@ struct erase_event {
   /// Then `key` is null: the row once had this key, and another row can have it now. The
   /// history of the key shows which of its changes are erased
   std::optional<key_values> earlier_key;
+  /// True if rows have left this key for another one. Their changes are not erased
+  std::optional<bool> spares_rows;
 };
 BOOST_DESCRIBE_STRUCT(erase_event, (),
-                      (table, key, reason, author, operation, time_ms, earlier_key))
+                      (table, key, reason, author, operation, time_ms, earlier_key,
+                       spares_rows))
 
 struct delivery_event {
   std::int64_t number = 0; ///< In this node's inbox

@@ -22,10 +22,12 @@ struct erasure {
   /// If `key` is an earlier key of the row: its change::created. Other rows that have had this
   /// key, or have it now, are not erased.
   std::optional<change_place> only_row = {};
+  /// Otherwise: change::created of the rows that have left `key` for another one. Ascending.
+  std::vector<change_place> spared = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, node, author, table, key, reason, height, position, time_ms, only_row);
+    a(id, node, author, table, key, reason, height, position, time_ms, only_row, spared);
   }
   bool operator==(const erasure&) const = default;
 };

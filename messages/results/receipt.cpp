@@ -140,6 +140,7 @@ digest genesis_execution(const digest& chain) {
 TALLYMESH_ENCODING(receipt);
 TALLYMESH_ENCODING(change);
 TALLYMESH_ENCODING(change_place);
+TALLYMESH_ENCODING(std::vector<change_place>);
 TALLYMESH_ENCODING(execution);
 TALLYMESH_ENCODING(node_usage);
 

@@ -32,11 +32,13 @@ struct erase_bound {
   block_height height = 0;
   std::uint32_t position = 0;
   std::optional<change_place> only_row{}; ///< only those with this change::created
+  std::vector<change_place> spared{};     ///< not those; ascending
 
   /// `changed`: of the erased key, in the block at this height.
   bool covers(block_height changed_at, const change& changed) const {
     return std::pair(changed_at, changed.position) <= std::pair(height, position)
-           && (!only_row || changed.created == *only_row);
+           && (!only_row || changed.created == *only_row)
+           && !std::ranges::binary_search(spared, changed.created);
   }
 };
 /// A row whose history is being erased.

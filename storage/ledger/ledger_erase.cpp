@@ -41,6 +41,9 @@ std::vector<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
     orders.push_back({in.integer<std::uint64_t>(), in.integer<std::uint32_t>()});
     const change_place row{in.integer<std::uint64_t>(), in.integer<std::uint32_t>()};
     if (row.height != 0) orders.back().only_row = row;
+    for (auto count = in.integer<std::uint32_t>(); count > 0 && in.ok; --count)
+      orders.back().spared.push_back(
+          {in.integer<std::uint64_t>(), in.integer<std::uint32_t>()});
   }
   return orders;
 }
@@ -48,11 +51,16 @@ std::vector<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
 void put_unreadable(write_transaction& t, bytes_view key, std::span<const erase_bound> orders) {
   if (orders.empty()) return void(t.erase(unreadable, key));
   bytes content;
-  for (const auto& [height, position, only_row] : orders) {
+  for (const auto& [height, position, only_row, spared] : orders) {
     put_integer(content, height);
     put_integer(content, position);
     put_integer(content, only_row.value_or(change_place()).height);
     put_integer(content, only_row.value_or(change_place()).index);
+    put_integer(content, static_cast<std::uint32_t>(spared.size()));
+    for (const auto& row : spared) {
+      put_integer(content, row.height);
+      put_integer(content, row.index);
+    }
   }
   t.put(unreadable, key, seal_record(unreadable_kind, key, content));
 }

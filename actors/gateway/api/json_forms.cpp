@@ -73,7 +73,8 @@ api::event_data published(chain_event event) {
                      .reason = erased.reason,
                      .author = erased.author,
                      .operation = erased.operation.hex(),
-                     .time_ms = event.time_ms};
+                     .time_ms = event.time_ms,
+                     .spares_rows = if_set(erased.spares_rows)};
                  if (const auto* key = erased.key.as<value_list>();
                      key && erased.is_earlier_key)
                    out.earlier_key = api::key_values{*key};

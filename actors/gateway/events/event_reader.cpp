@@ -230,7 +230,8 @@ void event_reader::read_erasure(const change& changed) {
       visible_in(changed.table)->fields({changed.key, changed.created}, *changed.after);
   if (!seen || find(*seen, "row_key") == nullptr) return;
   add(erase_event{order.table, key_or_null(*table, order.key), order.reason,
-                  order.author + "@" + order.node, order.id, order.only_row.has_value()},
+                  order.author + "@" + order.node, order.id, order.only_row.has_value(),
+                  !order.spared.empty()},
       order.reason.size());
 }
 

@@ -36,6 +36,7 @@ struct erase_event {
   std::string reason, author;
   operation_id operation;
   bool is_earlier_key = false; ///< see erasure::only_row
+  bool spares_rows = false;
 };
 struct delivery_event {
   std::int64_t number = 0;

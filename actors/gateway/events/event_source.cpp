@@ -18,7 +18,8 @@ constexpr std::size_t max_blocks_read = 200;
 static std::shared_ptr<const execution> without_erased(std::shared_ptr<const execution> block) {
   std::multimap<std::pair<std::string, bytes>, storage::erase_bound> orders;
   for (const auto& order : contracts::erasure::orders_in(*block))
-    orders.insert({{order.table, order.key}, {order.height, order.position, order.only_row}});
+    orders.insert({{order.table, order.key},
+                   {order.height, order.position, order.only_row, order.spared}});
   if (orders.empty()) return block;
   auto copy = std::make_shared<execution>(*block);
   for (auto& each : copy->changes) {

@@ -19,6 +19,7 @@ return { contract = "crm", version = 1, tables = {
              fields = { id = text{max=8}, name = text{max=20}, kind = optional(text{max=8}) } },
   sited = { key = {"site", "id"}, fields = { site = text{max=1}, id = text{max=8}, name = text{max=20} },
             read = { boss, own }, store = { boss, own }, delete = { boss, own } },
+  cards = { key = {"site"}, fields = { site = text{max=1} }, read = all, store = all, delete = all, erase = { own } },
   badges = { key = {"site"}, fields = { site = text{max=1}, pin = text{max=20} }, hide = { pin = { boss, own } },
              read = all, store = all, delete = all },
 } })";
@@ -189,9 +190,24 @@ BOOST_AUTO_TEST_CASE(an_erasure_covers_the_earlier_keys_and_spares_their_other_r
   BOOST_TEST(has(events(), R"("earlier_key":["1"])"));
 }
 
-BOOST_AUTO_TEST_CASE(an_erasure_by_the_old_key_is_refused) {
-  apply({store("1", "a"), rekey("1", "2")});
+BOOST_AUTO_TEST_CASE(an_erasure_spares_a_row_that_has_left_its_key) {
+  apply({store("1", "a"), store("2", "b"), together(rekey("1", "2"), rekey("2", "1")),
+         erase("1")});
+  BOOST_TEST(history("1") == "+2? -2? +1? -1?");
+  BOOST_TEST(history("2") == "+1a -1 +2a");
+}
+
+BOOST_AUTO_TEST_CASE(an_erasure_by_the_old_key_must_say_that_it_means_deleted_rows) {
+  apply({store("1", "x"), step("delete", "people", R"("key":["1"])"), store("1", "a"),
+         rekey("1", "2")});
   BOOST_TEST(run(erase("1")) == "wrong_state");
+  apply({step("erase", "people", R"("key":["1"],"reason":"asked","expect":"absent")")});
+  BOOST_TEST(history("1") == "+1? -1? +1a -1");
+}
+
+BOOST_AUTO_TEST_CASE(a_new_key_gives_its_author_no_right_to_erase) {
+  apply({step("store", "cards", R"("row":{"site":"c"})")});
+  BOOST_TEST(run(step("rekey", "cards", R"("key":["c"],"row":{"site":"h"})")) == "forbidden");
 }
 
 BOOST_AUTO_TEST_CASE(the_parts_of_a_transaction_say_so_in_their_events) {

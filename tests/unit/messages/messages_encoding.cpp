@@ -387,7 +387,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        "06000000 0700000000000000 08000000", // position, previous
                        "0500000000000000 01000000",          // created
                        "00", "01 04000000 00000000 00",      // before, after, no migration
-                       "00",                                 // no retirement
+                       "00 00",                              // no retirement, no rekey
                        repeated("22", 32), "00000000 00",    // no usage, nothing deferred
                        repeated("00", 32)));                 // salt
   BOOST_TEST(execution_digest(execution).hex()
@@ -396,9 +396,12 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
   BOOST_TEST(to_hex(encode(execution.changes[0]))
              == packed("0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000 0500000000000000 01000000", "00 02",
-                       row_digest(bytes{0, 0, 0, 0}).hex(), "00 00"));
+                       row_digest(bytes{0, 0, 0, 0}).hex(), "00 00 00"));
   BOOST_TEST(execution_digest(execution).hex()
              == "7e84ea4aeee908218b51702a03e93777c0c1777daa0665297979c0209407bfac");
+  const auto plain = execution_digest(execution);
+  execution.changes[0].rekey = std::make_shared<const counterpart>(counterpart{{0xcd}, 1});
+  BOOST_TEST(execution_digest(execution).hex() != plain.hex());
 }
 
 BOOST_AUTO_TEST_CASE(the_bytes_that_are_signed_are_fixed) {

@@ -19,6 +19,7 @@ json::object order_json(const json::value& row) {
     out[number] = number_at(row, number);
   for (const auto* number : {"created_height", "created_index"})
     if (member(row, "created_height") != nullptr) out[number] = number_at(row, number);
+  if (member(row, "spared") != nullptr) out["spared"] = text_at(row, "spared");
   return out;
 }
 
@@ -39,6 +40,12 @@ result<erasure> order_of(const json::value& document) {
   out.height = static_cast<block_height>(height);
   out.position = static_cast<std::uint32_t>(position);
   out.time_ms = number_at(document, "ordered_ms");
+  if (member(document, "spared") != nullptr) {
+    const auto encoded = from_hex(text_at(document, "spared"));
+    auto spared = decode<std::vector<change_place>>(encoded ? *encoded : bytes());
+    if (!spared) return malformed_certificate("an erasure has no valid list in spared");
+    out.spared = std::move(*spared);
+  }
   if (member(document, "created_height") == nullptr) return out;
   const auto index = number_at(document, "created_index", -1);
   if (index < 0 || index > UINT32_MAX)

@@ -16,6 +16,7 @@ namespace {
 struct erase_options {
   place where;
   std::string table, key, reason, certificate, to;
+  bool only_deleted = false;
   trust_options trust{.allows_few_voters = true};
 };
 
@@ -33,9 +34,10 @@ exit_code run_order(const erase_options& options, const invocation& args) {
   json::array key;
   for (auto& each : key_parts(options.key))
     key.emplace_back(std::move(each));
-  const auto done =
-      act(options.where, table->contract, "erase",
-          {{"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}}, args);
+  json::object arguments{
+      {"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}};
+  if (options.only_deleted) arguments["expect"] = "absent";
+  const auto done = act(options.where, table->contract, "erase", std::move(arguments), args);
   if (done == exit_code::ok && !args.json())
     std::cout << "the row is unreadable now, and the nodes remove it from their files; see who "
                  "has finished: tally erase "
@@ -227,6 +229,8 @@ void add_erase(command& program) {
       "KEY", options->key,
       "Key of the row; separate its parts by commas, and write \\, for a comma");
   erase.option("--reason", options->reason, "Reason; stays on the chain permanently");
+  erase.flag("--only-deleted", options->only_deleted,
+             "Erase the deleted rows of KEY, although its last row lives on under a new key");
   erase.option(
       "--certificate", options->certificate,
       "Show the certificate for this operation; it must cover TABLE and KEY, if given");

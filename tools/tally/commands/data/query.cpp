@@ -20,7 +20,7 @@ struct query_options {
   std::string table, key, after, before, operation, author;
   std::vector<std::string> conditions;
   std::uint64_t limit = 100, height = 0;
-  bool with_last_change = false, is_descending = false;
+  bool with_last_change = false, is_descending = false, is_by_key = false;
 };
 
 template <class Call>
@@ -222,7 +222,9 @@ std::string action_text(const api::row_change& change) {
 exit_code run_history(const query_options& options, const invocation& args) {
   const auto answer = ask(options, [&](client::connection& client) {
     return client.history(options.table, key_parts(options.key),
-                          {{"limit", options.limit}, {"before", unless_empty(options.before)}});
+                          {{"limit", options.limit},
+                           {"before", unless_empty(options.before)},
+                           {"follow", unless_empty(options.is_by_key ? "false" : "")}});
   });
   if (!answer) return report(answer.error());
   if (args.json()) {
@@ -384,6 +386,9 @@ void add_history(command& program) {
   history.argument("KEY", history_options->key, "Key of the row; separate its parts by commas");
   history.option("--limit", history_options->limit, "Maximum number of changes", 1, 1000);
   history.option("--before", history_options->before, "Continue after a previous answer");
+  history.flag(
+      "--by-key", history_options->is_by_key,
+      "Show all rows that have had this key, instead of following one to its earlier keys");
 
   const auto trace_options = std::make_shared<query_options>();
   auto& trace = add_query_command(

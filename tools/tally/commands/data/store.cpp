@@ -549,7 +549,7 @@ result<client::operation> rekey_operation(client::connection& client,
   TALLYMESH_TRY(const auto present, find_fields(client, options.table, key));
   for (const auto& encrypted : table->encrypted) {
     const auto& field = table->fields[encrypted.number].name;
-    const auto* old = present ? present->if_contains(field) : nullptr;
+    const auto* old = present ? member(*present, field) : nullptr;
     if (old == nullptr || row.contains(field)) continue;
     if (!unreadable_cause(*old).empty())
       return make_error(errc::forbidden, field

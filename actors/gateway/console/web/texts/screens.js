@@ -218,6 +218,8 @@ export default {
   'change.created': ['Created', '新建'],
   'change.changed': ['Changed', '修改'],
   'change.deleted': ['Deleted', '删除'],
+  'change.arrived': ['Key changed from {key}', '主键由 {key} 变更而来'],
+  'change.left': ['Key changed to {key}', '主键变更为 {key}'],
   'change.retired': ['Retired', '到期移出'],
   'change.erased': ['Erased', '已擦除'],
   'change.migrated': ['Migration', '数据迁移'],
