@@ -82,9 +82,8 @@ result<chain_event> change_feed::event_of(client::event received) {
               .author = erased.author,
               .operation = erased.operation,
               .time_ms = erased.time_ms};
-    if (!erased.earlier_key) return event;
-    change.key.json = erased.earlier_key->json;
-    TALLYMESH_CHECK(find_erased_changes(event));
+    if (erased.earlier_key) change.key.json = erased.earlier_key->json;
+    if (erased.earlier_key || erased.spares_rows) TALLYMESH_CHECK(find_erased_changes(event));
   } else if (event.kind == "contract") {
     TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
     event.contract = installed.contract;

@@ -22,7 +22,7 @@ struct chain_event : api::change_event {
   std::string id, kind;
   std::string contract; ///< that has a new version
   std::int64_t version = 0;
-  /// If an erasure concerns an earlier key of its row: the changes under `key` that it covers.
+  /// If an erasure spares other rows that have had `key`: the changes that it covers.
   /// Otherwise it covers all before it.
   std::optional<std::set<event_place>> only_changes;
   bool spares_row = false; ///< of such an erasure: another row has had the key since

@@ -120,23 +120,22 @@ a_database_that_is_restored_in_place_repeats_nothing() {
   chain_has orders '.[0].amount == "2.00"'
 }
 
-# The two additions went in one operation, and the backup has only the first.
-scenario a_change_that_a_restore_could_repeat_waits_for_a_person
+# All six changes went in one operation, and the chain has the old values of the first four again.
+scenario a_change_that_a_restore_could_repeat_waits_for_a_person postgresql mariadb
 a_change_that_a_restore_could_repeat_waits_for_a_person() {
-  db 'create table visits (id int primary key, n int not null); insert into visits values (1, 0)'
-  init 0 --both-ways visits=trade.visits
-  once
-  db 'update visits set n = n + 1'
-  back_up
-  db 'update visits set n = n + 1'
+  local i
+  create_items
+  share_items 1
+  for i in {1..6}; do
+    db 'update items set quantity = 3 - quantity'
+    [ "$i" -ne 4 ] || back_up
+  done
   once
   restore_as erp
-  once 1
+  sends_nothing 1
   out_satisfies '.entries[0].reason == "outcome_unknown"'
-  on 0 discard --all
-  once
-  both_give 'select n from visits' 2
 }
+
 
 scenario a_restored_table_that_is_only_captured_is_reported
 a_restored_table_that_is_only_captured_is_reported() {

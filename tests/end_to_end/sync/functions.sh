@@ -101,7 +101,7 @@ once() { on "${1:-0}" run --once -o json; }
 # A run that fails has no status, and shows nothing about what it leaves unchanged.
 once_any() {
   exit_code=0
-  timeout "$deadline_s" "$tally" sync run sync.toml --once -o json > "$scratch/out" 2> "$scratch/err" || exit_code=$?
+  timeout "$deadline_s" "$tally" sync run "${file:-sync.toml}" --once -o json > "$scratch/out" 2> "$scratch/err" || exit_code=$?
   [ $exit_code -le 1 ] || fail "exit $exit_code: $(cat "$scratch/err")"
   out_satisfies '.state == "finished"'
 }

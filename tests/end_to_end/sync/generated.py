@@ -203,7 +203,10 @@ class Application:
                    f'update ignore {table.name} set {self.pick([change, new_key])} where {where}'],
             sqlite=[f'{upsert} {self.pick([change, new_key])}{returning}', f'replace {rows}',
                     f'insert or {self.pick(["ignore", "fail", "rollback"])} {rows}',
-                    f'update or {self.pick(["replace", "ignore", "fail"])} {table.name} set {self.pick([change, new_key])} where {where}']))
+                    # The result depends on the order of the rows, so it must not be left to SQLite.
+                    'pragma reverse_unordered_selects = off; '
+                    f'update or {self.pick(["replace", "ignore", "fail"])} {table.name} not indexed '
+                    f'set {self.pick([change, new_key])} where {where}']))
 
     def workload(self, count):
         """After each statement, the application asks for the key that was generated last."""

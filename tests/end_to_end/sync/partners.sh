@@ -78,10 +78,83 @@ an_erasure_leaves_nothing_under_an_earlier_key() {
   at_partner our_tables_lack SECRET
 }
 
+scenario children_that_cannot_follow_exactly_hold_up_a_swap
+children_that_cannot_follow_exactly_hold_up_a_swap() {
+  share_items_with_partner
+  at_partner db 'create table links (a int, b int, primary key (a, b), foreign key (a) references items (id) on update cascade,
+    foreign key (b) references items (id) on update cascade); insert into links values (1, 2)'
+  swap_first_keys
+  once
+  at_partner once 1
+  at_partner db_gives 'select a, b from links' '1|2'
+}
+
+scenario an_unshared_reference_in_a_shared_table_holds_up_a_swap postgresql mariadb
+an_unshared_reference_in_a_shared_table_holds_up_a_swap() {
+  share_items_with_partner
+  at_partner db 'alter table items add foreign key (cost) references items (id) on update cascade; update items set cost = 1'
+  swap_first_keys
+  once
+  at_partner once 1
+  at_partner db_gives 'select name from items where id = 1' a
+}
+
+scenario a_new_row_takes_nothing_of_a_deleted_one_to_another_key sqlite
+a_new_row_takes_nothing_of_a_deleted_one_to_another_key() {
+  local statement
+  share_items_with_partner
+  for statement in 'delete from items where id = 1' "insert into items values (1, 'next')" 'update items set id = 7 where id = 1'; do
+    db "$statement"
+    once
+  done
+  at_partner once
+  at_partner db_gives 'select count(cost) from items where id = 7; select count(*) from tally_undo' 0 1
+}
+
+scenario an_erasure_spares_the_copy_of_a_later_row_of_its_earlier_key sqlite
+an_erasure_spares_the_copy_of_a_later_row_of_its_earlier_key() {
+  local statement
+  share_items_with_partner
+  for statement in 'update items set id = 4 where id = 1' "insert into items values (1, 'next')" 'delete from items where id = 1'; do
+    db "$statement"
+    once
+    at_partner once
+  done
+  erase items 4
+  at_partner once
+  at_partner db_gives 'select count(*) from tally_undo' 1
+}
+
+scenario an_erasure_ends_a_conflict_under_an_earlier_key sqlite
+an_erasure_ends_a_conflict_under_an_earlier_key() {
+  share_items_with_partner
+  put items '{"id":1,"name":"SECRET"}'
+  at_partner db "update items set name = 'mine' where id = 1"
+  at_partner once 1
+  expect 0 "$tally" rekey trade.items 1 id=4
+  put items '{"id":1,"name":"next"}'
+  erase items 4
+  at_partner once_any
+  at_partner our_tables_lack SECRET
+  at_partner db_gives 'select name from items where id in (1, 4)' next
+}
+
+scenario many_keys_shift_in_few_blocks
+many_keys_shift_in_few_blocks() {
+  create_items
+  db "insert into items (id) $(series 600) select i + 600 * k from s, (select 0 k union select 1) t order by 1"
+  init 0 --capture items=trade.items
+  once
+  db "update items set id = id - 1 $(! is mariadb || echo order by id)"
+  once
+  both_give 'select min(id), max(id), count(*) from items' '0|1199|1200'
+  [ "$(height)" -lt 30 ] || fail "$(height) blocks"
+}
+
 # Its last row is refused, so the first parts are on the chain without the rest.
 send_half_a_transaction() {
   create_orders
-  init 0 --capture orders=trade.orders
+  init 0 --both-ways orders=trade.orders
   once
   new_database partner
   at_partner create_orders
@@ -97,12 +170,14 @@ scenario a_large_transaction_arrives_whole
 a_large_transaction_arrives_whole() {
   send_half_a_transaction --both-ways orders=trade.orders
   at_partner once 1
+  transact "$(store_step orders "$(new_order 5 7)")" "$(store_step orders "$(new_order behind 1)")"
+  at_partner once 1
   at_partner db_gives 'select id from orders' other
   on 0 discard "$(first_stuck)" --only
   db "delete from orders where id = '2400'"
   once
   at_partner once
-  at_partner db_gives 'select count(*) from orders' 2400
+  at_partner db_gives 'select count(*) from orders' 2401
 }
 
 scenario a_person_can_apply_a_transaction_that_never_ends
@@ -110,9 +185,17 @@ a_person_can_apply_a_transaction_that_never_ends() {
   send_half_a_transaction --mirror trade.orders=mirrored
   at_partner once 1
   at_partner db_gives 'select id from mirrored' other
-  at_partner on 1 status
+  at_partner on 0 status
   out_has --incomplete
   at_partner on 0 retry --incomplete
   at_partner once
   at_partner db_gives 'select count(*) from mirrored' "$(count_of orders)"
+}
+
+scenario a_text_in_a_boolean_column_is_refused sqlite
+a_text_in_a_boolean_column_is_refused() {
+  db "create table kinds (id varchar(8) primary key, flag boolean); insert into kinds values ('a', 1), ('b', 'true')"
+  init 0 --capture kinds=trade.kinds
+  once 1
+  chain_gives 'select id from trade.kinds' a
 }

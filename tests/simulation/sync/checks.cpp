@@ -32,9 +32,8 @@ void world::check_sent(database& db, const unit& entries) {
     note(db.name,
          is_load(entries) ? "merges a load from entry" : "merges transactions from entry",
          first.number);
-  for (const auto* change : entries) {
+  for (const auto* change : entries)
     check_order(db, db.data.outbox.at(change->number).stored);
-  }
   for (const auto* change : entries)
     for (const auto& sent : change->steps) {
       const auto row = row_of(sent);
@@ -66,13 +65,10 @@ void world::check_sent(database& db, const unit& entries) {
           return write.to == row && write.after->cells[field] == cells[field]
                  && (sends_all || moves || write.before->cells[field] != cells[field]);
         };
-
         if (find(fields, column_names[field]) == nullptr) continue;
-        if (db.listed[field])
-          require(any_write(has_written), "sent", db, row,
-                  "has a value that no application wrote");
-        else
-          require(false, "R3.1", db, row, "has a field that is not shared");
+        require(db.listed[field], "R3.1", db, row, "has a field that is not shared");
+        require(any_write(has_written), "sent", db, row,
+                "has a value that no application wrote");
       }
     }
 }
@@ -184,7 +180,9 @@ void world::check_executed(database& db, const unit& entries, const records& bef
   for (const auto* change : entries) {
     const auto& row = db.data.outbox.at(change->number);
     const auto& [serial, from, to, old, now, parent_entry] = row.write;
-
+    // R7.7: a person can have a row loaded that the chain has had.
+    if (db.was_restored && change->action == entry_action::load && confirmed_.contains(serial))
+      executed_.erase(serial);
     require(executed_.insert(serial).second, "once", db, std::max(from, to),
             "has a change that took effect twice");
     auto& path = paths.try_emplace((old ? old : now)->serial, from, from).first->second;
@@ -268,24 +266,28 @@ void world::check_row(database& db, row_id row, const record& old) {
   const auto* last = chain_.version_at(row, height);
   const bool is_gone =
       last != nullptr && (!last->after || last->height <= chain_.erased_at[row]);
-  const bool is_erased = chain_.erased_at[row] > facts.settled
+  const bool was_moved_and_erased = chain_.has_lost_erased_row(row, facts.settled);
+  const bool is_erased = chain_.erased_at[row] > facts.settled || was_moved_and_erased
+
                          || ((facts.is_repaired || facts.may_catch_up) && is_gone
                              && last->height <= chain_.erased_at[row]);
   require(db.receives(row), "R1.1", db, row, "is written, but its table is only captured");
 
   if (!now || now->serial != old.serial) {
     note(db.name, is_erased ? "erases row" : "deletes row", row);
-    require(!is_erased || has_copy([&](auto& copy) { return copy == old; })
-                || facts.has_erasure_event || facts.is_repaired
+    const bool has_moved = std::ranges::any_of(
+        db.data.rows, [&](auto& other) { return other.second.serial == old.serial; });
+
+    require(!is_erased || has_moved || has_copy([&](auto& copy) { return copy == old; })
+                || facts.has_erasure_event || was_moved_and_erased || facts.is_repaired
                 || old.serial != facts.inserted_serial
                 || facts.inserted_at_height < chain_.erased_at[row],
             "R1.5", db, row, "is removed by a catch-up for an older erasure");
     if (is_erased) return;
 
-    const bool is_deleted = is_news([](auto&change) { return !change.after; }),
-               is_rekeyed = is_news([](auto&change) { return change.other_key != 0; }),
-               has_moved = std::ranges::any_of(
-                   db.data.rows, [&](auto&other) { return other.second.serial == old.serial; });
+    const bool is_deleted = is_news([](auto& change) { return !change.after; });
+    const bool is_rekeyed = is_news([](auto& change) { return change.other_key != 0; });
+
     if (has_moved) note(db.name, "moves local row", row);
     if (!has_moved) check_identity(db, row, old);
     require(
@@ -350,6 +352,8 @@ void world::check_batch(database& db, const records& before) {
     require(!event.is_erasure || !db.data.undo.contains(row), "R4.2", db, row,
             "is erased, but has a copy");
     if (chain_.erased_at[row] > db.data.facts[row].settled
+        || chain_.has_lost_erased_row(row, db.data.facts[row].settled)
+
         || lookup(before, row) == lookup(db.data.rows, row))
       continue;
     const bool is_own = created_ms_of(event.operation, db.options.instance).has_value();

@@ -1,6 +1,7 @@
 // Carries out the effects of the machines, one in each step, as the real drivers do with SQL
 // and HTTP.
 #include "messages/base/overload.hpp"
+#include "messages/encoding/encoding.hpp"
 #include "tests/simulation/sync/model.hpp"
 
 namespace tallymesh::sync_simulation {

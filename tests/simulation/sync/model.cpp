@@ -163,6 +163,25 @@ void chain_model::erase(row_id row) {
   rows.erase(row);
 }
 
+bool chain_model::was_erased_later(const version& departure) {
+  if (departure.after || departure.other_key == 0) return false;
+  const auto& later = history[departure.other_key];
+  const auto arrival = std::ranges::find_if(later, [&](const version& change) {
+    return change.height == departure.height && change.after
+           && change.other_key == departure.row;
+  });
+  const auto end =
+      std::find_if(arrival, later.end(), [](auto& change) { return !change.after; });
+  return end != later.end()
+         && (end->other_key != 0 ? was_erased_later(*end) : end->height <= erased_at[end->row]);
+}
+
+bool chain_model::has_lost_erased_row(row_id row, std::uint64_t above) {
+  return std::ranges::any_of(history[row], [&](const version& change) {
+    return change.height > above && was_erased_later(change);
+  });
+}
+
 bool chain_model::had(row_id row, const record& content, column_set columns) {
   return std::ranges::any_of(history[row], [&](const version& change) {
     return change.after
@@ -219,10 +238,10 @@ applying::local_row::outbox database::unsent(row_id row, std::uint64_t height) c
 
 void database::append(row_change change) {
   const auto number = ++data.last_number;
-  data.inbox[number] = {change.key,        change.action,      change.fields,
-                        change.was_erased, change.transaction, change.awaited,
-                        change.origin,     change.has_left,    number,
-                        change.status,     change.confirmed,   change.problem};
+  data.inbox[number] = {change.key,         change.action,  change.fields, change.was_erased,
+                        change.transaction, change.awaited, change.origin, change.has_left,
+                        change.was_deleted, number,         change.status, change.confirmed,
+                        change.problem};
 }
 
 void database::release_waiting() {

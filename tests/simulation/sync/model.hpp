@@ -88,6 +88,10 @@ struct chain_model {
   /// Conditions that depend on the history of the row.
   bool allows(const step& change, const records& now);
   void erase(row_id row);
+  /// Whether the row that has left its key with this change was erased under a later one.
+  bool was_erased_later(const version& departure);
+  /// Whether such a row has left this key above the height.
+  bool has_lost_erased_row(row_id row, std::uint64_t above);
   bool had(row_id row, const record& content, column_set columns);
   const version* version_at(row_id row, std::uint64_t at);
   chain_row fetch(row_id row, std::uint64_t at, column_set columns, bool with_history);

@@ -76,8 +76,10 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
     return;
   }
   const auto seeds = long_test_size(10'000), skipped = long_test_offset(10'000);
-  for (std::uint64_t seed = skipped + 1; seed <= skipped + seeds; ++seed)
-    if (!run_seed(seed, reached).empty()) BOOST_FAIL(trace_of(seed) << "\nin seed " << seed);
+  int failures = 0;
+  for (std::uint64_t seed = skipped + 1; seed <= skipped + seeds && failures < 20; ++seed)
+    if (const auto violation = run_seed(seed, reached); !violation.empty())
+      BOOST_ERROR((failures++ == 0 ? trace_of(seed) : violation) << "\nin seed " << seed);
 
   for (const auto& [situation, count] : reached)
     BOOST_TEST_MESSAGE(situation << ": " << count);

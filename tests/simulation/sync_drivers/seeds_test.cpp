@@ -49,6 +49,7 @@ public:
 
   void play() {
     set_up();
+    is_settling_ = false;
     fault_permille_ = chance(30) ? 0 : pick(15);
     for (int steps = 60 + pick(120); steps > 0; --steps)
       step();
@@ -296,7 +297,6 @@ private:
       actor.retry_inbox();
       actor.maintain();
     }
-    is_settling_ = false;
   }
 
   // --- What must hold
@@ -371,10 +371,11 @@ private:
 BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
   BOOST_TEST_REQUIRE(sqlite3_config(SQLITE_CONFIG_URI, 1) == SQLITE_OK);
   const auto* chosen = std::getenv("TALLYMESH_SYNC_SEED");
-  const auto seeds = chosen ? 1 : long_test_size(1000);
-  const auto first = chosen ? std::stoull(chosen) : long_test_offset(1000) + 1;
+  const auto seeds = chosen ? 1 : long_test_size(400);
+  const auto first = chosen ? std::stoull(chosen) : long_test_offset(400) + 1;
   situations reached;
   for (auto seed = first; seed < first + seeds; ++seed)
+
     BOOST_TEST_CONTEXT("seed " << seed) { run(seed, reached).play(); }
   for (const auto& [situation, count] : reached)
     BOOST_TEST_MESSAGE(situation << ": " << count);

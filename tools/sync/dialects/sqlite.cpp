@@ -216,6 +216,8 @@ public:
         "total_changes() also counts the rows that triggers write",
         ("with any trigger, last_insert_rowid() can have another value after an INSERT has "
          "failed"),
+        ("with any trigger, an UPDATE can visit its rows in another order, which shows if they "
+         "conflict"),
         "SQLite 3.38 to 3.41 can write to shared tables only with trusted_schema"};
   }
 

@@ -466,9 +466,13 @@ result<void> applier_driver::take(std::span<const chain_event> events, const fee
     TALLYMESH_CHECK(suspect_keyless(events));
     return write_mirrors(events, ended, mirror_height);
   };
+  // Not for any end mark, because each member can send those.
+  const bool has_own_end = std::ranges::any_of(events, [&](const chain_event& event) {
+    return event.part_of && ended.names.contains(*awaited_by(event).begin());
+  });
   waiting_rows_.follow(plan_, events, end.height);
   const auto done = apply(std::move(batch), local_height, move_cursor);
-  if (!done || !ended.names.empty()) waiting_rows_ = {};
+  if (!done || !ended.keys.empty() || has_own_end) waiting_rows_ = {};
   if (!done) return done.error();
   position_ = end.id;
   local_height_ = local_height;
@@ -591,18 +595,27 @@ result<void> applier_driver::write_mirrors(std::span<const chain_event> events,
     return plan_.receiver_of(table) != nullptr && !is_local(plan_.receiver_of(table));
   };
   std::vector<std::pair<row_key, const chain_event*>> changes;
-  std::set<row_key> keys;
+  std::set<row_key> keys, reused;
   for (const auto& event : events) {
-    if (!is_mirror(event.table) || event.height() <= mirror_height_ || event.spares_row)
-      continue;
-    if (const auto key = key_of(*plan_.receiver_of(event.table), event.key.json))
-      keys.insert(changes.emplace_back(*key, &event).first);
+    if (!is_mirror(event.table) || event.height() <= mirror_height_) continue;
+    const auto key = key_of(*plan_.receiver_of(event.table), event.key.json);
+    if (!key) continue;
+    keys.insert(*key);
+    if (event.spares_row)
+      reused.insert(*key);
+    else
+      changes.emplace_back(*key, &event);
   }
   for (const auto& key : ended.keys)
     if (is_mirror(key.table) && key_values(*plan_.receiver_of(key.table)->declared, key))
       keys.insert(key);
   TALLYMESH_TRY(auto waiting, incomplete_among(keys, ended));
   TALLYMESH_TRY(auto newest, newest_mirrored(plan_, changes, ended, waiting));
+  for (auto& [key, awaited] : waiting)
+    if (reused.contains(key)) { // R4.2: the mirror can still have the erased row
+      awaited.clear();
+      newest.erase(key);
+    }
   std::set<row_key> outdated;
   std::vector<row_change> held;
   for (const auto& [key, awaited] : waiting) {
@@ -767,6 +780,7 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
   change.awaited = words_in(row["awaited"]);
   change.origin = row_key::from_text(row["origin_key"]);
   change.has_left = row.is_true("has_left");
+  change.was_deleted = row.is_true("was_deleted");
   if (change.action == change_action::upsert) change.action = change_action::refresh;
   const auto& binding = *plan_.receiver_of(change.key.table);
   for (const auto& name : words_in(row["fields"])) {
@@ -807,15 +821,19 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
   if (!has_rows) return found;
   TALLYMESH_TRY(found.has_paused, local_.exists("has_inbox_rows_with_status",
                                                 {{"status", constant(inbox_status::paused)}}));
+  bool has_moves = false;
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
-    TALLYMESH_TRY(const auto rows,
-                  local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
-    for (const auto& row : rows)
-      found.changes.push_back(inbox_change_in(row));
+    const sql_arguments keys{{"keys", local_.sql().key_list(part)}};
+    TALLYMESH_TRY(const auto rows, local_.select("inbox_rows_of_keys", keys));
+    for (const auto& row : rows) {
+      const auto& change = found.changes.emplace_back(inbox_change_in(row));
+      has_moves = has_moves || change.has_left || !change.origin.empty();
+    }
     return {};
   }));
   std::ranges::sort(found.changes, {}, &row_change::number);
   TALLYMESH_TRY(found.parents, held_parents(request.keys));
+  if (!has_moves) return found;
   TALLYMESH_TRY(const auto moves, local_.select("inbox_moves"));
   for (const auto& row : moves)
     found.moves.emplace_back(row_key::from_text(row["row_key"]),

@@ -18,13 +18,20 @@ result<ended_transactions> ended_by(local_database& local,
   for (const auto& event : events)
     if (event.table == transaction_ends_table && event.kind == "change")
       ended.names.insert(transaction_name(event.author, text_at(event.after.json, "id")));
-  for (const auto& name : ended.names) {
+  if (ended.names.empty()) return ended;
+  TALLYMESH_TRY(const auto waiting, local.select("incomplete_transactions"));
+  std::set<std::string> transactions;
+  for (const auto& row : waiting)
+    for (const auto& name : words_in(row["awaited"]))
+      if (ended.names.contains(name)) transactions.insert(row["transaction_id"]);
+  TALLYMESH_CHECK(in_parts(transactions, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
-                  local.select("keys_of_large_transaction",
-                               {{"pattern", local.sql().text("%" + name + "%")}}));
+                  local.select("inbox_keys_of_transactions",
+                               {{"transactions", local.sql().text_list(part)}}));
     for (const auto& row : rows)
       ended.keys.insert(row_key::from_text(row["row_key"]));
-  }
+    return {};
+  }));
   return ended;
 }
 

@@ -92,6 +92,14 @@ private:
     exact_row values;
   };
 
+  /// What the followers of one table have in common.
+  struct followed_table {
+    std::set<const foreign_key*> foreign_keys;
+    bool needs_keys = false, changes_keys = false;
+    /// After one foreign key has changed the key of a row, the next would not find it.
+    bool can_lose_rows() const { return foreign_keys.size() > 1 && needs_keys && changes_keys; }
+  };
+
   /// What a row must be at the end.
   struct goal {
     const table_binding* binding = nullptr;
@@ -134,6 +142,18 @@ private:
   bool is_shared(const std::string& sql_name) const {
     return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
       return binding.table.sql_name == sql_name;
+    });
+  }
+  /// Whether the chain says what becomes of the children.
+  bool is_shared(const foreign_key& key) const {
+    return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
+      const auto is_shared_column = [&](const auto& part) {
+        return std::ranges::any_of(binding.fields, [&](const auto& shared) {
+          return shared.column.name == part.child;
+        });
+      };
+      return binding.table.sql_name == key.child_table
+             && std::ranges::all_of(key.parts, is_shared_column);
     });
   }
   bool fires_triggers(const local_table& table) const {
@@ -282,17 +302,17 @@ private:
       if (row.write->copied.contains(shared->field->name))
         copied.push_back(shared->column.name);
     }
-    return replica_.keep(
-        {row.binding->settings.local,
-         is_lost ? undo_copy::kind::remove : undo_copy::kind::update, part_of(row.old_row, id),
-         is_lost ? row.old_row : part_of(row.old_row, copied), row.key, height_});
+    return replica_.keep({row.binding->settings.local,
+                          is_lost ? undo_copy::kind::remove : undo_copy::kind::update,
+                          part_of(row.old_row, id),
+                          is_lost ? row.old_row : part_of(row.old_row, copied), row.key,
+                          row.write->has_left ? 0 : height_});
   }
 
   /// R6.3: for a row whose key another one takes.
   result<void> check_unreferenced(const goal& row) {
     for (const auto& key : replica_.foreign_keys()) {
-      if (key.parent_table != row.binding->table.sql_name || is_shared(key.child_table))
-        continue;
+      if (key.parent_table != row.binding->table.sql_name || is_shared(key)) continue;
       TALLYMESH_TRY(const auto children,
                     replica_.referrers_of(key, table_of(row), row.old_row));
       if (children.count > 0)
@@ -311,7 +331,7 @@ private:
     row.carried = part_of(found.front(), local_columns(row));
     row.followers.clear();
     for (const auto& key : replica_.foreign_keys())
-      if (key.parent_table == row.binding->table.sql_name && !is_shared(key.child_table)) {
+      if (key.parent_table == row.binding->table.sql_name && !is_shared(key)) {
         TALLYMESH_CHECK(add_followers(row, key, found.front()));
       }
     return {};
@@ -346,8 +366,12 @@ private:
     TALLYMESH_TRY(const auto rows, child->sql_name == key.child
                                        ? replica_.read(*child, children.condition)
                                        : std::vector<exact_row>());
-    if (rows.size() != children.count || fires_triggers(*child)
-        || (needs_keys && child->key.empty())
+    auto& followed = followed_[key.child_table];
+    followed.foreign_keys.insert(&key);
+    followed.needs_keys |= needs_keys;
+    followed.changes_keys |= !part_of(values, child->key).empty();
+    if (rows.size() != children.count || fires_triggers(*child) || is_shared(key.child_table)
+        || (needs_keys && child->key.empty()) || followed.can_lose_rows()
         || std::ranges::any_of(replica_.foreign_keys(), refers_to_values))
       return refusal("only you can change them (foreign key " + key.name + ")");
     if (!needs_keys) row.followers.push_back({child, children.condition, values});
@@ -855,6 +879,7 @@ private:
   std::deque<goal> goals_;
   std::map<std::pair<const captured_table*, row_key>, std::size_t> places_; ///< in `goals_`
   std::set<row_key> deleted_, cleared_;
+  std::map<std::string, followed_table> followed_; ///< by name
   std::size_t placeholder_serial_ = 0, cascaded_ = 0;
   std::map<row_key, std::string> not_cleared_;
   std::map<const captured_table*, std::vector<value_map>>

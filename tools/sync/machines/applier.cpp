@@ -32,7 +32,7 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
   const auto stored = [](const row_change& change) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
                     change.status, change.confirmed, change.problem, change.awaited,
-                    change.origin, change.has_left);
+                    change.origin, change.has_left, change.was_deleted);
   };
   return stored(left) == stored(right);
 }
@@ -168,21 +168,27 @@ void applier::follow_move(task& row, const row_change& later) {
   if (later.number != 0) { // the inbox has what earlier batches have found
     if (!later.origin.empty()) change.origin = later.origin;
     change.has_left = change.has_left || later.has_left;
+    change.was_deleted = change.was_deleted || later.was_deleted;
   }
   // The application has put another row here, or has removed this one.
   const bool is_replaced = later.is_own && (later.is_new || later.is_delete());
-  if (is_replaced || later.action == change_action::keep) change.has_left = false;
+  if (is_replaced || later.action == change_action::keep)
+    change.has_left = change.was_deleted = false;
   if (is_replaced) change.origin = {};
   if (later.is_own) return;
   if (!later.new_key.empty()) {
-    const bool is_local_row = change.origin.empty() && !change.has_left && !change.was_erased;
+    const bool is_local_row =
+        change.origin.empty() && !change.has_left && !change.was_erased && !change.was_deleted;
     batch_.moving[later.new_key] = is_local_row ? change.key : std::exchange(change.origin, {});
     change.has_left = change.has_left || is_local_row;
   } else if (later.ends_rekey) {
     change.origin = std::exchange(batch_.moving[change.key], {});
     change.has_left = change.origin != change.key; // also if it was deleted
     if (!change.has_left) change.origin = {};
+    if (!change.has_left) change.was_deleted = false; // that was a row in between
   } else if (later.is_delete() && later.number == 0) {
+    change.was_deleted = true;
+
     const auto former = batch_.tasks.find(std::exchange(change.origin, {}));
     if (later.action != change_action::erase || former == batch_.tasks.end()) return;
     auto& [key, left] = *former; // R4.2: the local row is still there
@@ -304,6 +310,7 @@ void applier::plan(task& row, const local_row& local) {
 /// R6.3. If either row is held, `hold_moves` takes the writes back.
 void applier::carry_moved_rows(const std::map<row_key, local_row>& local) {
   for (auto& [key, row] : batch_.tasks) {
+    if (row.write) row.write->has_left = row.change.has_left;
     const auto former = batch_.tasks.find(row.change.origin);
     if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
     auto& left = former->second.write;

@@ -42,8 +42,9 @@ struct row_write {
   bool cascades = false; ///< the actions of foreign keys may change rows that are not shared
   /// R6.3: the new row gets the unshared columns of this local row, and what refers to it.
   row_key origin{};
-  bool has_moved =
-      false; ///< the present row is the `origin` of another write, so it needs no copy
+  /// The present row is the `origin` of another write, so it needs no copy.
+  bool has_moved = false;
+  bool has_left = false; ///< see row_change
 };
 
 struct violation {

@@ -46,6 +46,8 @@ struct row_change {
   /// R6.3: the row has had this key, so the local row there has its other columns.
   row_key origin{};
   bool has_left = false; ///< the local row here has another key on the chain, or none
+  bool was_deleted =
+      false; ///< a new row may take over its unshared columns, but not take them away
 
   // Only in tally_inbox:
   std::uint64_t number = 0;

@@ -255,8 +255,8 @@ private:
              && change->is_split == first->is_split
              && (!change->is_split || change->transaction == first->transaction)
              && change->decision == decision::none && change->action > entry_action::backfill
-             && change->old_key.empty() && !change->overwrites() && !change->problem
-             && is_readable(change->before) && is_readable(change->after)
+             && (change->old_key.empty() || change->is_split) && !change->overwrites()
+             && !change->problem && is_readable(change->before) && is_readable(change->after)
              && !earlier_.unmerged.contains(change->number);
     };
     const auto has_no_condition = [](const entry* change) {

@@ -140,6 +140,12 @@ database::cell captured_cell(const field_binding& binding, const json::value& in
 }
 
 result<value> read_field(const field_binding& binding, const database::cell& local) {
+  // SQLite takes 'true' for false, and a partner would get 1.
+  if (binding.column.kind == column_kind::dynamic && binding.field->kind == field_kind::boolean
+      && !binding.rule.values && local.type == cell_type::text && local.text != "0"
+      && local.text != "1")
+    return make_error(errc::malformed,
+                      "it has a text, expected 0 or 1; `values` in a mapping can translate it");
   text::text_row row;
   row.cells = {local.text};
   row.types = {local.type};

@@ -15,31 +15,42 @@ const std::string empty_mark = " empty";
 struct erasure {
   row_key key;
   std::uint64_t height = 0;
-  std::string operation;
-  bool has_other_row =
-      false; ///< this is an earlier key of the row, and another one has had it since
+  std::set<std::string> operations; ///< own ones that have changed the row, and the order
+
+  bool is_earlier_key = false;
+  bool has_other_row = false; ///< the local row with this key has come after the erased one
+  std::uint64_t first = 0, last = height; ///< the blocks in which the erased row had the key
 };
 
-/// Also the calls that have changed the row, which only its history knows.
-result<std::string> entries_of_erased(local_database& local, chain_view& chain,
-                                      const erasure& order) {
-  const auto& sql = local.sql();
-  if (order.has_other_row)
-    return sql.fill("is_finished_with_key",
-                    {{"height", order.height}, {"key", sql.text(order.key.to_text())}});
-  std::set<std::string> operations{order.operation};
+/// Only the history knows the calls that have changed the row, and when it had an earlier key.
+result<void> read_history(local_database& local, chain_view& chain, const plan& planned,
+                          erasure& order) {
   TALLYMESH_TRY(const auto* declared, chain.table(order.key.table));
-  if (declared != nullptr) {
-    TALLYMESH_CHECK(each_change(chain.node, *declared, order.key, order.height,
-                                [&](const api::row_change& change) {
-                                  if (change.author == chain.self.account)
-                                    operations.insert(change.operation);
-                                  return true;
-                                }));
-  }
-  return sql.fill("is_of_erased_row", {{"height", order.height},
-                                       {"key", sql.text(order.key.to_text())},
-                                       {"operations", sql.text_list(operations)}});
+  if (declared == nullptr) return {};
+  std::optional<bool> is_newest_erased;
+  std::set<std::uint64_t> heights;
+  TALLYMESH_CHECK(each_change(chain.node, *declared, order.key, order.height,
+                              [&](const api::row_change& change) {
+                                const bool is_erased = change.erased.value_or(false);
+                                is_newest_erased = is_newest_erased.value_or(is_erased);
+                                if (is_erased) heights.insert(change.height);
+                                if (is_erased && change.author == chain.self.account)
+                                  order.operations.insert(change.operation);
+                                return true;
+                              }));
+  if (!order.is_earlier_key || is_newest_erased.value_or(true) || heights.empty()) return {};
+  TALLYMESH_TRY(const auto state, local.state());
+  TALLYMESH_TRY(
+      const bool is_held,
+      local.exists("has_unmoved_row", {{"key", local.sql().text(order.key.to_text())}}));
+  if (is_held
+      || (planned.receiver_of(order.key.table) != nullptr
+          && state.local_height < *heights.rbegin()))
+    return {};
+  order.has_other_row = true;
+  order.first = *heights.begin();
+  order.last = *heights.rbegin();
+  return {};
 }
 
 /// R1.4: a row that one of these entries has moved stays, whatever delete waits for its key.
@@ -163,32 +174,37 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
         if (!order.text("row_key").empty())
           orders.push_back({{order.text("table"), order.text("row_key")},
                             height,
-                            order.text("id"),
+                            {order.text("id")},
                             member(order.fields, "created_height") != nullptr});
         return true;
       }));
   if (through == 0) return {};
   for (auto& order : orders) {
-    TALLYMESH_TRY(const auto* declared,
-                  order.has_other_row ? chain.table(order.key.table) : nullptr);
-    if (declared == nullptr) continue;
-    TALLYMESH_TRY(const auto last, last_change_of(chain.node, *declared, order.key));
-    order.has_other_row = last.state != chain_row::presence::erased;
+    TALLYMESH_CHECK(read_history(local, chain, planned, order));
   }
   TALLYMESH_CHECK(purge_while_paused(local, planned, orders));
   // These get their outcome later, so the erasures must be applied again then.
   TALLYMESH_TRY(const bool is_incomplete, local.exists("has_open_outcomes"));
   TALLYMESH_CHECK(local.execute("forget_trigger_values"));
   const auto purge = [&](const auto& part) -> result<void> {
-    std::vector<std::string> conditions;
-    for (const auto& order : part) {
-      TALLYMESH_TRY(conditions.emplace_back(), entries_of_erased(local, chain, order));
-    }
-    TALLYMESH_CHECK(
-        give_up_and_purge(local, planned, join(conditions, std::identity(), " or ")));
+    const auto is_entry = [&](const erasure& order) {
+      return sql.fill(order.has_other_row ? "is_of_earlier_row" : "is_of_erased_row",
+                      {{"key", sql.text(order.key.to_text())},
+                       {"height", order.height},
+                       {"last", order.last}});
+    };
+    TALLYMESH_CHECK(give_up_and_purge(local, planned, join(part, is_entry, " or ")));
+    std::set<std::string> operations;
+    for (const auto& order : part)
+      operations.insert(order.operations.begin(), order.operations.end());
+    TALLYMESH_CHECK(in_parts(operations, [&](const auto& ids) {
+      return give_up_and_purge(local, planned,
+                               sql.fill("is_call_among", {{"operations", sql.text_list(ids)}}));
+    }));
     const auto is_copy = [&](const erasure& order) {
-      return sql.fill("is_copy_of_erased_row",
-                      {{"key", sql.text(order.key.to_text())}, {"height", order.height}});
+      return sql.fill("is_copy_of_erased_row", {{"key", sql.text(order.key.to_text())},
+                                                {"first", order.first},
+                                                {"last", order.last}});
     };
     return local.execute("delete_copies", {{"condition", join(part, is_copy, " or ")}});
   };
@@ -227,11 +243,12 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
     TALLYMESH_TRY(const auto lost,
                   newest_own_change(chain, table.chain, known_height, is_lost));
     if (lost.empty() || lost == state.table(table.local).verified.restore_seen) continue;
-    TALLYMESH_CHECK(local.transaction([&]() -> result<void> {
+    const auto note = [&]() -> result<void> {
       TALLYMESH_CHECK(local.execute("doubt_entries"));
       return local.change_table(table.local,
                                 table_events::restore_noticed{lost, binding.receives});
-    }));
+    };
+    TALLYMESH_CHECK(local.transaction(note));
   }
   return {};
 }

@@ -4,7 +4,7 @@
 status in ('paused', 'referenced')
 
 -- name: inbox_columns
-number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left
+number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left, was_deleted
 
 -- name: has_inbox_rows
 select 1 from {tally_inbox} limit 1
@@ -18,6 +18,10 @@ select {inbox_columns} from {tally_inbox} where row_key in {keys}
 -- name: inbox_rows_of_tables
 select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 
+-- name: has_unmoved_row
+-- The local row with this key is still the one that the chain has moved or erased.
+select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erased = 1 or action = 'erase') limit 1
+
 -- name: inbox_moves
 -- With a range, the index serves it.
 select row_key, origin_key from {tally_inbox} where origin_key > ''
@@ -25,10 +29,11 @@ select row_key, origin_key from {tally_inbox} where origin_key > ''
 -- name: incomplete_rows
 select {inbox_columns} from {tally_inbox} where status = 'incomplete' and row_key in {keys}
 
--- name: keys_of_large_transaction
--- Also the rows that wait only because of these.
-select row_key from {tally_inbox} where transaction_id in (
-  select transaction_id from {tally_inbox} where status = 'incomplete' and awaited like {pattern})
+-- name: incomplete_transactions
+select distinct transaction_id, awaited from {tally_inbox} where status = 'incomplete'
+
+-- name: inbox_keys_of_transactions
+select row_key from {tally_inbox} where transaction_id in {transactions}
 
 -- name: inbox_keys
 select row_key from {tally_inbox}
@@ -37,7 +42,9 @@ select row_key from {tally_inbox}
 select row_key from {tally_inbox} where status = {status}
 
 -- name: all_inbox_transactions
-select row_key, transaction_id, action from {tally_inbox} where status <> 'incomplete' order by transaction_id, number
+select row_key, transaction_id, action from {tally_inbox}
+where action = 'erase' or coalesce(transaction_id, '') not in (select transaction_id from {tally_inbox} where status = 'incomplete')
+order by transaction_id, number
 
 -- name: waiting_inbox_transactions
 select row_key, transaction_id, action from {tally_inbox}
@@ -99,7 +106,8 @@ order by number desc limit {count}
 select count(*) from {tally_undo}
 
 -- name: is_copy_of_erased_row
-row_key = {key} and {is_before_erasure}
+-- A row that the chain had already moved has the height 0.
+row_key = {key} and (coalesce(height, 0) = 0 or height between {first} and {last})
 
 -- name: delete_copy
 delete from {tally_undo} where number = {number}

@@ -218,11 +218,14 @@ select 1 from {tally_outbox} where operation_id = {operation} and ({is_unsent} o
 coalesce(height, 0) <= {height}
 
 -- name: is_of_erased_row
-{is_before_erasure} and (row_key = {key} or old_key = {key} or action = 'call' and operation_id in {operations})
+{is_before_erasure} and (row_key = {key} or old_key = {key})
 
--- name: is_finished_with_key
--- An earlier key of an erased row, which another row has had since. What is unfinished can be of that one.
-{is_before_erasure} and status in ('done', 'discarded') and (row_key = {key} or old_key = {key})
+-- name: is_call_among
+action = 'call' and operation_id in {operations}
+
+-- name: is_of_earlier_row
+-- An earlier key of an erased row, which another row has had since. What has got stuck later is of that one.
+{is_of_erased_row} and (status in ('done', 'discarded') or height between 1 and {last})
 
 -- name: is_stuck_among
 {is_stuck} and ({condition})
