@@ -64,10 +64,10 @@ command::command(std::string name, std::string description, std::string version)
   state_->app->set_help_flag("-h,--help", "Print this help");
   state_->app->require_subcommand(0, 1);
   state_->app->get_formatter()->label("SUBCOMMAND", "COMMAND");
-  state_->app->footer("`" + name
-                      + " COMMAND --help` shows details and examples.\n"
-                        "Exit codes: 0 success; 1 differs, refused or not found; 2 failed; 64 "
-                        "invalid command line.");
+  state_->app->description(description + " `" + name
+                           + " COMMAND --help` shows details and examples.");
+  state_->app->footer("Exit codes: 0 success; 1 differs, refused or not found; 2 failed; 64 "
+                      "invalid command line.");
 }
 
 command::~command() = default;

@@ -269,7 +269,9 @@ class Application:
         for table in self.tables:
             shared = [exact(column, sql_type) for column, sql_type in table.types.items() if column != 'secret']
             key = joined(table.key) if table.key else "coalesce(id, 0)"
-            local = 'secret' if 'secret' in table.types else 'null' if table.is_shared else 'line'
+            # PostgreSQL visits rows in the order of its plan and its pages, which any reader can change by pruning them.
+            line = f'(select max(line) from {table.name})' if self.dialect == 'postgresql' else 'line'
+            local = 'secret' if 'secret' in table.types else 'null' if table.is_shared else line
             sql.append(f"select '{table.name if table.is_shared else 'local'}', {key}, {joined(shared)}, {local} "
                        f'from {table.name} order by 2, 3, 4')
         return sql

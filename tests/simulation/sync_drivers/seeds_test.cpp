@@ -368,8 +368,13 @@ private:
 
 } // namespace
 
+struct sqlite_with_uris {
+  sqlite_with_uris() { sqlite3_config(SQLITE_CONFIG_URI, 1); }
+};
+BOOST_TEST_GLOBAL_FIXTURE(sqlite_with_uris);
+
 BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
-  BOOST_TEST_REQUIRE(sqlite3_config(SQLITE_CONFIG_URI, 1) == SQLITE_OK);
+
   const auto* chosen = std::getenv("TALLYMESH_SYNC_SEED");
   const auto seeds = chosen ? 1 : long_test_size(400);
   const auto first = chosen ? std::stoull(chosen) : long_test_offset(400) + 1;
@@ -383,6 +388,11 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
   for (const auto* situation :
        {"doubts", "erases under earlier keys", "is restored", "waits for an end mark"})
     BOOST_TEST(reached[situation] > 0u, situation << " was never reached");
+}
+
+BOOST_AUTO_TEST_CASE(rows_of_a_mirror_that_have_waited_together_arrive_together) {
+  situations reached;
+  run(188, reached).play();
 }
 
 } // namespace tallymesh::sync_drivers

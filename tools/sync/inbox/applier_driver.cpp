@@ -91,13 +91,14 @@ value_map fitting_values(const contracts::table& declared, const json::value& ro
 
 /// The rows of mirrors after these changes. R2.7: an operation is left out if it is a part of a
 /// large transaction, or changes a row of one. Its rows are added to `waiting` instead.
-result<std::map<row_key, mirrored_row>> newest_mirrored(
-    const plan& planned, std::span<const std::pair<row_key, const chain_event*>> changes,
-    const ended_transactions& ended, std::map<row_key, std::set<std::string>>& waiting) {
+result<std::map<row_key, mirrored_row>>
+newest_mirrored(const plan& planned,
+                std::span<const std::pair<row_key, const chain_event*>> changes,
+                std::map<row_key, std::set<std::string>>& waiting) {
   std::map<row_key, mirrored_row> newest;
   for (auto first = changes.begin(), end = first; first != changes.end(); first = end) {
     auto awaited = awaited_by(*first->second);
-    std::erase_if(awaited, [&](const auto& name) { return ended.names.contains(name); });
+
     for (; end != changes.end() && end->second->operation == first->second->operation; ++end)
       if (const auto held = waiting.find(end->first);
           held != waiting.end() && !first->second->independent)
@@ -569,8 +570,7 @@ applier_driver::local_changes(std::span<const chain_event> events) {
 
 /// R2.7: those of these rows that have waited, with what they still wait for.
 result<applier_driver::awaited_rows>
-applier_driver::incomplete_among(const std::set<row_key>& keys,
-                                 const ended_transactions& ended) {
+applier_driver::incomplete_among(const std::set<row_key>& keys) {
   awaited_rows found;
   if (keys.empty()) return found;
   TALLYMESH_TRY(const bool has_any,
@@ -580,10 +580,8 @@ applier_driver::incomplete_among(const std::set<row_key>& keys,
   TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
                   local_.select("incomplete_rows", {{"keys", local_.sql().key_list(part)}}));
-    for (const auto& row : rows) {
-      auto& awaited = found[row_key::from_text(row["row_key"])] = words_in(row["awaited"]);
-      std::erase_if(awaited, [&](const auto& name) { return ended.names.contains(name); });
-    }
+    for (const auto& row : rows)
+      found[row_key::from_text(row["row_key"])] = words_in(row["awaited"]);
     return {};
   }));
   return found;
@@ -609,8 +607,10 @@ result<void> applier_driver::write_mirrors(std::span<const chain_event> events,
   for (const auto& key : ended.keys)
     if (is_mirror(key.table) && key_values(*plan_.receiver_of(key.table)->declared, key))
       keys.insert(key);
-  TALLYMESH_TRY(auto waiting, incomplete_among(keys, ended));
-  TALLYMESH_TRY(auto newest, newest_mirrored(plan_, changes, ended, waiting));
+  TALLYMESH_TRY(auto waiting, incomplete_among(keys));
+  TALLYMESH_TRY(auto newest, newest_mirrored(plan_, changes, waiting));
+  for (const auto& key : ended.release(waiting))
+    newest.erase(key);
   for (auto& [key, awaited] : waiting)
     if (reused.contains(key)) { // R4.2: the mirror can still have the erased row
       awaited.clear();
@@ -680,6 +680,10 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
   if (!has_work) return written;
   TALLYMESH_TRY(const auto rows, only_waiting ? local_.select("waiting_inbox_transactions")
                                               : local_.select("all_inbox_transactions"));
+  TALLYMESH_TRY(const auto unended, local_.select("incomplete_transactions"));
+  std::set<std::string> incomplete;
+  for (const auto& row : unended)
+    if (!only_waiting) incomplete.insert(row["transaction_id"]);
   const auto continues_transaction = [](auto row) {
     const auto& transaction = (*row)["transaction_id"];
     return !transaction.empty() && transaction == (*(row - 1))["transaction_id"];
@@ -689,9 +693,12 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
     for (; row != rows.end() && (keys.size() < max_inbox_batch || continues_transaction(row));
          ++row) {
       const auto key = row_key::from_text((*row)["row_key"]);
+      if ((*row)["action"] == name_of(change_action::erase))
+        erased.insert(key);
+      else if (incomplete.contains((*row)["transaction_id"]))
+        continue; // R2.7
       if (const auto* binding = plan_.receiver_of(key.table))
         (is_local(binding) ? keys : mirrored).insert(key);
-      if ((*row)["action"] == name_of(change_action::erase)) erased.insert(key);
     }
     TALLYMESH_CHECK(refresh_mirrored(mirrored));
     // The applier would only fetch and lock these in vain.
@@ -734,6 +741,7 @@ result<void> applier_driver::refresh_mirrored(const std::set<row_key>& keys) {
       if (!key_values(*binding.declared, key)) continue;
       TALLYMESH_TRY(fetched[&binding].emplace_back(),
                     fetch_mirrored(binding, key, mirror_height_));
+      TALLYMESH_CHECK(keep_alive());
     }
     const auto write_rows = [&]() -> result<void> {
       TALLYMESH_CHECK(

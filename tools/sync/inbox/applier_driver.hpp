@@ -65,8 +65,7 @@ private:
   result<void> write_mirrors(std::span<const chain_event> events,
                              const ended_transactions& ended, std::uint64_t at);
   using awaited_rows = std::map<row_key, std::set<std::string>>;
-  result<awaited_rows> incomplete_among(const std::set<row_key>& keys,
-                                        const ended_transactions& ended);
+  result<awaited_rows> incomplete_among(const std::set<row_key>& keys);
   result<mirrored_row> fetch_mirrored(const table_binding& binding, const row_key& key,
                                       std::uint64_t at);
   result<void> suspect_keyless(std::span<const chain_event> events);

@@ -35,6 +35,27 @@ result<ended_transactions> ended_by(local_database& local,
   return ended;
 }
 
+std::vector<row_key>
+ended_transactions::release(std::map<row_key, std::set<std::string>>& waiting) const {
+  std::set<std::string> concerned;
+  for (const auto& [key, awaited] : waiting)
+    for (const auto& name : awaited)
+      if (names.contains(name)) concerned.insert(name);
+  std::vector<row_key> freed;
+  for (const auto& name : concerned) {
+    std::set<std::string> rest;
+    for (const auto& [key, awaited] : waiting)
+      if (awaited.contains(name)) rest.insert(awaited.begin(), awaited.end());
+    rest.erase(name);
+    for (auto& [key, awaited] : waiting) {
+      if (!awaited.contains(name)) continue;
+      awaited = rest;
+      if (rest.empty()) freed.push_back(key);
+    }
+  }
+  return freed;
+}
+
 std::optional<row_key> key_of(const table_binding& binding, const json::value& key) {
   const auto values = typed_key(*binding.declared, key);
   auto encoded = values ? row_key_of(*binding.declared, *values) : values.error();

@@ -16,6 +16,10 @@ std::set<std::string> awaited_by(const chain_event& event);
 struct ended_transactions {
   std::set<std::string> names;
   std::set<row_key> keys; ///< the rows of the inbox that have waited for them
+
+  /// Takes the names out of what these rows of mirrors wait for. Rows that have waited together
+  /// go on waiting for all that one of them waits for. Returns those that are free now.
+  std::vector<row_key> release(std::map<row_key, std::set<std::string>>& waiting) const;
 };
 result<ended_transactions> ended_by(local_database& local, std::span<const chain_event> events);
 

@@ -30,7 +30,7 @@ result<void> end_marks::name_counted_entries(const entry& part) {
 }
 
 result<void> end_marks::add_for(const entry& part) {
-  if (!part.is_split) return {};
+  if (!part.is_split || part.decision == decision::discard) return {};
   TALLYMESH_CHECK(load());
   if (waiting_->contains(part.transaction)) return {};
   const auto& sql = local_.sql();

@@ -42,9 +42,7 @@ select row_key from {tally_inbox}
 select row_key from {tally_inbox} where status = {status}
 
 -- name: all_inbox_transactions
-select row_key, transaction_id, action from {tally_inbox}
-where action = 'erase' or coalesce(transaction_id, '') not in (select transaction_id from {tally_inbox} where status = 'incomplete')
-order by transaction_id, number
+select row_key, transaction_id, action from {tally_inbox} where status <> 'incomplete' order by transaction_id, number
 
 -- name: waiting_inbox_transactions
 select row_key, transaction_id, action from {tally_inbox}

@@ -242,11 +242,19 @@ private:
     const handle<MYSQL_STMT, mysql_stmt_close> prepared(mysql_stmt_init(link_.get()));
     if (!prepared) return failure();
     const auto count = static_cast<unsigned>(parameters.size());
-    // With MariaDB, this takes one round trip.
-    if (mysql_stmt_attr_set(prepared.get(), STMT_ATTR_PREBIND_PARAMS, &count) != 0
-        || mysql_stmt_bind_param(prepared.get(), parameters.data()) != 0
-        || mariadb_stmt_execute_direct(prepared.get(), sql.data(), sql.size()) != 0)
-      return failure(prepared.get());
+    // The direct way saves a round trip. But the server describes each parameter while we still
+    // write, so with many of them both sides would block.
+    constexpr unsigned max_direct_parameters = 100;
+    const bool has_failed =
+        count <= max_direct_parameters
+            ? mysql_stmt_attr_set(prepared.get(), STMT_ATTR_PREBIND_PARAMS, &count) != 0
+                  || mysql_stmt_bind_param(prepared.get(), parameters.data()) != 0
+                  || mariadb_stmt_execute_direct(prepared.get(), sql.data(), sql.size()) != 0
+            : mysql_stmt_prepare(prepared.get(), sql.data(), sql.size()) != 0
+                  || mysql_stmt_bind_param(prepared.get(), parameters.data()) != 0
+                  || mysql_stmt_execute(prepared.get()) != 0;
+    if (has_failed) return failure(prepared.get());
+
     if (mysql_stmt_field_count(prepared.get()) == 0)
       return mysql_stmt_affected_rows(prepared.get());
     return read_rows(prepared.get(), visit);
