@@ -199,3 +199,14 @@ a_text_in_a_boolean_column_is_refused() {
   once 1
   chain_gives 'select id from trade.kinds' a
 }
+
+# A key of text is a parameter, so the row is read by a prepared statement.
+scenario a_long_row_with_a_key_of_text_is_updated
+a_long_row_with_a_key_of_text_is_updated() {
+  db "create table kinds (id varchar(8) primary key, body text); insert into kinds values ('a', '$(printf 'x%.0s' {1..240})')"
+  init 0 --both-ways kinds=trade.kinds
+  once
+  put kinds '{"id":"a","body":"short"}'
+  once
+  db_gives 'select body from kinds' short
+}

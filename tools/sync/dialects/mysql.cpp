@@ -342,6 +342,7 @@ public:
         ("with any trigger, the server reports 0 to the client as the id that an UPDATE has "
          "set by LAST_INSERT_ID(n); SELECT LAST_INSERT_ID() stays right"),
         "with any trigger, a REPLACE that changes nothing counts 2 affected rows instead of 1",
+        "with any trigger, the warnings of an UPDATE can name other numbers of rows",
         "writes fail while their session has SET insert_id",
         ("like any ALTER TABLE, creating the triggers can end a transaction with a deadlock. "
          "Writers then wait while the present rows are copied"),

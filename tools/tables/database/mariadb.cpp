@@ -291,11 +291,15 @@ private:
         const auto size = columns[i].length_value;
         if (size > buffers[i].size()) {
           buffers[i].resize(size);
-          if (!bind_buffers() || mysql_stmt_fetch_column(statement, &columns[i], i, 0) != 0)
+          columns[i].buffer = buffers[i].data();
+          columns[i].buffer_length = size;
+          if (mysql_stmt_fetch_column(statement, &columns[i], i, 0) != 0)
             return failure(statement);
         }
         values[i].emplace(buffers[i].data(), size);
       }
+      // Not earlier, because the library then forgets where the values of this row are.
+      if (!bind_buffers()) return failure(statement);
       if (visit) visit({names, values});
     }
     return 0;
