@@ -395,4 +395,9 @@ BOOST_AUTO_TEST_CASE(rows_of_a_mirror_that_have_waited_together_arrive_together)
   run(188, reached).play();
 }
 
+BOOST_AUTO_TEST_CASE(a_row_that_returns_to_its_key_is_not_taken_for_an_erased_one) {
+  situations reached;
+  run(165, reached).play();
+}
+
 } // namespace tallymesh::sync_drivers

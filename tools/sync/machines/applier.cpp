@@ -184,8 +184,12 @@ void applier::follow_move(task& row, const row_change& later) {
   } else if (later.ends_rekey) {
     change.origin = std::exchange(batch_.moving[change.key], {});
     change.has_left = change.origin != change.key; // also if it was deleted
-    if (!change.has_left) change.origin = {};
-    if (!change.has_left) change.was_deleted = false; // that was a row in between
+    if (change.has_left) return;
+    // The local row is back. What was deleted or erased here was a row in between.
+    change.origin = {};
+    change.was_deleted = change.was_erased = false;
+    if (change.action == change_action::erase) change.action = change_action::remove;
+
   } else if (later.is_delete() && later.number == 0) {
     change.was_deleted = true;
 
