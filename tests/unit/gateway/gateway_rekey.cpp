@@ -38,9 +38,10 @@ std::string rekey(const std::string& id, const std::string& new_id) {
 std::string erase(const std::string& id) {
   return step("erase", "people", R"("key":[")" + id + R"("],"reason":"asked")");
 }
-std::string move_site(const std::string& from, const std::string& to) {
+std::string rekey_to_site(const std::string& old_site, const std::string& new_site) {
   return step("rekey", "sited",
-              R"("key":[")" + from + R"(","1"],"row":{"id":"1","site":")" + to + "\"}");
+              R"("key":[")" + old_site + R"(","1"],"row":{"id":"1","site":")" + new_site
+                  + "\"}");
 }
 std::string together(const std::string& first, const std::string& second) {
   return R"({"steps":[)" + first + "," + second + "]}";
@@ -152,15 +153,15 @@ BOOST_AUTO_TEST_CASE(events_connect_the_two_keys) {
 
 BOOST_AUTO_TEST_CASE(it_needs_the_rights_to_both_keys) {
   apply({step("store", "sited", R"("row":{"site":"h","id":"1","name":"a"})")});
-  BOOST_TEST(run(move_site("h", "c"), reader_token) == "forbidden");
-  apply({move_site("h", "c")});
-  BOOST_TEST(run(move_site("c", "h"), reader_token) == "forbidden");
+  BOOST_TEST(run(rekey_to_site("h", "c"), reader_token) == "forbidden");
+  apply({rekey_to_site("h", "c")});
+  BOOST_TEST(run(rekey_to_site("c", "h"), reader_token) == "forbidden");
 }
 
 BOOST_AUTO_TEST_CASE(a_reader_sees_nothing_under_a_key_that_it_may_not_read) {
   apply({step("store", "sited", R"("row":{"site":"c","id":"1","name":"SECRET"})"),
          step("store", "sited", R"("row":{"site":"c","id":"1","name":"a"})"),
-         move_site("c", "h")});
+         rekey_to_site("c", "h")});
   BOOST_TEST(history("h,1", "", "crm.sited") == "+cSECRET +ca -c +ha");
   BOOST_TEST(history("h,1", "", "crm.sited", reader_token) == "+ha");
   BOOST_TEST(has(events(reader_token), R"(["h","1"])"));

@@ -831,8 +831,8 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
                                                 {{"status", constant(inbox_status::paused)}}));
   bool has_moves = false;
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
-    const sql_arguments keys{{"keys", local_.sql().key_list(part)}};
-    TALLYMESH_TRY(const auto rows, local_.select("inbox_rows_of_keys", keys));
+    TALLYMESH_TRY(const auto rows,
+                  local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
     for (const auto& row : rows) {
       const auto& change = found.changes.emplace_back(inbox_change_in(row));
       has_moves = has_moves || change.has_left || !change.origin.empty();
