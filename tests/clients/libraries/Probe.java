@@ -29,9 +29,10 @@ public final class Probe {
   }
 
   private static Operation step(String contract, String action, Map<String, Object> arguments) {
-    if (!action.equals("store") && !action.equals("delete")) return Operation.call(contract, action, arguments);
+    if (!Arrays.asList("store", "delete", "rekey").contains(action)) return Operation.call(contract, action, arguments);
     String table = contract + "." + arguments.get("table");
-    Operation made = arguments.containsKey("row") ? Operation.store(table, Json.map(arguments.get("row")))
+    Operation made = action.equals("rekey") ? Operation.rekey(table, Json.list(arguments, "key"), Json.map(arguments.get("row")))
+        : arguments.containsKey("row") ? Operation.store(table, Json.map(arguments.get("row")))
         : arguments.containsKey("key") ? Operation.delete(table, Json.list(arguments, "key").toArray())
         : arguments.containsKey("keys") ? Operation.deleteRows(table, Json.list(arguments, "keys"))
         : Operation.storeRows(table, Json.list(arguments, "rows").stream().map(values -> {

@@ -20,7 +20,7 @@ def operation(given):
     if "steps" in given:
         return Operation.transaction(map(operation, given["steps"]), id=given.get("id"))
     arguments, options = dict(given["arguments"]), {"id": given.get("id")}
-    if given["action"] not in ("store", "delete"):
+    if given["action"] not in ("store", "delete", "rekey"):
         return Operation.call(given["contract"], given["action"], arguments, **options)
     table = given["contract"] + "." + arguments.pop("table")
     if "rows" in arguments:

@@ -234,6 +234,8 @@ void add_rows(priced_mesh& mesh, examples& all) {
     add(all, "shop.store",
         {{"table", "items"}, {"row", make_row({{"id", n(1)}, {"note", note}})}});
   add(all, "shop.delete", {{"table", "items"}, {"key", key}});
+  add(all, "shop.rekey",
+      {{"table", "items"}, {"key", key}, {"row", make_row({{"id", n(999)}})}});
   add(all, "shop.erase", {{"table", "items"}, {"key", key}, {"reason", "?"}});
   add(all, "shop.distribute",
       {{"table", "items"},
@@ -242,6 +244,7 @@ void add_rows(priced_mesh& mesh, examples& all) {
   add(all, "distribution.confirm", {{"first", n(1)}, {"last", n(999)}, {"state", "applied"}},
       "node");
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
+  add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "erasure.attest",
       {{"id", erased}, {"node", me}, {"number", n(0)}, {"signature", bytes(64, 1)}}, "node");
   add(all, "erasure.finish", {{"id", erased}, {"node", me}, {"number", n(0)}}, "node");
