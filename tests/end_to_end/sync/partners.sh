@@ -187,6 +187,8 @@ a_person_can_apply_a_transaction_that_never_ends() {
   at_partner db_gives 'select id from mirrored' other
   at_partner on 0 status
   out_has --incomplete
+  at_partner db "update tally_inbox set created_at = '2001-01-01'"
+  at_partner on 1 status
   at_partner on 0 retry --incomplete
   at_partner once
   at_partner db_gives 'select count(*) from mirrored' "$(count_of orders)"

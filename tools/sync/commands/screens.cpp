@@ -250,7 +250,9 @@ void print_status(const settings& file, const status& now, const process_view& p
                     {"discard", " --deletes --from chain", "keep them here"}});
   if (now.count(inbox_status::incomplete) > 0)
     print_commands(file,
-                   "the writer of a large transaction has not ended it yet; if it never will:",
+                   "a large transaction has lacked its end for "
+                       + duration_text(std::chrono::milliseconds(now.oldest_incomplete_ms))
+                       + "; if its writer will never send it:",
                    {{"retry", " --incomplete", "apply the rows that have come"}});
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");

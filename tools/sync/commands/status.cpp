@@ -62,6 +62,9 @@ static result<void> read_inbox(local_database& local, status& now) {
   for (const auto& row : counts)
     if (const auto state = enum_named<inbox_status>(row["status"]))
       now.inbox[*state] = row.number("row_count");
+  if (now.count(inbox_status::incomplete) > 0) {
+    TALLYMESH_TRY(now.oldest_incomplete_ms, local.number("age_of_oldest_incomplete_row"));
+  }
   for (const auto state : {inbox_status::rejected, inbox_status::referenced}) {
     TALLYMESH_TRY(const auto rows,
                   local.select("first_inbox_problems", {{"status", constant(state)}}));
@@ -113,7 +116,7 @@ api::sync_report report_of(const status& now, process_state state, std::string_v
        .oldest_pending_ms = now.oldest_pending_ms,
        .refused = now.count(entry_status::refused),
        .conflicts = now.count(entry_status::conflict),
-       .rejected = now.count(inbox_status::rejected),
+       .rejected = now.count(inbox_status::rejected) + now.overdue_rows(),
        .unverified = std::max(now.unverified.size(), now.schema_changes.size())},
       name_of(state),
       valid_utf8(problem.substr(0, 1000))};

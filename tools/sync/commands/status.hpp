@@ -42,7 +42,8 @@ struct status {
   std::optional<std::uint64_t> height; ///< none if no table receives
   std::map<entry_status, std::uint64_t> outbox;
   std::map<inbox_status, std::uint64_t> inbox;
-  std::uint64_t oldest_pending_ms = 0, split = 0, superseded = 0, copies = 0;
+  std::uint64_t oldest_pending_ms = 0, oldest_incomplete_ms = 0, split = 0, superseded = 0,
+                copies = 0;
   std::vector<stuck_entry> stuck;                    ///< the first ones
   std::vector<stuck_row> stuck_rows;                 ///< the first ones
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
@@ -62,6 +63,11 @@ struct status {
     return count(entry_status::paused) + count(inbox_status::paused)
            + count(inbox_status::referenced);
   }
+  /// R2.7: they have waited so long for an end mark that their writer may never send it.
+  std::uint64_t overdue_rows() const {
+    constexpr std::uint64_t patience_ms = 15 * 60'000;
+    return oldest_incomplete_ms > patience_ms ? count(inbox_status::incomplete) : 0;
+  }
   /// Changes wait for a person.
   bool is_stuck() const {
     return count(entry_status::refused) + count(entry_status::conflict)
@@ -69,7 +75,7 @@ struct status {
            > 0;
   }
   bool needs_person() const {
-    return is_stuck() || !unverified.empty() || !schema_changes.empty();
+    return is_stuck() || overdue_rows() > 0 || !unverified.empty() || !schema_changes.empty();
   }
 };
 

@@ -680,10 +680,12 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
   if (!has_work) return written;
   TALLYMESH_TRY(const auto rows, only_waiting ? local_.select("waiting_inbox_transactions")
                                               : local_.select("all_inbox_transactions"));
-  TALLYMESH_TRY(const auto unended, local_.select("incomplete_transactions"));
   std::set<std::string> incomplete;
-  for (const auto& row : unended)
-    if (!only_waiting) incomplete.insert(row["transaction_id"]);
+  if (!only_waiting) {
+    TALLYMESH_TRY(const auto unended, local_.select("incomplete_transactions"));
+    for (const auto& row : unended)
+      incomplete.insert(row["transaction_id"]);
+  }
   const auto continues_transaction = [](auto row) {
     const auto& transaction = (*row)["transaction_id"];
     return !transaction.empty() && transaction == (*(row - 1))["transaction_id"];

@@ -89,6 +89,9 @@ select count(*) from {tally_inbox} where action = 'delete'
 -- name: count_inbox_rows
 select status, count(distinct row_key) as row_count from {tally_inbox} group by status
 
+-- name: age_of_oldest_incomplete_row
+select {age_ms} from {tally_inbox} where status = 'incomplete' order by number limit 1
+
 -- name: first_inbox_problems
 select row_key, problem from {tally_inbox} where status = {status} order by number limit 20
 
