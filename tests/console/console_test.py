@@ -516,6 +516,13 @@ class Screens(unittest.TestCase):
         browser.find(".line", "clerk@hq").click()
         browser.find("dd", "clerk")
 
+    def test_a_row_keeps_its_history_when_its_key_changes(self):
+        mesh.store("items", {"id": "K-old", "count": 41}, {"id": "K-old", "count": 42})
+        mesh.call("shop.rekey", {"table": "items", "key": ["K-old"], "row": {"id": "K-new"}})
+        browser.go("record/shop.items/K-new")
+        browser.find("article:first-of-type", "Key changed")
+        browser.find("article", "41 → 42")
+
     def test_a_long_history_has_pages_of_100(self):
         mesh.store("items", *({"id": "H", "count": i} for i in range(1, 10_001)))
         report(f"the first 100 of 10,000 changes: {browser.go('record/shop.items/H'):.0f} ms")
