@@ -151,6 +151,13 @@ groups:
         annotations:
           summary: "The synchronisation {{ $labels.name }} at {{ $labels.instance }} does not keep up"
           description: Run `tally sync status` with its file.
+      - alert: TallymeshSyncRetainsLog
+        expr: tallymesh_sync_retained_log_bytes > 4 * 2^30
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The database of the synchronisation {{ $labels.name }} keeps {{ $value | humanize1024 }}B of its log"
+          description: Its disk can fill. Run `tally sync status` with its file; `tally sync remove` drops the slot.
       - alert: TallymeshSyncNeedsPerson
         expr: tallymesh_sync_refused + tallymesh_sync_conflicts + tallymesh_sync_rejected > 0
         labels: { severity: warning }

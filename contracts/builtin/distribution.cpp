@@ -312,11 +312,44 @@ static result<void, refusal> end_transaction(transaction& tx, const value_map& a
                           {"operation", to_bytes(facts.operation.raw)}}));
 }
 
+static result<void, refusal> move_position(transaction& tx, const value_map& arguments) {
+  constexpr std::string_view table = "distribution.positions";
+  const auto& facts = tx.facts();
+  if (!facts.caller.empty()) return refuse(outcome::forbidden, "move_position");
+  const value node = std::string(facts.author.node),
+              account = std::string(facts.author.account);
+  const auto& stream = *find(arguments, "stream");
+  TALLYMESH_TRY(const auto present, tx.get(table, {node, account, stream}));
+  const auto* from = find(arguments, "from");
+  if ((present ? *find(*present, "position") : value()) != (from ? *from : value()))
+    return refuse(outcome::conflict, "position");
+  return tx.put(table, make_row({{"node", node},
+                                 {"account", account},
+                                 {"stream", stream},
+                                 {"position", *find(arguments, "to")}}));
+}
+
+static result<void, refusal> report_writer(transaction& tx, value_map row) {
+  constexpr std::string_view table = "distribution.writers";
+  const auto& facts = tx.facts();
+  if (!facts.caller.empty()) return refuse(outcome::forbidden, "report_writer");
+  const value node = std::string(facts.author.node),
+              account = std::string(facts.author.account);
+  if (*find(row, "state") == value("removed"))
+    return tx.remove(table, {node, account, *find(row, "name")});
+  put(row, "node", node);
+  put(row, "account", account);
+  put(row, "time_ms", facts.time_ms);
+  return tx.put(table, row);
+}
+
 static result<void, refusal> perform(transaction& tx, std::string_view action,
                                      const value_map& arguments) {
   if (action == "confirm") return confirm(tx, arguments);
   if (action == "hand_over") return hand_over(tx, arguments);
   if (action == "end_transaction") return end_transaction(tx, arguments);
+  if (action == "move_position") return move_position(tx, arguments);
+  if (action == "report_writer") return report_writer(tx, arguments);
   return refuse(outcome::unknown_action, action);
 }
 

@@ -4,6 +4,8 @@
 local everyone = { "anyone" }
 local node = text{max=64, min=1}
 local number = int64{min=0}
+local stream, position = text{max=64, min=1}, text{max=4096, min=1}
+local contracts, writer_state = text{max=4096}, one_of{"running", "paused", "stopped", "removed"}
 
 return {
   contract = "distribution", version = 1,
@@ -39,8 +41,23 @@ return {
                  operation = bytes{max=16, min=16} }, -- so that each call is a change
       read = everyone,
     },
+    -- How far the chain has the changes of an account's source, such as the log of a database.
+    positions = {
+      key = { "node", "account", "stream" },
+      fields = { node = node, account = text{max=64}, stream = stream, position = position },
+      read = { node_in("node") },
+    },
+    -- What the processes of `tally sync` that write to contracts have last said about themselves.
+    writers = {
+      key = { "node", "account", "name" },
+      fields = { node = node, account = text{max=64}, name = stream, contracts = contracts, state = writer_state, time_ms = number },
+      read = everyone,
+    },
   },
   actions = {
+    report_writer = { may = everyone, params = { name = stream, contracts = contracts, state = writer_state } },
+    -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.
+    move_position = { may = everyone, params = { stream = stream, from = optional(position), to = position } },
     -- After all operations with this id in part_of have their outcome.
     end_transaction = { may = everyone, params = { id = bytes{max=16, min=16} } },
     -- By the node itself, for all that its inbox holds from first to last.

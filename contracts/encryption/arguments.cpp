@@ -139,13 +139,13 @@ const bytes* argument::ciphertext() const {
 }
 
 std::string argument::pointer() const {
+  const auto arguments = (step > 0 ? "/steps/" + std::to_string(step - 1) : "") + "/arguments/";
   if (set_column > 0)
-    return "/arguments/rows/" + std::to_string(set_row - 1) + "/"
+    return arguments + "rows/" + std::to_string(set_row - 1) + "/"
            + std::to_string(set_column - 1);
   if (set_row > 0)
-    return "/arguments/expect/" + std::to_string(set_row - 1) + "/" + std::string(name);
-  return (step > 0 ? "/steps/" + std::to_string(step - 1) : "") + "/arguments/"
-         + (member.empty() ? "" : std::string(member) + "/") + std::string(name);
+    return arguments + "expect/" + std::to_string(set_row - 1) + "/" + std::string(name);
+  return arguments + (member.empty() ? "" : std::string(member) + "/") + std::string(name);
 }
 
 std::vector<argument> find_arguments(const contract_finder& find_contract,
@@ -159,6 +159,7 @@ std::vector<argument> find_arguments(const contract_finder& find_contract,
   auto* steps = member_as<value_list>(arguments, "steps");
   for (auto& each : steps ? std::span(*steps) : std::span<value>()) {
     ++finder.step;
+    finder.set_row = 0;
     auto* parts = each.as<value_list>();
     if (auto* given = parts && parts->size() == 3 ? parts->back().as<value_map>() : nullptr)
       finder.add_step(find_contract((*parts)[0].to_text()), (*parts)[1].to_text(), *given);

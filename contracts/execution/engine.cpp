@@ -399,8 +399,8 @@ result<value, refusal> rekey_row(transaction& tx, const contract& contract, map_
 /// the same owners.
 class set_writer {
 public:
-  set_writer(transaction& tx, const table& table, const row_set& set)
-      : tx_(tx), table_(table), set_(set) {}
+  set_writer(transaction& tx, const table& table, row_set set)
+      : tx_(tx), table_(table), set_(std::move(set)) {}
 
   result<value, refusal> run() {
     TALLYMESH_CHECK(sort_fields());
@@ -423,6 +423,15 @@ public:
     }
     if (tx_.changes() == 0 && returned.is_null()) return refuse(outcome::no_change, "");
     return returned;
+  }
+
+  /// For an order. A source may delete a row that the chain has refused or retired.
+  result<void, refusal> write_next() {
+    if (next_ == 0) TALLYMESH_CHECK(sort_fields());
+    const auto done = write(next_++);
+    const bool was_absent =
+        !done && set_.fields.empty() && done.error().why == outcome::not_found;
+    return was_absent ? result<void, refusal>() : done;
   }
 
 private:
@@ -493,7 +502,8 @@ private:
 
   transaction& tx_;
   const table& table_;
-  const row_set& set_;
+  const row_set set_;
+  std::size_t next_ = 0;
   std::vector<given_field> row_;    ///< sorted by name
   std::vector<std::size_t> places_; ///< in `row_`, for each field of the set
   value_map owners_;                ///< of the last row that the author may store
@@ -542,8 +552,8 @@ result<value, refusal> engine::perform(transaction& tx, std::string_view contrac
   TALLYMESH_CHECK(tx.charge(decoding_gas(encoding, true)));
   if (contract_name != "mesh")
     tx.defer_constraints(); // an activation needs each answer at once
-  const auto set = row_set_of(action_name, arguments);
-  auto returned = set ? perform_set(tx, contract_name, *set)
+  auto set = row_set_of(action_name, arguments);
+  auto returned = set ? perform_set(tx, contract_name, std::move(*set))
                   : contract_name.empty() && action_name == transaction_action
                       ? perform_steps(tx, arguments)
                       : perform_step(tx, contract_name, action_name, arguments);
@@ -553,31 +563,79 @@ result<value, refusal> engine::perform(transaction& tx, std::string_view contrac
   return returned;
 }
 
-result<value, refusal> engine::perform_set(transaction& tx, std::string_view contract_name,
-                                           const row_set& set) {
+result<const table*, refusal> engine::table_of(transaction& tx, std::string_view contract_name,
+                                               const row_set& set) {
   TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
   const auto* table = entry->declared.find_table(set.table);
   if (table == nullptr) return refuse(outcome::unknown_table, set.table);
-  return set_writer(tx, *table, set).run();
+  return table;
+}
+
+result<value, refusal> engine::perform_set(transaction& tx, std::string_view contract_name,
+                                           row_set set) {
+  TALLYMESH_TRY(const auto* table, table_of(tx, contract_name, set));
+  return set_writer(tx, *table, std::move(set)).run();
+}
+
+/// `long_work_gas`: all steps share this budget.
+result<value, refusal> engine::perform_one_of_many(transaction& tx, const operation_step& step,
+                                                   std::uint64_t long_work_gas) {
+  TALLYMESH_CHECK(tx.charge(prices.operation));
+  // Its actions change the accounts and contracts under which the steps were admitted.
+  if (step.contract == "mesh") return refuse(outcome::forbidden, step.contract);
+  tx.limit_activation(long_work_gas - std::min(long_work_gas, tx.gas_used()));
+  return perform_step(tx, step.contract, step.action, step.arguments);
+}
+
+result<value, refusal> engine::perform_in_order(transaction& tx,
+                                                std::span<const operation_step> steps,
+                                                std::span<const ordered_row> order) {
+  const auto long_work_gas = tx.gas_of_activation();
+  std::vector<std::optional<set_writer>> writers(steps.size());
+  const auto perform_next = [&](std::size_t index) -> result<void, refusal> {
+    auto& writer = writers[index];
+    if (writer) return writer->write_next();
+    const auto& step = steps[index];
+    auto set = row_set_of(step.action, step.arguments);
+    if (!set) {
+      const auto done = perform_one_of_many(tx, step, long_work_gas);
+      return done || done.error().why == outcome::no_change ? result<void, refusal>()
+                                                            : done.error();
+    }
+    TALLYMESH_CHECK(tx.charge(prices.operation));
+    if (!set->is_atomic || set->is_independent)
+      return refuse(outcome::malformed_arguments, "atomic");
+    TALLYMESH_TRY(const auto* table, table_of(tx, step.contract, *set));
+    return writer.emplace(tx, *table, std::move(*set)).write_next();
+  };
+  bytes ends;
+  for (std::size_t i = 0; i < order.size(); ++i) {
+    const auto place = static_cast<std::uint16_t>(i + 1);
+    tx.defer_constraints(place);
+    if (const auto done = perform_next(order[i].step); !done)
+      return refusal{done.error().why, done.error().detail, place};
+    if (!order[i].ends_transaction) continue;
+    TALLYMESH_CHECK(tx.check_deferred());
+    if (tx.changes() > 0) mark_end(ends, tx.changes() - 1);
+  }
+  if (tx.changes() == 0) return refuse(outcome::no_change, "");
+  return value(value_map{{"ends", std::move(ends)}});
 }
 
 result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map& arguments) {
   const auto steps = transaction_steps(arguments);
   if (steps.empty()) return refuse(outcome::malformed_arguments, "steps");
+  if (order_size(arguments) > 0) {
+    const auto order = order_of(arguments, steps);
+    if (order.empty()) return refuse(outcome::malformed_arguments, "order");
+    return perform_in_order(tx, steps, order);
+  }
   const auto long_work_gas = tx.gas_of_activation();
-  const auto perform_next = [&](const operation_step& step) -> result<value, refusal> {
-    TALLYMESH_CHECK(tx.charge(prices.operation));
-    // Its actions change the accounts and contracts under which the steps were admitted.
-    if (step.contract == "mesh") return refuse(outcome::forbidden, step.contract);
-    // All steps share one budget for long work.
-    tx.limit_activation(long_work_gas - std::min(long_work_gas, tx.gas_used()));
-    return perform_step(tx, step.contract, step.action, step.arguments);
-  };
   std::size_t unchanged = 0;
   value_list returned; // empty until a step returns something
   for (std::size_t i = 0; i < steps.size(); ++i) {
     tx.defer_constraints(static_cast<std::uint16_t>(i + 1));
-    auto done = perform_next(steps[i]);
+    auto done = perform_one_of_many(tx, steps[i], long_work_gas);
     if (done && !done->is_null()) {
       returned.resize(steps.size());
       returned[i] = std::move(*done);

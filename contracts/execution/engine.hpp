@@ -41,8 +41,15 @@ public:
                                          std::uint64_t& gas_left) override;
 
 private:
+  result<const table*, refusal> table_of(transaction& tx, std::string_view contract_name,
+                                         const row_set& set);
   result<value, refusal> perform_set(transaction& tx, std::string_view contract_name,
-                                     const row_set& set);
+                                     row_set set);
+  result<value, refusal> perform_in_order(transaction& tx,
+                                          std::span<const operation_step> steps,
+                                          std::span<const ordered_row> order);
+  result<value, refusal> perform_one_of_many(transaction& tx, const operation_step& step,
+                                             std::uint64_t long_work_gas);
   result<value, refusal> perform_steps(transaction& tx, const encoded_map& arguments);
   result<value, refusal> perform_step(transaction& tx, std::string_view contract_name,
                                       std::string_view action_name,

@@ -346,6 +346,13 @@ public:
 
   // After read_arguments.
   value_map& arguments() { return typed_; }
+  /// 1 unless it is a set.
+  std::size_t rows() const {
+    return is_set() ? find(typed_, out_.action == "store" ? "rows" : "keys")
+                          ->as<value_list>()
+                          ->size()
+                    : 1;
+  }
   const contracts::contract& contract() const { return *contract_; }
 
   result<void> read_arguments() {
@@ -804,7 +811,8 @@ public:
       TALLYMESH_CHECK(read_member(member.key(), member.value()));
     }
     if (!steps_) TALLYMESH_CHECK(only_step_.check_complete());
-    if (part_of_ && !steps_) return make_error(errc::malformed, "\"part_of\" needs \"steps\"");
+    if ((part_of_ || order_) && !steps_)
+      return make_error(errc::malformed, "\"part_of\" and \"order\" need \"steps\"");
     out_.author = rules_.author.name;
     if (is_guest()) out_.home = rules_.author.home;
     TALLYMESH_CHECK(check_validity());
@@ -832,8 +840,8 @@ private:
     if (name == "id") return {};
     TALLYMESH_TRY(const bool is_of_step, only_step_.read_member(name, input));
     if (is_of_step) return {};
-    if (name == "steps") {
-      steps_ = &input;
+    if (name == "steps" || name == "order") {
+      (name == "steps" ? steps_ : order_) = &input;
       return {};
     }
     if (name == "part_of") {
@@ -863,7 +871,7 @@ private:
     return make_error(errc::malformed,
                       "an operation has no member " + in_quotes(name)
                           + "; its members are id, contract, action, arguments, steps, "
-                            "part_of, valid_until and signature");
+                            "order, part_of, valid_until and signature");
   }
 
   error wrong_time(outcome reason, const std::string& problem) const {
@@ -902,10 +910,17 @@ private:
     if (step.contract == "mesh")
       return make_refusal(outcome::forbidden,
                           "actions of the contract mesh cannot be part of a transaction");
-    if (reader.is_set())
+    if (reader.is_set() && !order_)
       return make_refusal(outcome::malformed_arguments,
-                          "a set of rows cannot be a step; give each row a step of its own");
+                          "a set of rows can be a step only with \"order\"; add that, or give "
+                          "each row a step of its own");
     TALLYMESH_CHECK(read_arguments(reader));
+    if (reader.is_set()
+        && (*find(reader.arguments(), "atomic") != value(true)
+            || *find(reader.arguments(), "independent") != value(false)))
+      return make_refusal(outcome::malformed_arguments,
+                          "a set that is a step must be atomic, and not independent");
+    step_rows_.push_back(reader.rows());
     steps.push_back(make_step(std::move(step.contract), std::move(step.action),
                               std::move(reader.arguments())));
     return {};
@@ -925,6 +940,29 @@ private:
     out_.action = transaction_action;
     put(only_step_.arguments(), "steps", std::move(steps));
     if (part_of_) put(only_step_.arguments(), "part_of", to_bytes(part_of_->raw));
+    return order_ ? read_order() : result<void>();
+  }
+
+  result<void> read_order() {
+    const auto malformed = make_error(
+        errc::malformed,
+        "\"order\" must be an array of transactions such as [[1, 2], [1]]. It names each step, "
+        "from 1, once for each of its rows, and has at most 1000 numbers");
+    std::vector<ordered_row> order;
+    if (!order_->is_array()) return malformed;
+    for (const auto& transaction : order_->get_array()) {
+      if (!transaction.is_array() || transaction.get_array().empty()) return malformed;
+      for (const auto& entry : transaction.get_array()) {
+        const auto step = integer_of(entry).value_or(0);
+        if (step < 1 || step > std::ssize(step_rows_) || step_rows_[step - 1]-- == 0
+            || order.size() == max_set_rows)
+          return malformed;
+        order.push_back({static_cast<std::uint16_t>(step - 1)});
+      }
+      order.back().ends_transaction = true;
+    }
+    if (std::ranges::max(step_rows_) > 0) return malformed;
+    put(only_step_.arguments(), "order", encode_order(order));
     return {};
   }
 
@@ -994,7 +1032,8 @@ private:
   std::size_t& encrypted_values_;
   bool given_validity_ = false, has_encrypted_fields_ = false;
   step_reader only_step_{rules_, out_};
-  const json::value* steps_ = nullptr;
+  const json::value *steps_ = nullptr, *order_ = nullptr;
+  std::vector<std::size_t> step_rows_; ///< that the order has still to name
   std::optional<operation_id> part_of_;
   const contracts::contract* signed_contract_ = nullptr; ///< one that needs a signature
 };
@@ -1009,7 +1048,7 @@ checked_operation check_members(const reading_rules& rules, const json::object& 
   auto& content = *checked.content;
   if (auto valid = draft(rules, checked).read(members); !valid)
     checked.content = std::move(valid).error();
-  else if ((can_be_too_large || is_row_set(content))
+  else if ((can_be_too_large || is_row_set(content) || rows_in(content) > 1)
            && encoded_size(content) > limits::max_operation_bytes)
     checked.content = oversized();
   else if (!checked.client_id)

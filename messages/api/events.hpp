@@ -21,14 +21,17 @@ struct change_event {
   /// The operation is a part of a larger transaction of its author. That has ended when the
   /// author's row of distribution.transaction_ends gets this id
   std::optional<std::string> part_of;
+  /// The operation has several transactions of its author, and this counts those that have
+  /// changed rows, from 1
+  std::optional<std::uint64_t> transaction;
   /// A rekey is a delete with new_key, and then a store with old_key, in one operation. Absent
   /// if the account may not read the row under that other key
   std::optional<key_values> old_key, new_key;
 };
 BOOST_DESCRIBE_STRUCT(change_event, (),
                       (table, key, action, before, after, erased, author, operation, time_ms,
-                       migration, before_form, after_form, independent, part_of, old_key,
-                       new_key))
+                       migration, before_form, after_form, independent, part_of, transaction,
+                       old_key, new_key))
 
 /// Remove your copies of this row.
 struct erase_event {

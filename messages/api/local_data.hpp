@@ -89,7 +89,8 @@ BOOST_DESCRIBE_STRUCT(sync_decision_request, (sync_choice), (account))
 struct sync_progress {
   std::uint64_t lag_blocks = 0, pending = 0, oldest_pending_ms = 0;
   std::uint64_t refused = 0, conflicts = 0, rejected = 0;
-  std::uint64_t unverified = 0; ///< Tables that may differ from the chain
+  std::uint64_t unverified = 0;                    ///< Tables that may differ from the chain
+  std::optional<std::uint64_t> retained_log_bytes; ///< What the database keeps for its slot
   /// Which database sends, so that a copy of it can notice the original. Empty if the process
   /// cannot reach it
   std::string instance;
@@ -98,7 +99,7 @@ struct sync_progress {
 };
 BOOST_DESCRIBE_STRUCT(sync_progress, (),
                       (lag_blocks, pending, oldest_pending_ms, refused, conflicts, rejected,
-                       unverified, instance, location, entries))
+                       unverified, retained_log_bytes, instance, location, entries))
 
 struct sync_report : sync_progress {
   struct outcome : sync_choice {

@@ -1,5 +1,7 @@
 #include "messages/protocol/operation.hpp"
 
+#include "messages/protocol/row_set.hpp"
+
 #include "messages/base/limits.hpp"
 #include "messages/encoding/encoding_archive.hpp"
 
@@ -40,8 +42,8 @@ bytes_view part_of(const encoded_map& arguments) {
 
 std::vector<operation_step> transaction_steps(const encoded_map& arguments) {
   const map_view given(arguments);
-  const auto list =
-      given.size() == (part_of(arguments).empty() ? 1 : 2) ? given.find("steps") : bytes_view();
+  const std::size_t others = !part_of(arguments).empty() + (order_size(arguments) > 0);
+  const auto list = given.size() == 1 + others ? given.find("steps") : bytes_view();
   if (!holds<value_list>(list) || length_of(list) > limits::max_transaction_steps) return {};
   std::vector<operation_step> steps;
   for (auto rest = content_of(list); !rest.empty();) {

@@ -102,7 +102,7 @@ struct operation {
 /// A transaction is an operation with this action and without a contract. Its argument
 /// "steps" is a list in which each step is a list of contract, action and arguments. It can
 /// also have "part_of", 16 bytes: its author has more operations that receivers should apply
-/// with it.
+/// with it. With "order", its steps can be sets; see row_set.hpp.
 inline constexpr std::string_view transaction_action = "transaction";
 
 inline bool is_transaction(const operation& operation) {

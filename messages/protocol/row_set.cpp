@@ -41,7 +41,67 @@ std::size_t set_size(std::string_view action, const encoded_map& arguments) {
 }
 
 std::size_t rows_in(const operation& operation) {
-  return std::max<std::size_t>(set_size(operation.action, operation.arguments), 1);
+  return std::max<std::size_t>(is_transaction(operation)
+                                   ? order_size(operation.arguments)
+                                   : set_size(operation.action, operation.arguments),
+                               1);
+}
+
+// An entry has 16 bits, of which the highest ends a transaction.
+constexpr std::uint16_t end_bit = 0x8000;
+
+bytes encode_order(std::span<const ordered_row> order) {
+  bytes encoded(2 * order.size());
+  for (std::size_t i = 0; i < order.size(); ++i)
+    write_little_endian<std::uint16_t>(
+        &encoded[2 * i], order[i].step | (order[i].ends_transaction ? end_bit : 0));
+  return encoded;
+}
+
+/// Its name sorts first, so the steps need not be searched for their end.
+static bytes_view encoded_order(const encoded_map& arguments) {
+  constexpr std::string_view name = "order";
+  const auto first = arguments.encoding().subspan(4);
+  if (first.empty() || read_little_endian<std::uint32_t>(first.data()) != name.size()
+      || as_text(first.subspan(4, name.size())) != name)
+    return {};
+  const auto content = first.subspan(4 + name.size());
+  if (!holds<bytes>(content) || length_of(content) % 2 != 0
+      || length_of(content) > 2 * max_set_rows)
+    return {};
+  return content_of(content).first(length_of(content));
+}
+
+std::size_t order_size(const encoded_map& arguments) {
+  return encoded_order(arguments).size() / 2;
+}
+
+std::vector<ordered_row> order_of(const encoded_map& arguments,
+                                  std::span<const operation_step> steps) {
+  std::vector<ordered_row> order;
+  auto rest = encoded_order(arguments);
+  if (rest.empty()) return order;
+  std::vector<std::size_t> rows(steps.size());
+  for (; !rest.empty(); rest = rest.subspan(2)) {
+    const auto entry = read_little_endian<std::uint16_t>(rest.data());
+    const auto& added = order.emplace_back(
+        ordered_row{static_cast<std::uint16_t>(entry & ~end_bit), (entry & end_bit) != 0});
+    if (added.step >= steps.size()) return {};
+    ++rows[added.step];
+  }
+  for (std::size_t i = 0; i < steps.size(); ++i)
+    if (rows[i] != std::max<std::size_t>(set_size(steps[i].action, steps[i].arguments), 1))
+      return {};
+  return order.back().ends_transaction ? order : std::vector<ordered_row>();
+}
+
+void mark_end(bytes& ends, std::size_t change) {
+  ends.resize(std::max(ends.size(), change / 8 + 1));
+  ends[change / 8] |= 1 << change % 8;
+}
+
+bool is_end(bytes_view ends, std::size_t change) {
+  return change / 8 < ends.size() && (ends[change / 8] >> change % 8 & 1) != 0;
 }
 
 std::optional<row_set> row_set_of(std::string_view action, const encoded_map& arguments) {

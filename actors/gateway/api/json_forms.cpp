@@ -45,62 +45,63 @@ api::receipt published(const receipt& executed, std::string_view lane,
 api::event_data published(chain_event event) {
   using data = api::event_data;
   return std::visit(
-      overload{[](std::monostate) -> data {
-                 invariant_broken("a test event has no data", __FILE__, __LINE__);
-               },
-               [&](attributed_change& changed) -> data {
-                 return api::change_event{.table = std::move(changed.table),
-                                          .key = published_key(std::move(changed.key)),
-                                          .action = changed.is_store ? "store" : "delete",
-                                          .before = {std::move(changed.before)},
-                                          .after = {std::move(changed.after)},
-                                          .erased = if_set(changed.is_erased),
-                                          .author = std::move(changed.author),
-                                          .operation = changed.operation.hex(),
-                                          .time_ms = event.time_ms,
-                                          .migration = std::move(changed.migration),
-                                          .before_form = std::move(changed.before_form),
-                                          .after_form = std::move(changed.after_form),
-                                          .independent = if_set(changed.is_independent),
-                                          .part_of = if_set(changed.part_of),
-                                          .old_key = changed.old_key(),
-                                          .new_key = changed.new_key()};
-               },
-               [&](const erase_event& erased) -> data {
-                 api::erase_event out{
-                     .table = erased.table,
-                     .key = published_key(erased.is_earlier_key ? value() : erased.key),
-                     .reason = erased.reason,
-                     .author = erased.author,
-                     .operation = erased.operation.hex(),
-                     .time_ms = event.time_ms,
-                     .spares_rows = if_set(erased.spares_rows)};
-                 if (const auto* key = erased.key.as<value_list>();
-                     key && erased.is_earlier_key)
-                   out.earlier_key = api::key_values{*key};
-                 return out;
-               },
-               [](const delivery_event& delivery) -> data {
-                 return api::delivery_event{.number = delivery.number,
-                                            .table = delivery.table,
-                                            .key = published_key(delivery.key),
-                                            .author = delivery.author};
-               },
-               [&](const contract_event& installed) -> data {
-                 return api::contract_event{.contract = installed.contract,
-                                            .version = installed.version,
-                                            .digest = installed.digest,
-                                            .time_ms = event.time_ms};
-               },
-               [](const receipt_event& executed) -> data {
-                 return api::receipt_event{published(executed.receipt, executed.lane)};
-               },
-               [&](const block_event& block) -> data {
-                 return api::block_event{.height = event.at.height,
-                                         .time_ms = event.time_ms,
-                                         .operations = block.operations,
-                                         .changes = block.changes};
-               }},
+      overload{
+          [](std::monostate) -> data {
+            invariant_broken("a test event has no data", __FILE__, __LINE__);
+          },
+          [&](attributed_change& changed) -> data {
+            return api::change_event{.table = std::move(changed.table),
+                                     .key = published_key(std::move(changed.key)),
+                                     .action = changed.is_store ? "store" : "delete",
+                                     .before = {std::move(changed.before)},
+                                     .after = {std::move(changed.after)},
+                                     .erased = if_set(changed.is_erased),
+                                     .author = std::move(changed.author),
+                                     .operation = changed.operation.hex(),
+                                     .time_ms = event.time_ms,
+                                     .migration = std::move(changed.migration),
+                                     .before_form = std::move(changed.before_form),
+                                     .after_form = std::move(changed.after_form),
+                                     .independent = if_set(changed.is_independent),
+                                     .part_of = if_set(changed.part_of),
+                                     .transaction = if_set(std::uint64_t{changed.transaction}),
+                                     .old_key = changed.old_key(),
+                                     .new_key = changed.new_key()};
+          },
+          [&](const erase_event& erased) -> data {
+            api::erase_event out{
+                .table = erased.table,
+                .key = published_key(erased.is_earlier_key ? value() : erased.key),
+                .reason = erased.reason,
+                .author = erased.author,
+                .operation = erased.operation.hex(),
+                .time_ms = event.time_ms,
+                .spares_rows = if_set(erased.spares_rows)};
+            if (const auto* key = erased.key.as<value_list>(); key && erased.is_earlier_key)
+              out.earlier_key = api::key_values{*key};
+            return out;
+          },
+          [](const delivery_event& delivery) -> data {
+            return api::delivery_event{.number = delivery.number,
+                                       .table = delivery.table,
+                                       .key = published_key(delivery.key),
+                                       .author = delivery.author};
+          },
+          [&](const contract_event& installed) -> data {
+            return api::contract_event{.contract = installed.contract,
+                                       .version = installed.version,
+                                       .digest = installed.digest,
+                                       .time_ms = event.time_ms};
+          },
+          [](const receipt_event& executed) -> data {
+            return api::receipt_event{published(executed.receipt, executed.lane)};
+          },
+          [&](const block_event& block) -> data {
+            return api::block_event{.height = event.at.height,
+                                    .time_ms = event.time_ms,
+                                    .operations = block.operations,
+                                    .changes = block.changes};
+          }},
       event.data);
 }
 

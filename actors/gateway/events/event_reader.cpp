@@ -151,6 +151,15 @@ bool event_reader::is_about(std::string_view table, const bytes& key) const {
   return filter_.wants_table(table) && (!filter_.record || key == *filter_.record);
 }
 
+/// See mark_end. Empty unless the operation has an order. An erasure can remove them.
+static bytes_view transaction_ends(const receipt& executed) {
+  const auto* returned = executed.ok() && executed.detail == ordered_detail
+                             ? result_among(executed.events)
+                             : nullptr;
+  const auto* members = returned ? returned->as<value_map>() : nullptr;
+  return members ? bytes_view(*members->front().second.as<bytes>()) : bytes_view();
+}
+
 bool event_reader::read(const execution& block, event_place& at) {
   if (at.height != block.height) at = {block.height, 0};
   const bool is_continued = at.number > 0;
@@ -173,12 +182,14 @@ bool event_reader::read(const execution& block, event_place& at) {
     });
     for (const auto& each : std::span(change, end))
       if (installs_version(each) && !advance([&] { read_contract(each); })) return false;
-    for (; change != end; ++change) {
+    const auto ends = transaction_ends(receipt);
+    std::uint32_t transaction = ends.empty() ? 0 : 1;
+    for (std::size_t index = 0; change != end; ++change, transaction += is_end(ends, index++)) {
       if (change->table == deliveries_table && !advance([&] { read_delivery(*change); }))
         return false;
       if (change->table == orders_table && !advance([&] { read_erasure(*change); }))
         return false;
-      if (!advance([&] { read_change(*change, receipt); })) return false;
+      if (!advance([&] { read_change(*change, receipt, transaction); })) return false;
     }
     if (!advance([&] { read_receipt(receipt); })) return false;
   }
@@ -198,7 +209,8 @@ contracts::visible_rows* event_reader::visible_in(const std::string& table) {
 }
 
 /// A retirement is no event, because subscribers keep their copies of the row.
-void event_reader::read_change(const change& changed, const receipt& cause) {
+void event_reader::read_change(const change& changed, const receipt& cause,
+                               std::uint32_t transaction) {
   if (changed.is_retirement()) return;
   if (!filter_.wants("change") || !is_about(changed.table, changed.key)) return;
   auto* visible = visible_in(changed.table);
@@ -213,6 +225,7 @@ void event_reader::read_change(const change& changed, const receipt& cause) {
   attributed_change event{std::move(*part), place_.height, time_ms_, cause.id,
                           account_name(context_.mesh(), author_of_values(changed, cause))};
   event.is_independent = cause.detail == independent_rows;
+  event.transaction = transaction;
   if (cause.detail.starts_with(part_detail))
     event.part_of = cause.detail.substr(part_detail.size());
   const auto row_bytes = (event.before ? text::json_size(*event.before) : 0)

@@ -119,7 +119,7 @@ private:
   /// `value_bytes`: of its rows or other values.
   template <class Data>
   void add(Data data, std::size_t value_bytes = 0);
-  void read_change(const change& changed, const receipt& cause);
+  void read_change(const change& changed, const receipt& cause, std::uint32_t transaction);
   void read_erasure(const change& changed);
   void read_delivery(const change& changed);
   void read_contract(const change& changed);

@@ -136,9 +136,10 @@ struct attributed_change : visible_change {
   operation_id operation;
   std::string author;
   std::string call{}; ///< "contract.action", if it was asked for and the reader may know it
-  bool is_independent = false;  ///< of the other changes of its operation; only in events
-  std::string part_of{};        ///< see api::change_event; only in events
-  bool has_earlier_key = false; ///< only in the history of a row
+  bool is_independent = false;   ///< of the other changes of its operation; only in events
+  std::string part_of{};         ///< see api::change_event; only in events
+  std::uint32_t transaction = 0; ///< the same
+  bool has_earlier_key = false;  ///< only in the history of a row
 };
 struct change_page {
   std::vector<attributed_change> changes; ///< newest first

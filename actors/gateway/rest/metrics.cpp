@@ -143,6 +143,8 @@ static void write_syncs(metric_writer& out, const std::vector<node::sync_state>&
   family("sync_rejected", "Rows of the chain that its database cannot hold.",
          &report::rejected);
   family("sync_unverified", "Tables that may differ from the chain.", &report::unverified);
+  family("sync_retained_log_bytes", "Write-ahead log that its database keeps for it.",
+         [](const report& x) { return x.retained_log_bytes.value_or(0); });
 }
 
 static void write_expiries(metric_writer& out, const std::vector<node::expiry>& all) {

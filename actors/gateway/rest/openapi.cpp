@@ -227,6 +227,11 @@ private:
     schema["properties"].as_object()["part_of"] = {
         {"type", "string"},
         {"description", "The id of a larger transaction; see change_event"}};
+    schema["properties"].as_object()["order"] = {
+        {"type", "array"},
+        {"items", {{"type", "array"}, {"items", json::object{{"type", "integer"}}}}},
+        {"description", "For each transaction of a database, the steps that have its rows, "
+                        "from 1. Then steps can be sets"}};
     schema["required"] = json::array{"steps"};
     schemas_["transaction"] = std::move(schema);
     operations_.push_back(reference_to("transaction"));

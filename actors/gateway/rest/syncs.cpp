@@ -51,6 +51,7 @@ result<node::sync_state> sync_state_of(const call& handled, const api::sync_repo
                          .conflicts = report.conflicts,
                          .rejected = report.rejected,
                          .unverified = report.unverified,
+                         .retained_log_bytes = report.retained_log_bytes,
                          .instance = name_or_empty(report.instance),
                          .location = name_or_empty(report.location)};
   const auto rules = handled.api.node.rules();
@@ -91,6 +92,7 @@ api::sync_status published_sync(const query_context& context, const node::sync_s
                         .conflicts = sync.conflicts,
                         .rejected = sync.rejected,
                         .unverified = sync.unverified,
+                        .retained_log_bytes = sync.retained_log_bytes,
                         .instance = sync.instance,
                         .location = sync.location},
                        sync.name,

@@ -272,9 +272,12 @@ private:
         returned = std::move(*done);
     }
     if (verdict) verdict = describe_set(operation, returned, answer);
-    if (verdict && is_transaction(operation))
+    if (verdict && is_transaction(operation)) {
       if (const auto whole = part_of(operation.arguments); !whole.empty())
         answer.detail = std::string(part_detail) + to_hex(whole);
+      else if (order_size(operation.arguments) > 0)
+        answer.detail = ordered_detail;
+    }
     if (!verdict) {
       returned = {};
       work.rewind();

@@ -84,13 +84,19 @@ static std::vector<named_row> rows_named_by(const row_set& set, const std::strin
 
 std::vector<named_row> rows_named_by(const operation& operation,
                                      const contracts::contract_set& rules) {
-  if (const auto set = row_set_of(operation.action, operation.arguments)) {
-    const auto name = operation.contract + "." + std::string(set->table);
-    return rows_named_by(*set, name, rules.find_table(name));
-  }
+  const auto steps = steps_of(operation);
+  // Otherwise its quota has not paid for the rows of its sets.
+  const bool has_sets =
+      !is_transaction(operation) || !order_of(operation.arguments, steps).empty();
   std::vector<named_row> found;
-  for (const auto& step : steps_of(operation))
-    add_rows_named_by(step, rules, found);
+  for (const auto& step : steps)
+    if (const auto set = has_sets ? row_set_of(step.action, step.arguments) : std::nullopt) {
+      const auto name = std::string(step.contract) + "." + std::string(set->table);
+      std::ranges::move(rows_named_by(*set, name, rules.find_table(name)),
+                        std::back_inserter(found));
+    } else {
+      add_rows_named_by(step, rules, found);
+    }
   return found;
 }
 

@@ -46,6 +46,7 @@ struct sync_state {
   std::uint64_t lag_blocks = 0, pending = 0, oldest_pending_ms = 0;
   std::uint64_t refused = 0, conflicts = 0, rejected = 0;
   std::uint64_t unverified = 0; ///< tables that may differ from the chain
+  std::optional<std::uint64_t> retained_log_bytes;
   /// Which database sends, so that a copy of it can notice the original. Empty if the process
   /// cannot reach it.
   std::string instance, location;

@@ -891,7 +891,8 @@ void declaration_parser::read_sql_names(table& into, const std::string& path) {
       "sql = { table = \"Orders\", serial = \"id\", columns = { name = \"名称\" } }";
   if (lua_isnil(lua_, -1)) return;
   need_table(path, example);
-  only(path, {"table", "serial", "columns"}, example);
+  only(path, {"table", "serial", "columns", "cleaned"}, example);
+  with("cleaned", [&] { into.sql.is_cleaned = read_flag(path + ".cleaned"); });
   with("table", [&] { into.sql.table = read_sql_name(path + ".table"); });
   with("serial", [&] { into.sql.serial = read_sql_name(path + ".serial"); });
   if (const auto* serial = into.find_field(into.sql.serial);

@@ -244,6 +244,9 @@ void add_rows(priced_mesh& mesh, examples& all) {
   add(all, "distribution.confirm", {{"first", n(1)}, {"last", n(999)}, {"state", "applied"}},
       "node");
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
+  add(all, "distribution.move_position", {{"stream", "log"}, {"to", "1"}});
+  add(all, "distribution.report_writer",
+      {{"name", "sync"}, {"contracts", "shop"}, {"state", "paused"}});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "erasure.attest",
       {{"id", erased}, {"node", me}, {"number", n(0)}, {"signature", bytes(64, 1)}}, "node");
@@ -501,6 +504,25 @@ BOOST_AUTO_TEST_CASE(of_transactions_with_long_rights_and_nested_parameters) {
       BOOST_TEST(to_string(measured.result.result) == (is_expensive ? "out_of_gas" : "done"));
       report("set", measured);
     }
+    value_list sets;
+    std::vector<ordered_row> order;
+    for (std::uint16_t i = 0; i < 1000; ++i) {
+      sets.push_back(make_step(
+          "attack", "store",
+          make_row({{"atomic", true},
+                    {"fields", value_list{"id"}},
+                    {"independent", false},
+                    {"rows", value_list(1, value(value_list{"o" + std::to_string(i)}))},
+                    {"table", table}})));
+      order.push_back({i, true});
+    }
+    const auto ordered = check_price(
+        mesh, 0,
+        mesh.make(".transaction", make_row({{"order", encode_order(order)}, {"steps", sets}})),
+        "order");
+    BOOST_TEST(to_string(ordered.result.result)
+               == (table == std::string_view("rows") ? "out_of_gas" : "done"));
+    report("order", ordered);
   }
   const auto call = mesh.make("attack.go", make_row({{"l", value_list(10'000, value_map())}}));
   report("records", check_price(mesh, 0, call, "records"));

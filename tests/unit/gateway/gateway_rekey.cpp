@@ -217,6 +217,40 @@ BOOST_AUTO_TEST_CASE(the_parts_of_a_transaction_say_so_in_their_events) {
   BOOST_TEST(has(events(), R"("part_of":")" + id + "\""));
 }
 
+static std::string ordered(const std::string& order, const std::string& from = "",
+                           const std::string& to = "A") {
+  return R"({"order":)" + order
+         + R"(,"steps":[{"contract":"distribution","action":"move_position","arguments":{"stream":"log","to":")"
+         + to + (from.empty() ? "" : R"(","from":")" + from) + R"("}},)"
+         + step("store", "people",
+                R"("fields":["id","name"],"rows":[["1","a"],["1","b"],["2","c"]])")
+         + "," + step("delete", "people", R"("keys":[["9"],["1"]])") + "]}";
+}
+
+BOOST_AUTO_TEST_CASE(the_rows_of_sets_take_effect_in_the_order_of_their_transactions) {
+  apply({ordered("[[1,2,3],[3,2],[2]]")});
+  BOOST_TEST(history("1") == "+1a -1 +1b");
+  const auto all = events();
+  BOOST_TEST(all.find(R"("transaction":2)") < all.find(R"("name":"b")"));
+  BOOST_TEST(all.find(R"("transaction":3)") > all.find(R"("name":"c")"));
+  BOOST_TEST(has(all, R"("transaction":3)"));
+}
+
+BOOST_AUTO_TEST_CASE(rows_take_effect_only_from_the_present_position) {
+  const std::string order = "[[1,2,2,2,3,3]]";
+  apply({ordered(order)});
+  BOOST_TEST(run(ordered(order)) == "conflict");
+  BOOST_TEST(run(ordered(order, "B", "C")) == "conflict");
+  BOOST_TEST(history("1") == "+1a +1b -1");
+  apply({ordered(order, "A", "B")});
+}
+
+BOOST_AUTO_TEST_CASE(an_order_must_name_each_row_once) {
+  for (const auto* order :
+       {"[[1,2,2,3,3]]", "[[1,2,2,2,2,3,3]]", "[[1,2,2,2,3,3,4]]", "[[1,2,2,2,3,3],[]]", "[]"})
+    BOOST_TEST(run(ordered(order)) == "malformed", order);
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace gateway_rekey_tests
