@@ -19,7 +19,7 @@ namespace {
 struct options : settings {
   std::vector<std::string> workloads;
   std::string against, rates = "max", svg, cases;
-  bool skips_pgbench = false, skips_history = false;
+  bool skips_pgbench = false, uses_triggers = false, skips_history = false;
   std::string tasks = all_large_tasks, indexed_field = "province";
   std::uint64_t runs = 1, years = 10;
 };
@@ -81,7 +81,8 @@ comparison compare(const options& parameters, const workload& workload, const st
 comparison compare_sync(const options& parameters) {
   comparison out{"sync", "", {{"tallymesh"}, {"postgres"}}};
   for (std::uint64_t run = 0; run < parameters.runs; ++run) {
-    auto [own, theirs] = measure_sync(parameters, !parameters.skips_pgbench);
+    auto [own, theirs] =
+        measure_sync(parameters, !parameters.skips_pgbench, parameters.uses_triggers);
     out.systems[0].runs.push_back(std::move(own));
     out.systems[1].runs.push_back(std::move(theirs));
   }
@@ -112,7 +113,9 @@ void print(const comparison& measured) {
       {"paced_per_s", "  at changes/s"},
       {"single_per_s", "changes/s, 1 in a transaction"},
       {"grouped_per_s", "changes/s, 100 in a transaction"},
-      {"pgbench_per_s", "pgbench transactions/s; 2 writers, replication 1"},
+      {"pgbench_per_s", "pgbench transactions/s"},
+      {"pgbench_server_us", "  processor time of its server, µs"},
+      {"pgbench_two_per_s", "  with two writers and triggers"},
       {"insert_us", "an insert of the application, µs"},
       {"capture_load_s", "first load to the chain, or first copy, s"},
       {"load_s", "first load of the mirror, or COPY, s"},
@@ -487,6 +490,8 @@ void tallymesh::tally::add_bench(command& program) {
                "Rows in a bulk request; 0: by system", 0, 10'000);
   added.option("--delay-ms", parameters->delay_ms,
                "One-way delay between nodes; 0: 20 with network, otherwise none", 0, 300);
+  added.flag("--triggers", parameters->uses_triggers,
+             "For sync: capture with triggers, instead of reading the log");
   added.flag("--no-pgbench", parameters->skips_pgbench,
              "With sync: leave out its longest part");
   added.flag("--no-history", parameters->skips_history,

@@ -5,8 +5,10 @@
 
 #include <algorithm>
 #include <array>
+#include <fstream>
 #include <iostream>
 #include <thread>
+#include <unistd.h>
 
 namespace tallymesh::tally::bench {
 
@@ -152,6 +154,22 @@ double seconds_of_copy(PGconn* source, PGconn* target) {
   return now_s() - start;
 }
 
+/// Of all its processes, also those that have ended.
+double server_cpu_s(PGconn* server) {
+  constexpr int first_time_field = 14;
+  const auto parent =
+      first_value(server, "select split_part(pg_read_file('postmaster.pid'), E'\\n', 1)");
+  std::ifstream children("/proc/" + parent + "/task/" + parent + "/children");
+  double ticks = 0;
+  for (std::string pid = parent; !pid.empty(); pid.clear(), children >> pid) {
+    std::ifstream fields("/proc/" + pid + "/stat");
+    std::string field;
+    for (int i = 1; i < first_time_field + 4 && fields >> field; ++i)
+      ticks += i < first_time_field ? 0 : std::stod(field);
+  }
+  return ticks / static_cast<double>(::sysconf(_SC_CLK_TCK));
+}
+
 /// Two databases with the tables of pgbench. The first has the rows.
 class bank {
 public:
@@ -210,6 +228,24 @@ public:
     return written / (now_s() - start);
   }
 
+  /// What the first server spends on a transaction, until the second one has it.
+  double server_us_per_transaction() {
+    constexpr std::uint64_t clients = 2, per_client = 5000;
+    const auto arrived = [&] {
+      return std::stoull(first_value(session(1), "select count(*) from pgbench_history"));
+    };
+    wait_until_equal();
+    const auto expected = arrived() + clients * per_client;
+    const auto before = server_cpu_s(session(0));
+    space_.run({program(), "-n", "-c", std::to_string(clients), "-t",
+                std::to_string(per_client), addresses[0]});
+    wait_until("the transactions of pgbench", [&] {
+      std::this_thread::sleep_for(std::chrono::milliseconds(100)); // polling interval
+      return arrived() == expected;
+    });
+    return 1e6 * (server_cpu_s(session(0)) - before) / (clients * per_client);
+  }
+
   std::vector<std::string> addresses;
 
 private:
@@ -219,40 +255,46 @@ private:
   std::vector<pg_connection> sessions_;
 };
 
-/// The first node adopts, all vote, and the last one joins. Balances are counters.
-void share_bank(workspace& space, const bank& sides, const fs::path& tally,
-                const fs::path& mesh, std::uint64_t nodes) {
-  const auto last = "n" + std::to_string(nodes - 1);
-  space.run({tally, "sync", "adopt", "--file", "first.toml", "--db",
-             "postgresql://" + sides.addresses[0], "--mesh", mesh, "--node", "n0", "--writers",
-             last, "--counters",
-             "pgbench_accounts.abalance,pgbench_tellers.tbalance,pgbench_branches.bbalance"});
+/// The first node adopts, all vote, and the last one joins. `adoption`: further options.
+std::vector<pid_t> share_bank(workspace& space, const bank& sides, const std::string& name,
+                              const fs::path& tally, const fs::path& mesh, std::uint64_t nodes,
+                              const std::vector<std::string>& adoption) {
+  const auto first = name + "-first.toml", last = name + "-last.toml";
+  std::vector<std::string> adopt{
+      tally,    "sync", "adopt",  "--file", first, "--db", "postgresql://" + sides.addresses[0],
+      "--mesh", mesh,   "--node", "n0"};
+  adopt.insert(adopt.end(), adoption.begin(), adoption.end());
+  space.run(adopt);
   constexpr auto vote = R"(export TALLYMESH_MESH=$1
-    id=$("$0" contract propose bank.lua | grep -o '[0-9a-f]\{32\}' | head -n 1)
+    id=$("$0" contract propose $3.lua | grep -o '[0-9a-f]\{32\}' | head -n 1)
     for n in $(seq 0 $2); do "$0" contract approve $id --node n$n; done
     "$0" contract status $id --follow --node n$2)";
-  space.run({"sh", "-c", vote, tally, mesh, std::to_string(nodes - 1)});
-  space.run({tally, "sync", "join", "bank", "--file", "last.toml", "--db",
-             "postgresql://" + sides.addresses[1], "--mesh", mesh, "--node", last});
-  for (const auto* file : {"first.toml", "last.toml"})
-    space.start({tally, "sync", "run", file});
+  space.run({"sh", "-c", vote, tally, mesh, std::to_string(nodes - 1), name});
+  space.run({tally, "sync", "join", name, "--file", last, "--db",
+             "postgresql://" + sides.addresses[1], "--mesh", mesh, "--node",
+             "n" + std::to_string(nodes - 1)});
+  return {space.start({tally, "sync", "run", first}),
+          space.start({tally, "sync", "run", last})};
 }
 
 } // namespace
 
-std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_pgbench) {
+std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_pgbench,
+                                         bool uses_triggers) {
   const auto rows = parameters.table_rows > 0 ? parameters.table_rows : 1'000'000;
   const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
   workspace servers(SIGQUIT, true), capturing, mirroring;
-  create_cluster(servers, "source", "wal_level = logical\n");
+  create_cluster(servers, "source", "wal_level = logical\nmax_slot_wal_keep_size = 100GB\n");
   create_cluster(servers, "target", "");
   const auto from = start_server(servers, "source"), to = start_server(servers, "target");
   const auto source = connect_postgres(from), target = connect_postgres(to);
   const auto tally = fs::path(parameters.programs) / "tally";
   const auto start_sync = [&](workspace& space, const std::string& address, std::uint64_t node,
-                              const char* option, const char* tables) {
-    space.run({tally, "sync", "init", "sync.toml", "--db", "postgresql://" + address, "--mesh",
-               mesh->directory(), "--node", "n" + std::to_string(node), option, tables});
+                              std::vector<std::string> words) {
+    words.insert(words.begin(),
+                 {tally, "sync", "init", "sync.toml", "--db", "postgresql://" + address,
+                  "--mesh", mesh->directory(), "--node", "n" + std::to_string(node)});
+    space.run(words);
     return space.start({tally, "sync", "run", "sync.toml"});
   };
   figures ours, theirs;
@@ -263,7 +305,9 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   create_calls(source.get(), "through_mesh");
   synced.insert(rows);
   auto start = now_s();
-  const auto sender = start_sync(capturing, from, 0, "--capture", "through_mesh=bench.calls");
+  std::vector<std::string> capture{"--capture", "through_mesh=bench.calls"};
+  if (!uses_triggers) capture.insert(capture.end(), {"--log", "--on-conflict", "local"});
+  const auto sender = start_sync(capturing, from, 0, capture);
   wait_until(
       "the first load",
       [&] {
@@ -277,7 +321,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   theirs["load_s"] = seconds_of_copy(source.get(), target.get());
   start = now_s();
   const auto mirror =
-      start_sync(mirroring, to, parameters.nodes - 1, "--mirror", "bench.calls=through_mesh");
+      start_sync(mirroring, to, parameters.nodes - 1, {"--mirror", "bench.calls=through_mesh"});
   wait_until(
       "the mirror",
       [&] {
@@ -294,6 +338,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   synced.measure(parameters, ours);
   capturing.stop(sender);
   synced.measure_insert(ours);
+  capturing.run({tally, "sync", "remove", "sync.toml", "--force"});
 
   for (auto* server : {source.get(), target.get()})
     create_calls(server, "replicated");
@@ -327,10 +372,22 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   first_value(published.session(1), "create subscription bank connection '"
                                         + published.addresses[0] + "' publication bank");
   theirs["pgbench_per_s"] = published.transactions_per_s(parameters.seconds, 1);
+  theirs["pgbench_server_us"] = published.server_us_per_transaction();
+  first_value(published.session(1), "drop subscription bank");
+  bank single(servers, {from, to}, "single", rows);
+  const auto running =
+      share_bank(capturing, single, "single", tally, mesh->directory(), parameters.nodes,
+                 {"--capture", uses_triggers ? "triggers" : "log"});
+  ours["pgbench_per_s"] = single.transactions_per_s(parameters.seconds, 1);
+  ours["pgbench_server_us"] = single.server_us_per_transaction();
+  if (parameters.nodes == 1) return {ours, theirs};
+  for (const auto process : running)
+    capturing.stop(process);
   bank shared(servers, {from, to}, "bank", rows);
-  share_bank(capturing, shared, tally, mesh->directory(), parameters.nodes);
-  ours["pgbench_per_s"] =
-      shared.transactions_per_s(parameters.seconds, parameters.nodes > 1 ? 2 : 1);
+  share_bank(capturing, shared, "bank", tally, mesh->directory(), parameters.nodes,
+             {"--writers", "n" + std::to_string(parameters.nodes - 1), "--counters",
+              "pgbench_accounts.abalance,pgbench_tellers.tbalance,pgbench_branches.bbalance"});
+  ours["pgbench_two_per_s"] = shared.transactions_per_s(parameters.seconds, 2);
   return {ours, theirs};
 }
 

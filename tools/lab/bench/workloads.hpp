@@ -43,6 +43,7 @@ figures measure_network(const std::string& system, const network_case& tested,
 
 /// `tally sync` between two PostgreSQL servers. Returns its figures, and those of PostgreSQL's
 /// own means: logical replication, COPY, and a table without triggers.
-std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_pgbench);
+std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_pgbench,
+                                         bool uses_triggers);
 
 } // namespace tallymesh::tally::bench
