@@ -24,11 +24,18 @@ is_gone() { [[ $(ps -o stat= -p "$1") != [^Z]* ]]; }
 start_postgresql() {
   local data=$scratch/$postgresql_server
   server_directory "$postgresql_server"
-  [ -e "$data/base" ] || expect 0 "${as_server[@]}" $postgres_bin/initdb -D "$data" -U tally -A trust -E UTF8 --no-sync
+  if [ ! -e "$data/base" ]; then
+    expect 0 "${as_server[@]}" $postgres_bin/initdb -D "$data" -U tally -A trust -E UTF8 --no-sync
+    printf '%s\n' 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' >> "$data/postgresql.conf"
+  fi
   "${as_server[@]}" $postgres_bin/postgres -D "$data" -k "$data" -h '' -F > "$data.log" 2>&1 &
   postgresql_pid=$!
   background+=($!)
   within "$deadline_s" $postgres_bin/pg_isready -q -h "$data" -U tally -d postgres
+}
+stop_postgresql() {
+  kill -INT "$postgresql_pid"
+  within "$deadline_s" is_gone "$postgresql_pid"
 }
 kill_postgresql() {
   local each all

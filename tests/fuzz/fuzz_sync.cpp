@@ -1,8 +1,10 @@
 // The file of a synchronisation, and entries of the outbox: target, action, arguments and
 // expect, each in a line. Whatever is accepted must be one operation in JSON, and stay the same
-// when it is stored and read again. Also copies for undo.
+// when it is stored and read again. Also copies for undo, and messages and positions of
+// PostgreSQL's log.
 #include "contracts/model/contract.hpp"
 #include "tools/sync/inbox/replica.hpp"
+#include "tools/sync/machines/log_position.hpp"
 
 using namespace tallymesh;
 using namespace tallymesh::tally;
@@ -40,6 +42,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   std::string_view text(reinterpret_cast<const char*>(data), size);
   std::ignore = sync::parse_settings(text, "sync.toml");
   std::ignore = sync::exact_row_in(text);
+  std::ignore = sync::pgoutput::decode(text);
+  std::ignore = sync::log_position::from_text(std::string(text));
   sync::outbox_row stored;
   for (auto* part :
        {&stored.target, &stored.action, &stored.arguments, &stored.expect, &stored.decision}) {

@@ -27,6 +27,7 @@ target_link_libraries(tallymesh_sync_dialects
 add_library(tallymesh_sync_planning STATIC
   model/binding.cpp
   model/columns.cpp
+  model/row_digests.cpp
   model/settings.cpp
   model/state.cpp
   model/table_state.cpp
@@ -36,6 +37,7 @@ add_library(tallymesh_sync_planning STATIC
   planning/plan.cpp
   planning/plan_builder.cpp
   planning/planner.cpp
+  planning/publications.cpp
   planning/table_plans.cpp
 )
 tallymesh_target(tallymesh_sync_planning)
@@ -59,6 +61,14 @@ add_library(tallymesh_sync STATIC
   inbox/row_writer.cpp
   inbox/undo.cpp
   local_database.cpp
+  log/backlog.cpp
+  log/changes.cpp
+  log/held_rows.cpp
+  log/log_source.cpp
+  log/slot.cpp
+  log/snapshot_repair.cpp
+  log/streamer_driver.cpp
+  operation_text.cpp
   outbox/decisions.cpp
   outbox/end_marks.cpp
   outbox/entries.cpp
@@ -88,5 +98,6 @@ tallymesh_subprogram(sync SOURCES
   commands/process.cpp
   commands/screens.cpp
   commands/status.cpp
+  commands/writers.cpp
   LINK tallymesh_sync_files Threads::Threads)
 tallymesh_allocator(tally_sync)

@@ -40,6 +40,10 @@ result<const contracts::table*> chain_view::table(const std::string& full_name) 
   return contract && name ? contract->find_table(name->table) : nullptr;
 }
 
+std::string chain_view::contract_digests() const {
+  return join(digests_, [](const auto& contract) { return contract.second; });
+}
+
 bool chain_view::is_frozen(const std::string& target) const {
   return !frozen_.empty() && frozen_.contains(contract_in(target));
 }

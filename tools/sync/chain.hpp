@@ -22,6 +22,8 @@ public:
   result<contract_ptr> contract_of(const std::string& target);
   /// Null if there is none. It is valid until the next call.
   result<const contracts::table*> table(const std::string& full_name);
+  /// As of the last `refresh`.
+  std::string contract_digests() const;
   bool is_frozen(const std::string& target) const;
   /// Until the next `refresh`.
   void note_frozen(const std::string& target);

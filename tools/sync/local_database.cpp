@@ -2,6 +2,9 @@
 
 #include "tools/sync/planning/formats.hpp"
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 namespace tallymesh::tally::sync {
 
 static result<void> check_format(std::uint64_t format) {
@@ -22,7 +25,32 @@ result<local_database> local_database::open(const settings& file) {
                           + " names no database; for files, use check, run, status or remove");
   TALLYMESH_TRY(const auto password, database::password_in(file.password_file));
   TALLYMESH_TRY(auto session, database::open_session(file.connection, password));
-  return open(std::move(session));
+  TALLYMESH_TRY(auto opened, open(std::move(session)));
+  if (file.reads_log()) TALLYMESH_CHECK(opened.keep_state_apart(file, false));
+  return opened;
+}
+
+/// Root may run it once before the service does.
+static void give_to_owner_of_folder(const std::filesystem::path& file) {
+  struct stat folder {};
+  if (::geteuid() == 0 && ::stat(("." / file).parent_path().c_str(), &folder) == 0)
+    std::ignore = ::lchown(file.c_str(), folder.st_uid, folder.st_gid);
+}
+
+result<void> local_database::keep_state_apart(const settings& file, bool creates) {
+  const auto path = file.state_path().string();
+  std::error_code unknown;
+  const bool is_missing = !std::filesystem::exists(path, unknown) && !unknown;
+  auto session =
+      database::open_session("sqlite3://" + (is_missing && !creates ? ":memory:" : path), "");
+  if (!session)
+    return make_error(errc::bad_config,
+                      session.error().context
+                          + "; `state_file` in [database] can name another place");
+  if (is_missing && creates) give_to_owner_of_folder(path);
+  TALLYMESH_TRY(auto opened, open(std::move(*session)));
+  state_file_ = std::make_unique<local_database>(std::move(opened));
+  return {};
 }
 
 result<local_database> local_database::open(std::unique_ptr<database::session> session) {
@@ -108,6 +136,7 @@ local_database::attempt(const std::function<result<void>()>& work) {
 }
 
 result<sync_state> local_database::state() {
+  if (state_file_) return state_file_->state();
   if (!has_state_) {
     TALLYMESH_TRY(const auto table, describe_ours("tally_state"));
     if (table.columns.empty()) return sync_state();
@@ -129,6 +158,7 @@ result<sync_state> local_database::state() {
 }
 
 result<void> local_database::change_table(const std::string& table, const table_event& event) {
+  if (state_file_) return state_file_->change_table(table, event);
   const sql_arguments arguments{{"table_name", sql().text(table)}};
   TALLYMESH_TRY(const auto rows, select("lock_table_state", arguments));
   TALLYMESH_TRY(const auto columns, select("read_columns_of_table", arguments));

@@ -4,8 +4,7 @@
 
 #include "tools/sync/machines/entry.hpp"
 #include "tools/sync/machines/inbox.hpp"
-#include "tools/sync/model/settings.hpp"
-#include "tools/sync/model/state.hpp"
+#include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -14,6 +13,12 @@ public:
   /// Errors: bad_config, not_found, unavailable.
   static result<local_database> open(const settings& file);
   static result<local_database> open(std::unique_ptr<database::session> session);
+
+  /// Puts our tables into the file of the state, as the log needs it. A missing file counts as
+  /// an empty one, unless `creates`.
+  result<void> keep_state_apart(const settings& file, bool creates);
+  /// The database that has our tables.
+  local_database& ours() { return state_file_ ? *state_file_ : *this; }
 
   const dialect& sql() const { return *dialect_; }
   database::session& session() { return *session_; }
@@ -31,6 +36,9 @@ public:
     return session_->execute(statement);
   }
   result<void> run_all(const statements& all);
+  result<void> carry_out(const set_up_step& step) {
+    return (step.is_for_our_tables() ? ours() : *this).run_all(step.sql);
+  }
 
   // --- Each of these runs a section of the files in sql/.
 
@@ -66,7 +74,7 @@ public:
   /// have a format that this release does not know.
   result<sync_state> state();
   result<void> set_state(const state_values& values) {
-    return run_all(store_state(sql(), values));
+    return ours().run_all(store_state(ours().sql(), values));
   }
   /// Within a transaction, the table's state stays locked until its end.
   result<void> change_table(const std::string& table, const table_event& event);
@@ -82,6 +90,7 @@ private:
 
   std::unique_ptr<database::session> session_;
   std::unique_ptr<dialect> dialect_;
+  std::unique_ptr<local_database> state_file_;
   bool has_state_ = false;
 };
 

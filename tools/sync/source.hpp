@@ -5,6 +5,7 @@
 #include "tools/sync/machines/sender.hpp"
 
 #include <functional>
+#include <thread>
 
 namespace tallymesh::tally::sync {
 
@@ -19,10 +20,19 @@ class source {
 public:
   virtual ~source() = default;
 
-  /// Sends the rows that the tables had before their changes were captured.
+  /// Changes that are neither on the chain nor in the outbox.
+  struct backlog {
+    std::uint64_t changes = 0, oldest_ms = 0;
+  };
+
+  /// Sends the rows that the tables had before their changes were captured. `progress` must
+  /// stay valid, for later repairs.
   virtual result<void> load(const load_progress& progress) = 0;
   /// Sends the next changes. It does not wait if there are none.
   virtual result<sending::end_round> send() = 0;
+  /// After a round without changes. `pause`: for a source that must be polled.
+  virtual void wait(std::chrono::milliseconds pause) { std::this_thread::sleep_for(pause); }
+  virtual backlog unsent() const { return {}; }
   /// A position after all changes that are committed now.
   virtual result<std::uint64_t> end_position() = 0;
   /// Whether changes before it are still to be sent. Those that wait for a person are not.

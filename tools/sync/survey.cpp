@@ -43,6 +43,25 @@ result<local_table> survey_table(local_database& local, const std::string& name,
 
 } // namespace
 
+result<input_version> survey_version(local_database& local, chain_view& chain) {
+  TALLYMESH_CHECK(chain.refresh());
+  const auto query = local.sql().fill("catalog_version");
+  TALLYMESH_TRY(const auto catalog, query.empty() ? std::vector<std::string>()
+                                                  : first_column_of(local.session(), query));
+  return input_version{derived_name(joined(catalog) + account_identity(chain.self)
+                                    + std::to_string(chain.self.mesh_version)
+                                    + chain.contract_digests()),
+                       !query.empty()};
+}
+
+std::string new_instance(const settings& file, const client::session& self) {
+  if (!file.reads_log() || file.tables.empty()) return client::new_operation_id().substr(26);
+  const auto& first = file.tables.front().chain;
+  return derived_name(
+             joined({self.chain, self.account, file.name, first.substr(0, first.find('.'))}))
+      .substr(12);
+}
+
 result<catalog_snapshot> survey_catalog(const settings& file, local_database& local,
                                         const sync_state& state) {
   const auto& sql = local.sql();
@@ -54,7 +73,7 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
   }
   std::set<std::string> sending, receiving, ours;
   for (const auto& table : file.tables) {
-    (table.sends() ? sending : ours).insert(table.local);
+    (table.is_mirror() ? ours : sending).insert(table.local);
     if (table.receives()) receiving.insert(table.local);
   }
   for (const auto& [name, table] : state.tables)
@@ -66,16 +85,22 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
                   survey_table(local, name, receiving.contains(name) || file.range.step > 1));
   }
   for (const auto& name : ours) {
-    TALLYMESH_TRY(catalog.own_tables[name], local.describe_ours(name));
+    TALLYMESH_TRY(catalog.own_tables[name], local.ours().describe_ours(name));
   }
+  if (!file.reads_log()) return catalog;
+  std::vector<std::string> sql_names;
+  for (const auto& [name, table] : catalog.application_tables)
+    sql_names.push_back(table.sql_name);
+  TALLYMESH_TRY(catalog.log,
+                sql.describe_log(local.session(), slot_name(state.instance), sql_names));
   return catalog;
 }
 
 result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain) {
-  plan_input input{.now_ms = static_cast<std::uint64_t>(wall_clock_ms()),
-                   .new_instance = client::new_operation_id().substr(26)};
+  plan_input input{.now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
   TALLYMESH_TRY(input.chain, survey_chain(file, chain));
   TALLYMESH_TRY(input.state, local.state());
+  if (!input.state.is_set_up()) input.state.instance = new_instance(file, chain.self);
   TALLYMESH_TRY(input.catalog, survey_catalog(file, local, input.state));
   for (const auto& table : file.tables)
     if (!table.map.empty()) input.mappings.emplace(table.local, rules_in(table.map));
@@ -88,7 +113,7 @@ result<std::vector<std::string>> unlisted_tables(const settings& file, local_dat
 }
 
 result<void> propose_columns(table_settings& table, local_database& local, chain_view& chain) {
-  if (!table.sends() || !table.map.empty()) return {};
+  if (table.is_mirror() || !table.map.empty()) return {};
   TALLYMESH_TRY(const auto present, local.describe(table.local));
   TALLYMESH_TRY(const auto* declared, chain.table(table.chain));
   if (declared == nullptr) return {};

@@ -11,6 +11,16 @@ namespace tallymesh::tally::sync {
 /// Errors: also those of make_plan.
 result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain);
 
+/// Changes with the account and the contracts, and is much quicker to read than a plan.
+struct input_version {
+  std::string digest;
+  bool covers_catalog = false; ///< it also changes with the tables and rights of the database
+};
+result<input_version> survey_version(local_database& local, chain_view& chain);
+
+/// Random, unless the log is read: if its state is lost, the file must find its slot again.
+std::string new_instance(const settings& file, const client::session& self);
+
 /// The tables that the state knows, and those of the file.
 result<catalog_snapshot> survey_catalog(const settings& file, local_database& local,
                                         const sync_state& state);

@@ -2,7 +2,7 @@
 
     compare_dumps.py SEED...
 
-Reads the dumps, the statuses, the outbox and the inbox from the working directory. Names failing seeds on the standard error.
+Reads the dumps, the statuses, the outbox, the held rows of the log and the inbox from the working directory. Names failing seeds on the standard error.
 """
 import collections
 import json
@@ -25,7 +25,7 @@ def read_dump(path):
 
 
 def decode_key(text):
-    """Of the inbox. The generated keys are one text, or positive integers."""
+    """The generated keys are one text, or positive integers."""
     if not text.startswith('80'):
         return bytes.fromhex(text)[:-1].decode()
     return ','.join(str(int(text[i:i + 16], 16) - 2**63) for i in range(0, len(text), 16))
@@ -38,9 +38,10 @@ def read_reports():
         for row in (json.loads(image, strict=False) for image in images if image.startswith('{')):
             key = ','.join('0' if row[part] is None else str(row[part]) for part in ('id', 'part') if part in row)
             reports[table, key] = f'outbox: {reason}'
-    for row_key, status in read_rows('inbox'):
-        table, key = row_key.removeprefix('app.').split(':')
-        reports[table, None if table.endswith('_log') else decode_key(key)] = f'inbox: {status}'
+    for place in ('held', 'inbox'):
+        for row_key, status in read_rows(place):
+            table, key = row_key.removeprefix('app.').split(':')
+            reports[table, None if table.endswith('_log') else decode_key(key)] = f'{place}: {status}'
     for side in ('owner', 'partner'):
         with open(f'{side}.json', encoding='utf-8', errors='replace') as file:
             status = json.load(file)

@@ -8,12 +8,13 @@ lines() { printf '%s\n' "$@"; }
 
 # --- The database
 
-# Statements and `tally sync` run as the owner of the database. In PostgreSQL, it may set session_replication_role.
+# Statements and `tally sync` run as the owner of the database. In PostgreSQL, it may read the log, and set
+# session_replication_role.
 start_database() {
   is sqlite || "start_$database"
   db_name=erp db_user=tally
   is postgresql || return 0
-  db_name=postgres postgresql 'create role erp login; grant set on parameter session_replication_role to erp'
+  db_name=postgres postgresql 'create role erp login replication; grant set on parameter session_replication_role to erp'
   db_user=erp
 }
 

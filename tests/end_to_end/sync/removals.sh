@@ -257,6 +257,27 @@ many_small_local_deletes_pause() {
   both_give 'select count(*) from items' 15
 }
 
+scenario a_pause_concerns_only_its_table_and_what_depends_on_it
+a_pause_concerns_only_its_table_and_what_depends_on_it() {
+  create_items
+  create_orders
+  fill_items 20
+  db "insert into orders values ('old', 1, null, 0)"
+  init 0 --capture items=trade.items --capture orders=trade.orders
+  once
+  limit_deletes 5
+  db "begin; delete from items where id > 10; insert into orders values ('with', 1, null, 0); commit"
+  db "insert into items values (20, 'again', 1, 0)"
+  db "delete from orders where id = 'old'; insert into orders values ('later', 1, null, 0)"
+  once 1
+  out_satisfies '.paused == 10 and .waiting == 2'
+  chain_gives 'select id from trade.orders' later
+  on 0 retry --deletes --yes
+  once
+  both_give 'select count(*), max(id) from items' '11|20'
+  both_give 'select id from orders order by id' later with
+}
+
 scenario emptying_a_table_on_the_chain_pauses
 emptying_a_table_on_the_chain_pauses() {
   create_items

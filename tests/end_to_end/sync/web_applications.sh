@@ -27,8 +27,7 @@ page_is() {
   [ "$(< "$scratch/out")" = "$3" ] || fail "at $1, the page $2 has the text: $(< "$scratch/out"), not: $3"
 }
 
-mediawiki() {
-  local side
+install_mediawiki() {
   unpack_packages mediawiki mediawiki-classes
   mkdir "${sides[@]}"
   expect 0 wiki hq install --dbtype postgres --dbserver "$scratch/pg" --dbname "${shared}_hq" --dbuser erp --dbpass unused \
@@ -36,7 +35,19 @@ mediawiki() {
   sed "s/${shared}_hq/${shared}_coop/" hq/LocalSettings.php > coop/LocalSettings.php
   "$postgres_bin/pg_dump" -h "$scratch/pg" -U erp --schema-only "${shared}_hq" | at coop postgresql_script > /dev/null
   write_page Old 'Written before the adoption.'
-  share
+}
+
+edit_some_page() { wiki hq edit --user Admin "Page $((RANDOM % 20))" <<< "[[Page $((RANDOM % 20))]] at $SECONDS" && wiki hq runJobs; }
+mediawiki_fails_over() {
+  install_mediawiki
+  other_load=edit_some_page fail_over --cleaned mediawiki.job,mediawiki.objectcache
+  at coop db_is 'select count(*) > 10 from mediawiki.revision' t || fail "MediaWiki has done too little: $(tail load.log)"
+}
+
+mediawiki() {
+  local side
+  install_mediawiki
+  share --capture triggers
   for side in "${sides[@]}"; do run_sync "$side"; done
 
   write_page Edited 'A first text about [[Old]]. [[Category:Drafts]]'

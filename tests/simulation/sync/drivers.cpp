@@ -95,14 +95,6 @@ void world::step_sender(database& db) {
                       [&](const inspect_chain& request) { answer(inspect(db, request)); },
                       [&](const sending::persist& request) { persist(db, request); },
                       [&](const sending::submit& request) { answer(submit(db, request)); },
-                      [&](const pause_deletes&) {
-                        note(db.name, "pauses local deletes");
-                        for (auto& [number, row] : db.data.outbox)
-                          if (row.status == entry_status::pending && row.stored.is_delete()
-                              && row.stored.operation.empty()
-                              && row.stored.decision == decision::none)
-                            row.status = entry_status::paused;
-                      },
                       [](const end_round&) {}},
              dequeue(db.sender_effects));
 }
@@ -132,7 +124,10 @@ sending::window_read world::read(database& db, const sending::read_window& reque
   db.round_height = chain_.height;
   sending::window_read window{.now_ms = now_ms_};
   for (const auto& [number, row] : db.data.outbox) {
-    window.is_paused = window.is_paused || row.status == entry_status::paused;
+    if (row.status == entry_status::paused && row.stored.is_delete()) {
+      window.paused_tables.insert(row.stored.key.table);
+      window.has_paused_parts = window.has_paused_parts || row.stored.is_split;
+    }
     if (row.is_stuck())
       each_key(row.stored, [&, first = number](const row_key& key) {
         window.earlier.keys.try_emplace(key, first);
@@ -146,8 +141,8 @@ sending::window_read world::read(database& db, const sending::read_window& reque
     if (window.entries.size() == request.max_entries) {
       const auto& later = row.stored;
       window.unfinished.insert(later.operation.empty() ? later.transaction : later.operation);
-      window.deletes_behind +=
-          later.is_delete() && later.operation.empty() && later.decision == decision::none;
+      if (later.is_delete() && later.operation.empty() && later.decision == decision::none)
+        ++window.deletes_behind[key_of(row.write.from).table];
       continue;
     }
     auto& change = window.entries.emplace_back(row.stored);
@@ -212,6 +207,7 @@ sending::chain_inspected world::inspect(database& db, const sending::inspect_cha
 void world::persist(database& db, const sending::persist& request) {
   for (const auto& update : request.updates) {
     auto& row = db.data.outbox.at(update.changed->number);
+    if (update.status == entry_status::paused) note(db.name, "pauses local deletes");
     if (row.stored.operation != update.changed->operation)
       prepared_at_[update.changed->operation] = db.round_height;
     row.stored = *update.changed;
@@ -319,7 +315,7 @@ void world::step_applier(database& db) {
       change.identities = link_to(id_of(change.key));
       (request.keys.contains(change.key) ? inbox.changes : inbox.parents).push_back(change);
       if (!change.origin.empty()) inbox.moves.emplace_back(change.key, change.origin);
-      inbox.has_paused = inbox.has_paused || change.status == inbox_status::paused;
+      if (change.status == inbox_status::paused) inbox.paused_tables.insert(change.key.table);
     }
     answer(std::move(inbox));
   };

@@ -129,7 +129,7 @@ struct outbox_row {
   std::uint64_t captured_at = 0;    ///< the height of the chain
   bool is_outcome_unknown = false;
   bool is_stuck() const {
-    return status >= entry_status::waiting && status <= entry_status::conflict;
+    return status >= entry_status::paused && status <= entry_status::conflict;
   }
   bool touches(row_id row) const { return write.from == row || write.to == row; }
 };

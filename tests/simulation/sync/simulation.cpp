@@ -374,6 +374,10 @@ void world::decide_entries(database& db, bool discards_all) {
     auto& change = row.stored;
     const auto choice = choices.try_emplace(change.operation, drawn).first->second;
     if (choice == decision::none) continue;
+    if (is_paused && !change.is_delete()) { // it has only waited with its transaction
+      row.status = entry_status::pending;
+      continue;
+    }
     constexpr std::array situations{"", "person retries", "person overwrites",
                                     "person confirms", "person discards"};
     note(db.name, situations[static_cast<std::size_t>(choice)], "entry", number);

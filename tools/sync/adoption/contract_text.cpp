@@ -130,6 +130,7 @@ std::string declarations_of(const table_draft& table, const std::string& head) {
     aliases.push_back(alias);
   if (!table.sql.table.empty()) sql.push_back("table = " + lua_string(table.sql.table));
   if (!table.sql.serial.empty()) sql.push_back("serial = " + lua_string(table.sql.serial));
+  if (table.sql.is_cleaned) sql.emplace_back("cleaned = true");
   if (!table.sql.columns.empty()) sql.push_back("columns = " + lua_map(table.sql.columns));
   add("dropped", table.is_dropped, "true");
   add("label", table.labels.contains(""),
@@ -232,7 +233,8 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
         "a line.\n\n"
         "local readers = "
       + lua_list(rights.readers.empty() ? name_list{"anyone"} : rights.readers)
-      + "\nlocal writers = " + lua_list(rights.writers)
+      + "\nlocal writers = "
+      + lua_list(rights.only_account.empty() ? rights.writers : name_list{rights.only_account})
       + "\nlocal erasers = " + lua_list({rights.adopter}) + "\n";
   if (any_field([](const field_draft& field) { return field.type.is_encrypted; }))
     text += "local key_holders = "

@@ -39,6 +39,7 @@ struct rights_draft {
   name_list writers;          ///< all nodes that write
   name_list unlimited;        ///< those that also write the rows of other owners
   contracts::node_map owners; ///< empty: the values of the owner's field are names of nodes
+  std::string only_account{}; ///< if it is set, no other account writes
 };
 
 std::string contract_text(const std::string& name, const std::vector<table_draft>& tables,

@@ -76,7 +76,9 @@ struct version_drafter {
                   [&](const auto& column) { return choices.except.has(listed.local, column); });
     const auto recorded = state.table(listed.local).catalog();
     auto table = draft_of(declared);
-    bool has_changed = !match.unlisted.empty();
+    const bool is_now_cleaned =
+        choices.cleaned.has(listed.local) && !std::exchange(table.sql.is_cleaned, true);
+    bool has_changed = !match.unlisted.empty() || is_now_cleaned;
     for (const auto& [column, field] : match.shared) {
       const auto* now = present.find(column);
       auto& type = table.find(field)->type;
@@ -247,10 +249,10 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
   for (const auto* declared : new_tables)
     file.tables.push_back({.chain = declared->full_name,
                            .local = local_name_of(*declared),
-                           .way = is_adopted ? direction::capture : direction::both});
+                           .way = is_adopted ? direction::capture : direction::receive});
   for (auto& table : std::exchange(file.tables, {})) {
     const auto* declared =
-        table.chain.starts_with(contract.name + ".") && table.sends()
+        table.chain.starts_with(contract.name + ".") && !table.is_mirror()
             ? contract.find_table(table.chain.substr(contract.name.size() + 1))
             : nullptr;
     if (declared != nullptr && (choices.except.has(table.local) || declared->is_dropped)) {
@@ -260,7 +262,12 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
     }
     if (declared != nullptr && table.map.empty()) {
       const bool is_new = std::ranges::count(new_tables, declared) > 0;
-      if (is_adopted && has_other_writers(*declared, account.node)
+      if (table.way == direction::receive
+          && covered_in_part(declared->storers, account.actor())) {
+        table.way = direction::both;
+        if (!is_new) changes.push_back(table.local + ": send the changes of the application");
+      }
+      if (is_adopted && !file.reads_log() && has_other_writers(*declared, account.node)
           && std::exchange(table.way, direction::both) != direction::both && !is_new)
         changes.push_back(table.local + ": receive the changes of other nodes");
       TALLYMESH_CHECK(follower.follow_table(table, *declared, is_new));

@@ -113,6 +113,7 @@ public:
         numbered_name(name.empty() ? "table_" + std::to_string(taken.size() + 1) : name,
                       [&](const auto& other) { return std::ranges::count(taken, other) > 0; });
     if (table_.name != present_.name) table_.sql.table = present_.name;
+    table_.sql.is_cleaned = choices_.cleaned.has(present_.name);
     if (auto rest = add_label(table_, "", present_.name, present_.comment); !rest.empty())
       table_.comments.push_back(std::move(rest));
     auto key = local_key();
@@ -274,6 +275,7 @@ result<void> column_choices::check_used() const {
   TALLYMESH_CHECK(as_text.check_used("--as-text"));
   TALLYMESH_CHECK(types.check_used("--type"));
   TALLYMESH_CHECK(encrypted.check_used("--encrypt"));
+  TALLYMESH_CHECK(cleaned.check_used("--cleaned"));
   return counters.check_used("--counters");
 }
 
@@ -357,6 +359,28 @@ void name_column(table_draft& table, const std::string& field, const std::string
 result<table_draft> draft_table(const local_table& present, const name_list& taken,
                                 const catalog_view& catalog, const column_choices& choices) {
   return table_drafter(present, catalog, choices).run(taken);
+}
+
+std::string local_content_of(const local_table& table) {
+  const auto name = table.name.substr(table.name.find('.') + 1);
+  const auto parts = parts_of_name(name);
+  const auto has_word = [&](std::initializer_list<std::string_view> any) {
+    return std::ranges::find_first_of(parts, any) != parts.end();
+  };
+  const auto has_part = [&](std::string_view part) {
+    return to_lower(name).find(part) != name.npos;
+  };
+  // Roundcube has its version in the table system.
+  if (has_word({"migrations", "dbversion", "updatelog", "flyway", "alembic"})
+      || has_part("databasechangelog")
+      || (has_word({"schema", "db"}) && has_word({"version", "versions", "info"}))
+      || (name == "system" && table.columns.size() == 2))
+    return "versions of the schema, and a partner's upgrade would take yours for its own";
+  if (has_word({"session", "sessions"})) return "sessions";
+  if (has_part("cache")) return "caches";
+  if (has_word({"queue", "queues", "job", "jobs", "housekeeper"}))
+    return "queues, and a partner's application would do their work again";
+  return {};
 }
 
 std::string private_content_of(const local_column& column) {

@@ -28,8 +28,9 @@ private:
 /// What a person has decided about columns.
 struct column_choices {
   name_option except, as_text, encrypted, counters;
-  std::string owner; ///< the column that says who writes a row, in each table that has it
-  name_option types; ///< TABLE.COLUMN=TYPE, or the same for all columns of a type
+  name_option cleaned; ///< tables
+  std::string owner;   ///< the column that says who writes a row, in each table that has it
+  name_option types;   ///< TABLE.COLUMN=TYPE, or the same for all columns of a type
 
   result<void> check_used() const;
 };
@@ -63,6 +64,9 @@ void name_column(table_draft& table, const std::string& field, const std::string
 /// `taken`: names of other tables. Errors: unsupported, with the reason.
 result<table_draft> draft_table(const local_table& present, const name_list& taken,
                                 const catalog_view& catalog, const column_choices& choices);
+
+/// What the name of a table suggests, if it should rather stay local. Empty for most.
+std::string local_content_of(const local_table& table);
 
 /// What the name of a column suggests, such as "phone numbers". Empty for most.
 std::string private_content_of(const local_column& column);

@@ -6,6 +6,7 @@
 #include "tools/common/contract/differences.hpp"
 #include "tools/sync/adoption/next_version.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/planning/created_tables.hpp"
 
 #include <iostream>
 
@@ -17,11 +18,14 @@ namespace {
 struct findings {
   std::vector<std::string> notes, decisions, written, next;
   std::vector<std::string> effects;          ///< on the application (R8.6)
+  statements widening;                       ///< of columns
   std::map<std::string, std::uint64_t> rows; ///< by local table, if they were counted
 };
 
 void print_findings(const plan& planned, findings found, const invocation& args) {
   append(found.notes, planned.notes);
+  auto remedies = planned.missing_columns;
+  append(remedies, found.widening);
   const std::vector<std::string> grants(planned.grants.begin(), planned.grants.end());
   if (args.json())
     return print_json(json::object{{"tables", planned.tables.size()},
@@ -29,7 +33,7 @@ void print_findings(const plan& planned, findings found, const invocation& args)
                                    {"effects", json_list(found.effects)},
                                    {"decisions", json_list(found.decisions)},
                                    {"grants", json_list(grants)},
-                                   {"statements", json_list(planned.missing_columns)},
+                                   {"statements", json_list(remedies)},
                                    {"written", json_list(found.written)}});
   std::vector<column> columns{{"database"}, {""}, {"chain"}, {"key"}, {"columns", true}};
   if (!found.rows.empty()) columns.push_back({"rows", true});
@@ -50,7 +54,7 @@ void print_findings(const plan& planned, findings found, const invocation& args)
   if (!lines.empty()) print_table(std::cout, columns, lines);
   print_lines("notes:", found.notes);
   print_lines("your application can notice this:", found.effects);
-  print_statements(planned.missing_columns);
+  print_statements(remedies);
   print_lines("an administrator of the database must run:", grants);
   print_lines(painted(colour::red, "to be decided:"), found.decisions);
   std::cout << '\n'
@@ -91,6 +95,7 @@ struct consents {
           obstacle.text()
           + (obstacle.type == unlisted_functions   ? "add --allow-functions"
              : obstacle.type == unlisted_triggers  ? "add --allow-triggers"
+             : obstacle.type == unlimited_log      ? ", with --allow-unlimited-log"
              : obstacle.type == time_zone          ? "add --column-zone, such as Asia/Shanghai"
              : obstacle.type == type               ? ", with --except TABLE.COLUMN"
              : obstacle.type == overwritten_column ? ", with --except TABLE.COLUMN"
@@ -106,6 +111,8 @@ void declare_columns(command& to, column_choices& choices) {
             "TABLE.COLUMN: only readers and writers can decrypt it");
   to.option("--counters", choices.counters.given,
             "TABLE.COLUMN: send its differences, so that additions never conflict");
+  to.option("--cleaned", choices.cleaned.given,
+            "TABLE: the application deletes many of its rows regularly, so that never pauses");
   to.option("--as-text", choices.as_text.given,
             "TABLE.COLUMN: share the database's text of its values, whatever its type");
   to.option("--type", choices.types.given,
@@ -176,7 +183,9 @@ result<void> write_contract(const std::string& path, const std::string& source,
 struct adopt_options : first_options {
   std::string contract;
   name_option writers, readers;
-  bool allows_refused_rows = false;
+  bool allows_refused_rows = false, allows_unlimited_log = false;
+  std::string capture; ///< empty: the log where it can be read
+  std::string why_triggers{};
 };
 
 std::string contract_name_for(local_database& local) {
@@ -213,17 +222,19 @@ class table_notes {
 public:
   table_notes(const catalog_view& catalog, const rights_draft& rights,
               const column_choices& choices)
-      : catalog_(catalog), has_partners_(rights.writers.size() > 1), choices_(choices) {}
+      : catalog_(catalog), has_partners_(rights.writers.size() > 1),
+        reads_log_(!rights.only_account.empty()), choices_(choices) {}
 
   void add(const local_table& present, const table_draft& table) {
     const auto& name = present.name;
     if (table.is_append_only)
-      lists_["these have no key, so updates and deletes there are refused"].push_back(name);
-    if (is_among(name, {"django_migrations", "schema_migrations", "flyway_schema_history",
-                        "alembic_version", "__EFMigrationsHistory", "databasechangelog",
-                        "migrations"}))
-      lists_["a partner's application would take your migrations for its own; if it runs them "
-             "itself, use --except for"]
+      lists_["these have no key, so only their inserts are shared"].push_back(name);
+    if (const auto content = local_content_of(present); !content.empty())
+      lists_["these look like " + content + ". Consider keeping them local with --except"]
+          .push_back(name);
+    if (present.is_partitioned && reads_log_)
+      lists_["the log shows a row that moves to another partition as a delete and an insert, "
+             "so a partner loses its unshared columns"]
           .push_back(name);
     if (!table.sql.serial.empty() && !has_partners_)
       lists_["these generate keys. A partner's sequences follow; if partners insert too, use "
@@ -261,10 +272,6 @@ public:
   }
 
 private:
-  static bool is_among(std::string_view name, std::initializer_list<std::string_view> names) {
-    return std::ranges::count(names, name) > 0;
-  }
-
   void add_column(const std::string& table, const local_column& column) {
     const auto name = table + "." + column.name;
     if (column.is_generated)
@@ -286,7 +293,7 @@ private:
   }
 
   const catalog_view& catalog_;
-  const bool has_partners_;
+  const bool has_partners_, reads_log_;
   const column_choices& choices_;
   std::map<std::string, name_list> lists_;
 };
@@ -345,7 +352,8 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   auto& file = options.file;
   auto& local = both.local;
   const auto& choices = options.choices;
-  const auto rights = rights_of(options, both.chain.self.home);
+  auto rights = rights_of(options, both.chain.self.home);
+  if (file.reads_log()) rights.only_account = both.chain.self.account;
   if (!rights.owners.empty() && choices.owner.empty())
     return make_error(errc::bad_config,
                       "--writers has values, so name their column with --owner");
@@ -388,10 +396,11 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
       && std::ranges::none_of(tables, &table_draft::has_owner))
     return make_error(errc::bad_config,
                       "--owner: no table with a key has the column " + choices.owner);
-  found.notes.push_back((rights.readers.empty()
-                             ? "every account of the mesh may read (see --readers)"
-                             : "only these may read: " + joined(rights.readers))
-                        + "; only " + joined(rights.writers) + " may write");
+  found.notes.push_back(
+      (rights.readers.empty() ? "every account of the mesh may read (see --readers)"
+                              : "only these may read: " + joined(rights.readers))
+      + "; only " + (file.reads_log() ? rights.only_account : joined(rights.writers))
+      + " may write");
   notes.append_to(found.notes);
   contracts::serial_ranges ranges;
   if (rights.writers.size() > 1 && std::ranges::any_of(tables, [](const auto& table) {
@@ -407,7 +416,66 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   return contract_text(options.contract, tables, rights, ranges);
 }
 
+/// Empty if nothing is known against it before the tables are planned.
+result<std::string> why_not_log(const adopt_options& options, examined& both) {
+  if (rights_of(options, both.chain.self.home).writers.size() > 1
+      || !options.choices.owner.empty())
+    return std::string("several organisations write these tables");
+  if (!options.file.tables.empty() && !options.file.reads_log())
+    return options.file.path + " has tables with triggers";
+  TALLYMESH_TRY(const auto log,
+                both.local.sql().describe_log(both.local.session(), slot_name(""), {}));
+  return why_log_is_unusable(log, options.file.reads_log());
+}
+
+/// Sets `capture` in the file.
+result<void> choose_capture(adopt_options& options, examined& both, findings& found) {
+  auto& file = options.file;
+  if (file.reads_log() && options.capture.empty())
+    options.capture = name_of(capture_method::log);
+  TALLYMESH_TRY(const auto chosen, options.capture.empty() ? capture_method::log
+                                                           : choice_in<capture_method>(
+                                                               "--capture", options.capture));
+  if (chosen == capture_method::log) {
+    TALLYMESH_TRY(options.why_triggers, why_not_log(options, both));
+  }
+  if (options.capture == name_of(capture_method::log) && !options.why_triggers.empty())
+    return make_error(errc::bad_config, "the log cannot be read: " + options.why_triggers);
+  if (chosen == capture_method::triggers || !options.why_triggers.empty()) {
+    if (file.reads_log())
+      return make_error(errc::conflict,
+                        file.path + " reads the log; name a new file with --file");
+    found.effects = both.local.sql().visible_effects();
+    if (!options.why_triggers.empty()
+        && both.local.session().kind() == database::product::postgresql)
+      found.notes.push_back(
+          "triggers will capture the changes. Reading the log costs the application less, but "
+          + options.why_triggers);
+    return {};
+  }
+  file.capture = capture_method::log;
+  file.allows_unlimited_log |= options.allows_unlimited_log;
+  found.notes.push_back(
+      "the changes will be read from the log. The database gets a slot and publications, and "
+      + file.state_path().string() + " has all else");
+  found.notes.emplace_back("a role with REPLICATION can read all tables through the log; if "
+                           "that is too much, use --capture triggers");
+  found.effects = {"PostgreSQL refuses updates and deletes of a published table while it has "
+                   "no primary key, as within some migrations"};
+  return both.local.keep_state_apart(file, false);
+}
+
+/// What keeps a plan with the log from working at once. Empty if nothing does.
+std::string log_obstacle(const plan& planned) {
+  const auto unusable =
+      std::ranges::find(planned.problems, problem::kind::log_unusable, &problem::type);
+  if (unusable != planned.problems.end()) return unusable->text();
+  if (planned.grants.empty()) return {};
+  return "an administrator would have to grant more; --capture log shows what";
+}
+
 outcome adopt(adopt_options options, const invocation& args) {
+  auto with_triggers = options;
   auto& file = options.file;
   if (options.contract.empty()) {
     TALLYMESH_CHECK(options.complete());
@@ -422,7 +490,8 @@ outcome adopt(adopt_options options, const invocation& args) {
         "the mesh has a contract " + options.contract
             + " already; choose another name with --contract, or run `tally sync join "
             + options.contract + "`");
-  findings found{.effects = both.local.sql().visible_effects()};
+  findings found;
+  TALLYMESH_CHECK(choose_capture(options, both, found));
   TALLYMESH_TRY(const auto source, draft_adoption(options, both, found));
   if (source.empty()) {
     print_findings({}, found, args);
@@ -438,6 +507,11 @@ outcome adopt(adopt_options options, const invocation& args) {
                             "the others with another --contract");
   both.chain.assume(std::make_shared<const contracts::contract>(std::move(*contract)));
   TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
+  if (file.reads_log() && options.capture.empty()
+      && !(with_triggers.why_triggers = log_obstacle(both.planned)).empty()) {
+    with_triggers.capture = name_of(capture_method::triggers);
+    return adopt(std::move(with_triggers), args);
+  }
   std::vector<std::string> misfits;
   for (const auto& binding : both.planned.tables)
     if (binding.contract->name == options.contract && binding.table.read_grant.empty()) {
@@ -467,6 +541,43 @@ struct join_options : first_options {
   std::string contract, on_conflict = "wait", column_zone;
 };
 
+/// Adds the statements for columns that are narrower than their fields.
+void check_widths(const dialect& sql, const plan& planned, findings& found) {
+  for (const auto& binding : planned.tables) {
+    if (!binding.receives || binding.settings.is_mirror() || !binding.settings.map.empty())
+      continue;
+    for (const auto* shared : binding.columns()) {
+      const auto remedy = widen_column(sql, binding, *shared);
+      if (remedy.empty()) continue;
+      found.notes.push_back(binding.settings.local + ": the column " + shared->column.name
+                            + " (" + shared->column.type + ") may reject or alter values of "
+                            + shared->field->type_text() + "; such rows would wait");
+      if (found.widening.empty() && planned.missing_columns.empty()
+          && sql.traits.commits_definitions)
+        found.widening = sql.script("script_start"); // MySQL's quotes need its settings
+      append(found.widening, remedy);
+    }
+  }
+}
+
+/// R2.3: only the capture shows what the application's triggers do to shared tables.
+result<void> watch_firing_triggers(settings& file, examined& both, const consents& allowed,
+                                   findings& found) {
+  const auto only_receives = [](const table_settings& table) {
+    return table.way == direction::receive;
+  };
+  findings first;
+  TALLYMESH_CHECK(allowed.plan_with(file, both, first));
+  if (std::ranges::any_of(both.planned.tables, &table_binding::fires_triggers)
+      && std::ranges::any_of(file.tables, only_receives)) {
+    for (auto& table : file.tables)
+      if (only_receives(table)) table.way = direction::both;
+    found.notes.emplace_back("your triggers fire for changes of the chain, so all tables get "
+                             "triggers of ours, which take back what yours do to shared rows");
+  }
+  return allowed.plan_with(file, both, found);
+}
+
 /// What could keep rows of the chain out of a table that exists.
 result<void> check_table(const table_binding& binding, local_database& local, name_list& filled,
                          findings& found) {
@@ -479,19 +590,14 @@ result<void> check_table(const table_binding& binding, local_database& local, na
       found.notes.push_back(name + ": new rows would be rejected, because the column "
                             + column.name
                             + " is not shared and needs a value; give it a default");
-  for (const auto* field : binding.columns()) {
-    auto type = field_for(local.session().kind(), field->column, true);
-    type.optional = type.optional || field->column.is_key;
-    if (type.kind == field->field->kind && field->column.kind != column_kind::dynamic
-        && widened(type, *field->field).type_text() != type.type_text())
-      found.notes.push_back(name + ": the column " + field->column.name + " ("
-                            + field->column.type + ") may reject or alter values of "
-                            + field->field->type_text() + "; such rows would wait");
-  }
   TALLYMESH_TRY(const bool has_rows, binding.table.read_grant.empty() ? local.exists(
                                          "has_rows", binding.arguments(local.sql()))
                                                                       : false);
-  if (has_rows) filled.push_back(name);
+  if (has_rows && binding.settings.sends()) filled.push_back(name);
+  if (has_rows && !binding.settings.sends())
+    found.notes.push_back(name
+                          + ": it has rows. `status` will name those that differ, and `verify "
+                            "--repair-from chain` replaces their values");
   return {};
 }
 
@@ -525,15 +631,18 @@ outcome join_contract(join_options options, const invocation& args) {
                                            + " lacks; see `tally account explain`");
   for (auto& table : std::span(file.tables).subspan(earlier_tables))
     std::tie(table.on_conflict, table.zone) = std::tie(rule, options.column_zone);
-  findings found{.effects = both.local.sql().visible_effects()};
+  findings found;
   if (file.range != earlier_range)
     found.notes.push_back("this database will generate only keys that are "
                           + std::to_string(file.range.offset) + " plus a multiple of "
                           + std::to_string(file.range.step)
                           + ", so keys run out sooner. In PostgreSQL, `run` alters the "
                             "sequences");
-  TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
+  TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));
   const auto& planned = both.planned;
+  check_widths(both.local.sql(), planned, found);
+  if (std::ranges::any_of(file.tables, &table_settings::sends))
+    found.effects = both.local.sql().visible_effects();
   name_list filled, created;
   for (const auto& binding : planned.tables) {
     TALLYMESH_TRY(const auto present, both.local.describe(binding.settings.local));
@@ -546,6 +655,10 @@ outcome join_contract(join_options options, const invocation& args) {
       }))
     found.notes.emplace_back(
         "your application's changes of tables with <- are refused, and `status` lists them");
+  else if (!std::ranges::all_of(file.tables, &table_settings::sends))
+    found.notes.emplace_back(
+        "tables with <- get no triggers. If your application changes them, the daily "
+        "comparison reports it, or the chain overwrites it, and `undo` has the value");
   if (!filled.empty())
     found.notes.push_back("these have rows. Those that the chain lacks are sent, and those "
                           "that differ are conflicts (see --on-conflict): "
@@ -557,6 +670,7 @@ outcome join_contract(join_options options, const invocation& args) {
     if (!created.empty() && planned.grants.empty()) {
       for (const auto& step : planned.set_up)
         if (const auto done = step.action == set_up_step::kind::create_tables
+                                      || step.action == set_up_step::kind::service_tables
                                   ? both.local.run_all(step.sql)
                                   : result<void>();
             !done)
@@ -715,10 +829,11 @@ outcome accept(settings file, const accept_options& options, const invocation& a
     return {};
   };
   TALLYMESH_CHECK(record(update.renames));
-  TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
+  TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));
   TALLYMESH_CHECK(found.decisions.empty() ? write() : result<void>());
   TALLYMESH_CHECK(found.decisions.empty() ? record(update.forgotten) : result<void>());
   TALLYMESH_CHECK(both.make_plan(file));
+  check_widths(both.local.sql(), both.planned, found);
   auto planned = both.planned;
   planned.tables.clear(); // only what is new
   planned.notes.clear();
@@ -759,6 +874,10 @@ void add_adoption(command& parent) {
       "--writers", adopting->writers.given,
       "NODE, or NODE=VALUE of --owner: it may write too (default: only this node)");
   declare_columns(adopt_command, adopting->choices);
+  adopt_command.option("--capture", adopting->capture,
+                       "log or triggers (default: the log of PostgreSQL, if it can be read)");
+  adopt_command.flag("--allow-unlimited-log", adopting->allows_unlimited_log,
+                     "Go on although the server has no max_slot_wal_keep_size");
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");
   adopt_command.on_run(

@@ -5,7 +5,9 @@
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/writers.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
+#include "tools/sync/log/slot.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 
@@ -66,9 +68,9 @@ outcome check(const settings& file, const invocation& args, bool as_sql) {
 
 struct init_options : file_options {
   std::string on_conflict = "wait";
-  std::vector<std::string> mirrors, captures, both_ways, maps, triggers;
+  std::vector<std::string> mirrors, captures, both_ways, receivers, maps, triggers;
   std::string column_zone;
-  bool keeps_history = false;
+  bool keeps_history = false, reads_log = false;
 };
 
 result<std::vector<table_settings>> tables_of(const init_options& options) {
@@ -84,7 +86,8 @@ result<std::vector<table_settings>> tables_of(const init_options& options) {
   TALLYMESH_TRY(const auto rule,
                 choice_in<conflict_rule>("--on-conflict", options.on_conflict));
   for (const auto& [list, way] : {std::pair(&options.captures, direction::capture),
-                                  std::pair(&options.both_ways, direction::both)})
+                                  std::pair(&options.both_ways, direction::both),
+                                  std::pair(&options.receivers, direction::receive)})
     for (const auto& text : *list) {
       const auto [local, chain] = split_at_equals(text);
       if (chain.empty())
@@ -95,7 +98,7 @@ result<std::vector<table_settings>> tables_of(const init_options& options) {
                         local,
                         way,
                         rule,
-                        options.keeps_history && way == direction::both,
+                        options.keeps_history && way != direction::capture,
                         {},
                         options.column_zone});
     }
@@ -120,6 +123,7 @@ outcome init(init_options options, const invocation& args) {
   if (std::filesystem::exists(file.path))
     return make_error(errc::conflict, file.path + " exists; edit it, or remove it first");
   TALLYMESH_TRY(file.tables, tables_of(options));
+  if (options.reads_log) file.capture = capture_method::log;
   TALLYMESH_CHECK(options.complete());
   TALLYMESH_TRY(auto both,
                 examined::connect(file)); // before a password could get into the file
@@ -159,6 +163,11 @@ void add_init(command& parent) {
                "LOCAL=CONTRACT.TABLE: send the changes of an existing table");
   added.option("--both-ways", options->both_ways,
                "LOCAL=CONTRACT.TABLE: send and receive; a missing table is created");
+  added.option(
+      "--receive", options->receivers,
+      "LOCAL=CONTRACT.TABLE: only receive, without triggers; a missing table is created");
+  added.flag("--log", options->reads_log,
+             "Read the log of PostgreSQL for --capture, instead of using triggers");
   added.option("--map", options->maps,
                "LOCAL=FILE: a mapping, if the columns are not named like the fields");
   added.option(
@@ -236,6 +245,15 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
                                     "the file and the contracts ask for");
     if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
       view = {process_state::failing, problem, view.head};
+    TALLYMESH_TRY(now->idle_writers,
+                  view.head ? idle_writers(both.planned, both.chain) : now->idle_writers);
+    if (both.planned.reads_log() && both.planned.is_loaded(state)
+        && view.state != process_state::failing) {
+      if (const auto unsent = read_log_backlog(both.planned, both.local, both.chain))
+        now->add(*unsent);
+      else
+        view = {process_state::failing, unsent.error().context, view.head};
+    }
   }
   for (auto& stuck : now->stuck_rows)
     if (const auto declared = view.head ? both.chain.table(stuck.key.table) : nullptr;
@@ -300,7 +318,7 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
                   const invocation& args) {
   TALLYMESH_TRY(const auto entries, selection_of(options));
   TALLYMESH_TRY(auto local, local_database::open(file));
-  TALLYMESH_TRY(const auto removed, removals_by(local, entries, choice));
+  TALLYMESH_TRY(const auto removed, removals_by(local.ours(), entries, choice));
   std::uint64_t dependents = 0;
   if (removed.referenced > 0 && !options.is_confirmed) {
     TALLYMESH_TRY(auto both, examined::open(file));
@@ -308,7 +326,7 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
   }
   TALLYMESH_CHECK(confirm_deletes(removed, dependents, options.is_confirmed, args));
   TALLYMESH_TRY(const auto count,
-                decide(local, entries, options.overwrites ? decision::overwrite : choice,
+                decide(local.ours(), entries, options.overwrites ? decision::overwrite : choice,
                        options.is_confirmed ? std::nullopt : std::optional(removed)));
   if (args.json())
     print_json(json::object{{"entries", count}});
@@ -434,7 +452,7 @@ outcome verify(const settings& file, const verify_options& options, const invoca
                                               "Run the command again");
   }
   for (const auto& [compared, repaired] : tables) {
-    TALLYMESH_CHECK(start_repair(*compared.binding, repaired, local));
+    TALLYMESH_CHECK(start_repair(*compared.binding, repaired, planned, local));
   }
   print_comparisons(file, tables, mode, args);
   const auto differs = [](const verified_table& table) {
@@ -459,18 +477,39 @@ void add_verify(command& parent) {
   added.flag("--yes", options->is_confirmed, "Do not ask before rows are deleted");
 }
 
+/// A copy of a database need not have one.
+result<void> create_state_file(const settings& file, examined& both) {
+  TALLYMESH_CHECK(both.local.keep_state_apart(file, true));
+  TALLYMESH_TRY(const auto planned, survey_and_plan(file, both.local, both.chain));
+  for (const auto& step : planned.set_up)
+    if (step.action == set_up_step::kind::service_tables) {
+      TALLYMESH_CHECK(both.local.carry_out(step));
+    }
+  return {};
+}
+
 outcome promote(const settings& file, bool is_confirmed, const invocation& args) {
   TALLYMESH_TRY(auto both, examined::connect(file));
+  if (file.reads_log()) TALLYMESH_CHECK(create_state_file(file, both));
   TALLYMESH_TRY(auto check, origin_check::open(file, both.local, both.chain.node));
   TALLYMESH_TRY(const auto now, read_status(both.local, nullptr, false));
   TALLYMESH_CHECK(require_confirmation(
-      "this database will send " + counted(now.pending(), "pending change", "pending changes")
-          + " and all later ones to the chain, in place of the original",
+      file.reads_log()
+          ? "the rows of this database will replace those of the chain, and of all partners"
+          : "this database will send "
+                + counted(now.pending(), "pending change", "pending changes")
+                + " and all later ones to the chain, in place of the original",
       is_confirmed, args));
   TALLYMESH_CHECK(check.promote());
   TALLYMESH_TRY(const auto state, both.local.state());
   for (const auto& table : state.tables_with(table_role::application)) {
     TALLYMESH_CHECK(both.local.suspect(table, "the database was promoted"));
+  }
+  if (file.reads_log()) {
+    TALLYMESH_TRY(const auto position,
+                  position_on_chain(both.chain, slot_name(state.instance)));
+    TALLYMESH_CHECK(
+        both.local.set_state({{state_key::promoted_at, position ? position->to_text() : ""}}));
   }
   if (args.json())
     print_json(json::object{{"pending", now.pending()}});
@@ -519,18 +558,38 @@ result<void> confirm_removal(const settings& file, local_database& local,
                               options.is_confirmed, args);
 }
 
+result<void> check_log_is_sent(const settings& file) {
+  TALLYMESH_TRY(auto both, examined::open(file));
+  TALLYMESH_TRY(const auto state, both.local.state());
+  if (!state.is_set_up() || !both.planned.reads_log()) return {};
+  const auto unsent = read_log_backlog(both.planned, both.local, both.chain);
+  if (unsent && unsent->changes == 0) return {};
+  return make_error(
+      errc::refused,
+      (unsent ? "the log has changes that are not on the chain" : unsent.error().context)
+          + "; see `tally sync status " + file.path + "`, or use --force");
+}
+
 outcome remove(const settings& file, const remove_options& options, const invocation& args) {
   if (file.files) return remove_files(file, options.is_confirmed || options.is_forced, args);
   TALLYMESH_TRY(auto local, local_database::open(file));
-  TALLYMESH_CHECK(lock_database(local));
-  TALLYMESH_CHECK(confirm_removal(file, local, options, args));
+  TALLYMESH_CHECK(lock_database(file, local));
+  TALLYMESH_CHECK(confirm_removal(file, local.ours(), options, args));
+  if (file.reads_log() && !options.is_forced) TALLYMESH_CHECK(check_log_is_sent(file));
   // The report of a copy's original must stay.
   auto node = connect_gateway(file);
   const auto check = node ? origin_check::open(file, local, *node) : node.error();
   const bool has_report = check && check->look();
-  TALLYMESH_TRY(const auto state, local.state());
+  TALLYMESH_TRY(auto state, local.state());
+  if (file.reads_log()
+      && !state.is_set_up()) { // its slot can have outlived the file of the state
+    TALLYMESH_TRY(const auto self, node ? node->whoami() : node.error());
+    state.instance = new_instance(file, self);
+  }
   TALLYMESH_TRY(const auto catalog, survey_catalog(file, local, state));
-  const auto steps = plan_removal(file, local.sql(), state, catalog, options.with_mirrors);
+  const auto steps =
+      file.reads_log() ? plan_log_removal(local.sql(), state, catalog.log)
+                       : plan_removal(file, local.sql(), state, catalog, options.with_mirrors);
   if (steps.empty() && !args.json())
     std::cout << "this database is not set up, so nothing was removed\n";
   json::array done;
@@ -540,21 +599,30 @@ outcome remove(const settings& file, const remove_options& options, const invoca
     done.emplace_back(step.description);
     if (!args.json()) std::cout << printable(step.description) << '\n';
   }
-  if (has_report) std::ignore = node->remove_sync(file.name);
+  std::error_code absent;
+  for (const auto* suffix : {"", "-wal", "-shm"})
+    if (file.reads_log()) std::filesystem::remove(file.state_path() += suffix, absent);
+  if (has_report) {
+    std::ignore = node->remove_sync(file.name);
+    chain_view chain(std::move(*node));
+    if (chain.refresh())
+      std::ignore = writer_reporter().report(file, chain, writer_state::removed);
+  }
   if (args.json()) print_json(json::object{{"steps", done}});
   return exit_code::ok;
 }
 
 void add_remove(command& parent) {
   const auto options = std::make_shared<remove_options>();
-  auto& added = add_with_file(parent, "remove",
-                              "Remove the triggers and the tables tally_* from the "
-                              "database.\nYour own tables and the chain stay as they are. With "
-                              "a target of files, it deletes those.",
-                              {"tally sync remove sync.toml --mirrors"},
-                              [options](const settings& file, const invocation& args) {
-                                return remove(file, *options, args);
-                              });
+  auto& added = add_with_file(
+      parent, "remove",
+      "Remove the triggers and the tables tally_* from the database, or the slot and the "
+      "publications.\nYour own tables and the chain stay as they are. With "
+      "a target of files, it deletes those.",
+      {"tally sync remove sync.toml --mirrors"},
+      [options](const settings& file, const invocation& args) {
+        return remove(file, *options, args);
+      });
   added.flag("--mirrors", options->with_mirrors, "Also drop the mirror tables");
   added.flag("--yes", options->is_confirmed, "Do not ask before rows are dropped");
   added.flag("--force", options->is_forced,

@@ -3,6 +3,7 @@
 #include "messages/base/ascii.hpp"
 #include "tools/cli/question.hpp"
 #include "tools/sync/commands/origin.hpp"
+#include "tools/sync/log/slot.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -46,7 +47,10 @@ result<examined> examined::open_ready(const settings& file) {
 result<void> examined::make_plan(const settings& file) {
   TALLYMESH_TRY(planned, survey_and_plan(file, local, chain));
   TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
-  const auto is_original = check.look();
+  auto is_original = check.look();
+  if (is_original && planned.reads_log() && planned.can_send && planned.grants.empty())
+    if (const auto start = examine_log(file, planned, local, chain); !start)
+      is_original = start.error();
   if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
   if (!is_original)
     planned.problems.push_back({problem::kind::copy, is_original.error().context});
@@ -100,7 +104,7 @@ result<settings> write_file(settings file) {
   file.connection = absolute_connection(file.connection);
   for (auto* path : {&file.mesh.mesh, &file.mesh.ca, &file.mesh.key_file})
     *path = absolute_or_empty(*path);
-  for (auto* path : {&file.password_file, &file.token_file})
+  for (auto* path : {&file.password_file, &file.token_file, &file.state_file})
     *path = absolute_or_empty(*path);
   for (auto& table : file.tables)
     table.map = absolute_or_empty(table.map);

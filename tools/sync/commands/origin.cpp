@@ -126,7 +126,7 @@ result<void> origin_check::record() {
   auto report = report_of({}, process_state::stopped, "", 0);
   add_identity(report);
   TALLYMESH_CHECK(node_->report_sync(file_->name, report));
-  TALLYMESH_CHECK(local_->transaction([&] {
+  TALLYMESH_CHECK(local_->ours().transaction([&] {
     return local_->set_state({{state_key::identity_name, here_.name},
                               {state_key::identity_lineage, here_.lineage},
                               {state_key::identity_location, here_.location}});

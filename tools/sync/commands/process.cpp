@@ -3,11 +3,13 @@
 #include "messages/base/clock.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/writers.hpp"
 #include "tools/sync/files/exporter.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
 #include "tools/sync/inbox/comparison.hpp"
 #include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
+#include "tools/sync/log/log_source.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/outbox/outbox_source.hpp"
@@ -53,6 +55,7 @@ void log_line(const std::string& text) {
 
 result<local_database> open_watched(const settings& file) {
   TALLYMESH_TRY(auto local, local_database::open(file));
+  if (file.reads_log()) TALLYMESH_CHECK(local.keep_state_apart(file, true));
   local.limit_idleness();
   return local;
 }
@@ -67,8 +70,10 @@ result<void> without_exceptions(const std::function<result<void>()>& work) {
 
 /// Nothing also while it has an error.
 std::optional<settings> changed_file(const settings& file) {
-  auto now = load_settings(file.path);
-  return now && now->text != file.text ? std::optional(std::move(*now)) : std::nullopt;
+  const auto text = configs::read_file(file.path);
+  if (!text || *text == file.text) return std::nullopt;
+  auto now = parse_settings(*text, file.path);
+  return now ? std::optional(std::move(*now)) : std::nullopt;
 }
 
 bool has_finished(const std::future<result<void>>& thread) {
@@ -83,23 +88,25 @@ public:
 
   /// Creates what is missing, and does the initial loads in both directions.
   result<void> start(bool refuses_failed_preconditions) {
-    TALLYMESH_CHECK(lock_database(local_));
+    TALLYMESH_CHECK(lock_database(file_, local_));
     if (const auto self = chain_.node.whoami();
         !self && self.error().code == errc::forbidden && is_absent_or_forbidden(self.error())) {
-      TALLYMESH_TRY(const bool has_emptied, empty_mirrors(local_));
+      TALLYMESH_TRY(const bool has_emptied, empty_mirrors(local_.ours()));
       if (has_emptied) log_line("emptied the mirrors, because the account may no longer read");
     }
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
 
-    TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_, chain_));
+    TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_.ours(), chain_));
     if (was_recovered)
       log_line("the mesh was recovered: sending lost changes again, and loading all tables");
 
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
-    TALLYMESH_TRY(source_, open_outbox(file_, plan_, local_, chain_,
-                                       [&] { return open_watched(file_); }));
+    TALLYMESH_TRY(source_, file_.reads_log() ? open_log(file_, plan_, local_, chain_)
+                                             : open_outbox(file_, plan_, local_, chain_, [&] {
+                                                 return open_watched(file_);
+                                               }));
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
@@ -110,6 +117,7 @@ public:
 
   /// Errors: expired, if a new plan is needed.
   result<void> run() {
+    is_continuous_ = true;
     if (applier_)
       applying_ = std::async(std::launch::async, [&] {
         return without_exceptions([&] { return apply_blocks(); });
@@ -142,7 +150,13 @@ public:
       };
       TALLYMESH_CHECK(compare_and_record(*binding, plan_, local_, chain_, {.report = report}));
     }
-    return read_status(local_, &newest_plan_, true);
+    // A comparison can ask for a repair.
+    TALLYMESH_TRY(const auto compared, local_.state());
+    if (plan_.reads_log() && plan_.can_send && !plan_.is_loaded(compared))
+      return make_error(errc::expired, "tables are to be repaired");
+    TALLYMESH_TRY(auto now, read_status(local_, &newest_plan_, true));
+    TALLYMESH_TRY(now.idle_writers, idle_writers(plan_, chain_));
+    return now;
   }
 
   /// A report that fails is left out: the gateway notices the silence. A copy sends none,
@@ -152,6 +166,7 @@ public:
     const auto started = steady::now();
     auto now = read_status(local_, &newest_plan_, false);
     if (now) last_status_ = std::move(*now);
+    if (now && source_) last_status_.add(source_->unsent());
     if (state == process_state::stopped)
       last_status_.stuck.clear(); // their rows could be erased later
     for (auto& stuck : last_status_.stuck)
@@ -165,10 +180,13 @@ public:
     const auto response = chain_.node.report_sync(file_.name, report);
     if (response) outcomes_.clear();
     requests_ = response ? *response : api::sync_requests();
-    // Reading the catalog and counting a long outbox must not take much of the time.
+    if (head && (is_continuous_ || state == process_state::stopped)
+        && state != process_state::loading)
+      report_to_partners(state);
+    // Many tables or a long outbox must not take much of the time.
     next_maintenance_ =
         steady::now()
-        + std::clamp<steady::duration>(20 * (steady::now() - started + planning_time_),
+        + std::clamp<steady::duration>(100 * (steady::now() - started + maintenance_time_),
                                        maintenance_interval, 10s);
   }
 
@@ -199,7 +217,7 @@ private:
     if (plan_.set_up.empty()) return {};
     for (const auto& step : plan_.set_up) {
       if (!step.description.empty()) log_line(step.description);
-      auto done = local_.run_all(step.sql);
+      auto done = local_.carry_out(step);
       if (!done
           && (done.error().code == errc::unavailable || done.error().code == errc::forbidden))
         return make_error(errc::unavailable,
@@ -212,6 +230,16 @@ private:
     TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     // A new table has more to be recorded, and its sequence.
     return is_repeated ? result<void>() : set_up(refuses_failed_preconditions, true);
+  }
+
+  /// A database that is down for a moment has not paused.
+  void report_to_partners(process_state state) {
+    if (state == process_state::failing && plan_.can_send) return;
+    const bool is_paused = last_status_.holds_local_changes() || !plan_.can_send;
+    std::ignore = writer_.report(file_, chain_,
+                                 is_paused                         ? writer_state::paused
+                                 : state == process_state::stopped ? writer_state::stopped
+                                                                   : writer_state::running);
   }
 
   void report_if_due(process_state state) {
@@ -235,21 +263,22 @@ private:
   }
 
   result<void> send_initial_load() {
-    std::optional<progress> bar;
-    std::string shown;
-    const auto report = [&](const std::string& table, std::uint64_t rows, std::uint64_t total) {
-      if (!bar || shown != table)
-        bar.emplace("sending " + (table.empty() ? "rows" : table), total);
-      shown = table;
-      bar->update(std::min(rows, total));
+    const auto report = [this](const std::string& table, std::uint64_t rows,
+                               std::uint64_t total) {
+      if (!load_bar_ || loading_ != table)
+        load_bar_.emplace("sending " + (table.empty() ? "rows" : table), total);
+      loading_ = table;
+      load_bar_->update(total == 0 ? rows : std::min(rows, total));
       report_if_due(process_state::loading);
       return !is_stopping;
     };
-    const auto on_loaded = [&](const std::string& table, std::uint64_t rows) {
-      bar.reset();
+    const auto on_loaded = [this](const std::string& table, std::uint64_t rows) {
+      load_bar_.reset();
       if (rows > 0) log_line("the chain has " + counted(rows, "row", "rows") + " of " + table);
     };
-    return source_->load({report, on_loaded});
+    const auto done = source_->load({report, on_loaded});
+    load_bar_.reset();
+    return done;
   }
 
   result<void> send_present_entries() {
@@ -257,7 +286,10 @@ private:
     for (auto last_change = steady::now(); !is_stopping;) {
       TALLYMESH_TRY(const auto round, source_->send());
       TALLYMESH_TRY(const bool has_more, source_->has_unsent(newest));
-      if (!has_more || (!round.has_progress && round.delay.empty())) break;
+      load_bar_.reset();
+      const bool is_idle = !round.has_progress && round.delay.empty();
+      if (!has_more || (is_idle && !round.is_reading)) break;
+      if (is_idle) source_->wait(min_poll_pause);
       if (round.delay.empty()) last_change = steady::now();
       if (steady::now() - last_change > 20s) return make_error(errc::unavailable, round.delay);
       if (!round.delay.empty()) std::this_thread::sleep_for(resend_pause);
@@ -306,25 +338,47 @@ private:
     for (auto pause = min_poll_pause; !is_stopping && !has_finished(applying_);) {
       const auto round = steady::now() >= next_maintenance_ ? maintain() : source_->send();
       if (!round && round.error().code != errc::overloaded) return round.error();
+      load_bar_.reset();
       if (round) delay_ = round->delay;
       const bool is_busy = round && round->has_progress;
       pause = is_busy ? min_poll_pause : std::min(pause + 1ms, max_poll_pause);
-      if (!is_busy || !delay_.empty())
-        std::this_thread::sleep_for(delay_.empty() ? pause : resend_pause);
+      if (!delay_.empty())
+        std::this_thread::sleep_for(resend_pause);
+      else if (!is_busy)
+        source_->wait(pause);
     }
     return {};
+  }
+
+  /// The catalog is read again only if it has changed, or where the database cannot tell, in a
+  /// fiftieth of the time. Errors: also expired, if a new plan is needed.
+  result<void> survey_if_due() {
+    TALLYMESH_TRY(auto version, survey_version(local_, chain_));
+    const auto started = steady::now();
+    if (std::exchange(surveyed_version_, version.digest) == version.digest
+        && started < next_survey_)
+      return {};
+    TALLYMESH_TRY(newest_plan_, survey_and_plan(file_, local_, chain_));
+    next_survey_ =
+        version.covers_catalog ? started + 10min : started + 50 * (steady::now() - started);
+    if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
+      return make_error(errc::expired, "contracts, rights or tables have changed");
+    TALLYMESH_CHECK(
+        local_.run_all(file_.reads_log() ? statements() : local_.sql().limit_readers()));
+    return note_fingerprints(local_, newest_plan_);
   }
 
   /// Errors: also expired, if a new plan is needed.
   result<void> maintain_tables() {
     if (changed_file(file_)) return make_error(errc::expired, file_.path + " has changed");
+    if (const auto surveyed = survey_if_due(); !surveyed) {
+      next_survey_ = {};
+      return surveyed;
+    }
     const auto started = steady::now();
-    TALLYMESH_TRY(newest_plan_, survey_and_plan(file_, local_, chain_));
-    planning_time_ = steady::now() - started;
-    if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
-      return make_error(errc::expired, "contracts, rights or tables have changed");
-    TALLYMESH_CHECK(note_fingerprints(local_, newest_plan_));
-    return source_->maintain();
+    const auto done = source_->maintain();
+    maintenance_time_ = steady::now() - started;
+    return done;
   }
 
   /// One table at a time, and in at most a tenth of the time.
@@ -367,9 +421,11 @@ private:
       const auto& version = request.version;
       const auto& action = request.action;
       const auto choice = enum_named<decision>(action).value_or(decision::none);
-      if (number <= 0 || choice == decision::none || choice == decision::confirm) continue;
+      if (number <= 0 || choice == decision::none || choice == decision::confirm
+          || choice == decision::pause)
+        continue;
       const auto taken =
-          decide_version(local_, static_cast<std::uint64_t>(number), version, choice);
+          decide_version(local_.ours(), static_cast<std::uint64_t>(number), version, choice);
       if (!taken && taken.error().code == errc::overloaded) return taken.error();
       log_line(request.author + " asks to " + action + " entry " + std::to_string(number) + ": "
                + (!taken   ? taken.error().context
@@ -420,9 +476,13 @@ private:
   status last_status_;
   api::sync_requests requests_;                     ///< from the last response
   std::vector<api::sync_report::outcome> outcomes_; ///< for the next report
-  std::string delay_, last_news_;
-  steady::duration planning_time_{};
-  steady::time_point next_maintenance_, next_comparison_;
+  std::optional<progress> load_bar_;
+  std::string loading_, delay_, last_news_;
+  writer_reporter writer_;
+  bool is_continuous_ = false;
+  std::string surveyed_version_;
+  steady::duration maintenance_time_{};
+  steady::time_point next_maintenance_, next_survey_, next_comparison_;
   std::atomic<bool> has_ended_ = false;
   std::future<result<void>> applying_, comparing_;
 };
@@ -458,11 +518,11 @@ result<void> write_files(const settings& file, bool is_once, std::function<void(
 } // namespace
 
 /// The lock of a process that has just ended can last a moment longer.
-result<void> lock_database(local_database& local) {
+result<void> lock_database(const settings& file, local_database& local) {
+  const auto scope = file.reads_log() ? "log " + file.name : local.sql().table("tally_state");
   result<bool> has_lock = false;
   poll_until(2s, 50ms, [&] {
-    return !(has_lock = local.session().try_lock(local.sql().table("tally_state"))) || *has_lock
-           || is_stopping;
+    return !(has_lock = local.session().try_lock(scope)) || *has_lock || is_stopping;
   });
   if (!has_lock) return has_lock.error();
   if (*has_lock) return {};

@@ -13,6 +13,6 @@ result<void> run_continuously(settings file);
 result<status> run_once(settings file);
 
 /// Errors: those of the database; conflict, if another process has the lock.
-result<void> lock_database(local_database& local);
+result<void> lock_database(const settings& file, local_database& local);
 
 } // namespace tallymesh::tally::sync

@@ -78,6 +78,9 @@ json::object status_json(const settings& file, const status& now, const process_
   for (const auto* reasons : {&now.unverified, &now.schema_changes})
     for (const auto& [table, why] : *reasons)
       unverified[table] = why;
+  auto& writers = out["idle_writers"].emplace_object();
+  for (const auto& [account, problem] : now.idle_writers)
+    writers[account] = problem;
   out["statements"] = json_list(now.missing_columns);
   return out;
 }
@@ -108,6 +111,8 @@ void print_summary(const settings& file, const status& now, const process_view& 
                        name_of(process.state))
             << (process.problem.empty() ? "" : " (" + printable(process.problem) + ")") << '\n';
   if (now.height) print_inbox_line(now, process);
+  for (const auto& [account, problem] : now.idle_writers)
+    std::cout << "its writer:     " << printable(account) << ' ' << problem << '\n';
   std::cout << "to the chain:   " << grouped(now.pending()) << " pending"
             << (now.pending() == 0
                     ? ""
@@ -119,6 +124,9 @@ void print_summary(const settings& file, const status& now, const process_view& 
       std::cout << ", " << grouped(now.count(state)) << (state == conflict ? " in " : " ")
                 << name_of(state);
   std::cout << '\n';
+  if (now.retained_log_bytes)
+    std::cout << "the log:        the server keeps " << bytes_text(*now.retained_log_bytes)
+              << " of it for the slot\n";
   if (now.split > 0)
     std::cout << "sent in parts:  " << grouped(now.split)
               << " changes of large transactions; partners apply each as a whole\n";
@@ -235,8 +243,8 @@ void print_status(const settings& file, const status& now, const process_view& p
                     {"discard", " NUMBER", "give the change up"}});
   if (const auto count = now.count(entry_status::paused); count > 0)
     print_commands(file,
-                   "nothing is sent, because this database has deleted "
-                       + counted(count, "row", "rows") + ":",
+                   "this database has deleted " + counted(count, "row that is", "rows that are")
+                       + " still on the chain:",
                    {{"retry", " --deletes --from local", "delete them for all organisations"},
                     {"discard", " --deletes --from local", "keep them on the chain"}});
   print_stuck_rows(now, inbox_status::referenced,
@@ -276,7 +284,8 @@ void print_status(const settings& file, const status& now, const process_view& p
 void print_statements(statements missing_columns) {
   for (auto& statement : missing_columns)
     statement += ';';
-  print_lines("these statements add the missing columns:", missing_columns);
+  print_lines("these statements let the tables take all values of the contract:",
+              missing_columns);
 }
 
 void print_comparisons(const settings& file, const std::vector<verified_table>& tables,

@@ -1,5 +1,7 @@
 #include "tools/sync/commands/status.hpp"
 
+#include "messages/base/clock.hpp"
+#include "tools/sync/log/backlog.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 
@@ -22,6 +24,8 @@ static std::map<std::string, std::string> unverified_tables(const sync_state& st
           grouped(verified.differences) + " of its rows differed in the last comparison";
     else if (!cause.empty())
       reasons[name] = cause + not_compared;
+    if (table.sending == sending_phase::repairing)
+      reasons[name] = "the log may lack changes of it, and it is not repaired yet";
   }
   if (planned == nullptr) return reasons;
   for (const auto& table : bypassed_tables(state, *planned))
@@ -34,7 +38,11 @@ static result<void> read_outbox(local_database& local, bool with_finished, statu
                                                  : local.select("count_unfinished_entries"));
   for (const auto& row : counts) {
     if (const auto state = enum_named<entry_status>(row["status"]))
-      now.outbox[*state] = row.number("entries");
+      now.outbox[*state] += row.number("entries");
+    if (row["status"] == name_of(entry_status::paused)) { // with the rest of their transactions
+      now.outbox[entry_status::paused] = row.number("deletes");
+      now.outbox[entry_status::waiting] += row.number("entries") - row.number("deletes");
+    }
     now.split += row.number("split");
     now.superseded += row.number("superseded");
   }
@@ -85,11 +93,30 @@ result<status> read_status(local_database& local, const plan* planned, bool with
     now.schema_changes = planned->schema_changes;
     now.missing_columns = planned->missing_columns;
   }
-  TALLYMESH_CHECK(read_outbox(local, with_finished, now));
+  TALLYMESH_CHECK(read_outbox(local.ours(), with_finished, now));
   now.outbox[entry_status::loading] += state.unread_rows().value_or(0);
-  TALLYMESH_CHECK(read_inbox(local, now));
-  TALLYMESH_TRY(now.copies, with_finished ? local.number("count_copies") : 0);
+  TALLYMESH_CHECK(read_inbox(local.ours(), now));
+  TALLYMESH_TRY(now.copies, with_finished ? local.ours().number("count_copies") : 0);
+  if (planned == nullptr || !planned->reads_log()) return now;
+  TALLYMESH_TRY(const auto slot, read_slot(local, planned->log.slot));
+  now.retained_log_bytes = slot.retained_bytes;
   return now;
+}
+
+result<source::backlog> read_log_backlog(const plan& planned, local_database& local,
+                                         chain_view& chain) {
+  constexpr std::uint64_t max_messages = 300'000;
+  const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
+  log_backlog log(planned, local);
+  TALLYMESH_CHECK(log.open());
+  TALLYMESH_TRY(const auto height, head_height(chain.node, true));
+  source::backlog found;
+  TALLYMESH_CHECK(
+      log.read(chain, height, max_messages, [&](const log_backlog::unsent_change& unsent) {
+        if (found.changes++ == 0)
+          found.oldest_ms = now_ms - std::min(now_ms, unsent.transaction.commit.time_ms());
+      }));
+  return found;
 }
 
 /// A report has a bounded size, so long values are left out.
@@ -117,7 +144,8 @@ api::sync_report report_of(const status& now, process_state state, std::string_v
        .refused = now.count(entry_status::refused),
        .conflicts = now.count(entry_status::conflict),
        .rejected = now.count(inbox_status::rejected) + now.overdue_rows(),
-       .unverified = std::max(now.unverified.size(), now.schema_changes.size())},
+       .unverified = std::max(now.unverified.size(), now.schema_changes.size()),
+       .retained_log_bytes = now.retained_log_bytes},
       name_of(state),
       valid_utf8(problem.substr(0, 1000))};
   for (const auto& stuck : now.stuck)

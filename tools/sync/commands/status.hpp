@@ -2,6 +2,7 @@
 // Errors are those of the database. One thread.
 #pragma once
 
+#include "tools/sync/source.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
@@ -49,6 +50,13 @@ struct status {
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
   std::map<std::string, std::string> schema_changes; ///< see plan
   statements missing_columns;
+  std::map<std::string, std::string> idle_writers; ///< of other organisations
+  std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read
+
+  void add(const source::backlog& unsent) {
+    outbox[entry_status::pending] += unsent.changes;
+    oldest_pending_ms = std::max(oldest_pending_ms, unsent.oldest_ms);
+  }
 
   std::uint64_t count(entry_status state) const {
     return outbox.contains(state) ? outbox.at(state) : 0;
@@ -68,11 +76,14 @@ struct status {
     constexpr std::uint64_t patience_ms = 15 * 60'000;
     return oldest_incomplete_ms > patience_ms ? count(inbox_status::incomplete) : 0;
   }
+  bool holds_local_changes() const {
+    return count(entry_status::refused) + count(entry_status::conflict)
+               + count(entry_status::paused)
+           > 0;
+  }
   /// Changes wait for a person.
   bool is_stuck() const {
-    return count(entry_status::refused) + count(entry_status::conflict)
-               + count(inbox_status::rejected) + paused_deletes()
-           > 0;
+    return holds_local_changes() || count(inbox_status::rejected) + paused_deletes() > 0;
   }
   bool needs_person() const {
     return is_stuck() || overdue_rows() > 0 || !unverified.empty() || !schema_changes.empty();
@@ -82,6 +93,11 @@ struct status {
 /// `planned`: adds what only the catalog shows; it can be null. `with_finished`: also counts
 /// finished entries and copies, which can be many.
 result<status> read_status(local_database& local, const plan* planned, bool with_finished);
+
+/// What the log has that the chain lacks. A long backlog is counted only in part. Errors: also
+/// conflict, if the log has a gap.
+result<source::backlog> read_log_backlog(const plan& planned, local_database& local,
+                                         chain_view& chain);
 
 /// For POST /v1/syncs/NAME. `head`: the height of the chain.
 api::sync_report report_of(const status& now, process_state state, std::string_view problem,

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -145,6 +146,32 @@ struct foreign_key {
   std::string read_child_grant{}, read_parent_grant{}, lock_parent_grant{};
 
   bool acts() const { return on_delete != action::none || on_update != action::none; }
+};
+
+/// What PostgreSQL says about its log. Empty for other databases.
+struct log_catalog {
+  struct table {
+    std::uint32_t oid = 0;
+    bool may_publish = false;
+    bool is_logged = true;
+    /// The columns that the log has of an old row, for it and each partition that lacks some.
+    std::vector<std::vector<std::string>> identities{};
+  };
+  struct publication {
+    std::string oid{};
+    bool may_alter = false;
+    bool is_intact = false;                      ///< as we would create it
+    std::map<std::string, std::string> tables{}; ///< by SQL name, a version of its membership
+  };
+
+  std::string wal_level{}, encoding{};
+  bool is_standby = false;
+  bool is_unlimited = false;         ///< a slot can keep any amount of it
+  bool would_be_synchronous = false; ///< commits would wait for our connection
+  bool has_room = false;             ///< for our slots
+  bool may_replicate = false, may_create = false;
+  std::map<std::string, table> tables{};             ///< by SQL name
+  std::map<std::string, publication> publications{}; ///< ours
 };
 
 /// What the user of the session can do.

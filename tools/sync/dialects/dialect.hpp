@@ -140,6 +140,11 @@ public:
   virtual result<std::vector<foreign_key>> foreign_keys(database::session& session) const = 0;
   virtual result<session_rights> rights(database::session& session) const = 0;
   virtual result<database_identity> identity(database::session& session) const = 0;
+  /// `tables`: SQL names.
+  virtual result<log_catalog> describe_log(database::session&, const std::string& /*slot*/,
+                                           const std::vector<std::string>& /*tables*/) const {
+    return log_catalog();
+  }
 
   // --- Tables
 

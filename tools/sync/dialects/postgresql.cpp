@@ -268,6 +268,42 @@ public:
                              cluster ? cluster->at(0) : "", servers.at(0)["location"]};
   }
 
+  result<log_catalog> describe_log(database::session& session, const std::string& slot,
+                                   const std::vector<std::string>& tables) const override {
+    const sql_arguments arguments{{"slot", quoted(slot)},
+                                  {"names", text_array(tables) + "::text[]"}};
+    TALLYMESH_TRY(const auto servers, rows_of(session, fill("describe_log", arguments)));
+    const auto& server = servers.at(0);
+    log_catalog log{.wal_level = server["wal_level"],
+                    .encoding = server["encoding"],
+                    .is_standby = server.is_true("is_standby"),
+                    .is_unlimited = server.is_true("is_unlimited"),
+                    .would_be_synchronous = server.is_true("would_be_synchronous"),
+                    .has_room = server.is_true("has_room"),
+                    .may_replicate = server.is_true("may_replicate"),
+                    .may_create = server.is_true("may_create")};
+    TALLYMESH_TRY(const auto parts, rows_of(session, fill("replica_identities", arguments)));
+    for (const auto& part : parts) {
+      auto& table = log.tables[part["sql_name"]];
+      table.oid = static_cast<std::uint32_t>(part.number("oid"));
+      table.may_publish = part.is_true("may_publish");
+      table.is_logged = table.is_logged && part.is_true("is_logged");
+      if (!part.is_true("is_full")) table.identities.push_back(quoted_texts(part["columns"]));
+    }
+    TALLYMESH_TRY(const auto publications,
+                  rows_of(session, fill("describe_publications", arguments)));
+    for (const auto& row : publications)
+      log.publications[row["name"]] = {row["oid"], row.is_true("may_alter"),
+                                       row.is_true("is_intact")};
+    TALLYMESH_TRY(const auto members, rows_of(session, fill("published_tables", arguments)));
+    for (const auto& row : members) {
+      auto& publication = log.publications[row["name"]];
+      publication.tables[row["sql_name"]] = row["version"];
+      publication.is_intact = publication.is_intact && row.is_true("is_whole");
+    }
+    return log;
+  }
+
   local_column column_for(const contracts::table& declared,
                           const contracts::field& field) const override {
     auto column = type_for(field);
@@ -407,6 +443,15 @@ private:
            + "}'::bigint[]";
   }
 
+  static std::string array_element(std::string_view content) {
+    std::string element = "\"";
+    for (const char c : content) {
+      if (c == '"' || c == '\\') element += '\\';
+      element += c;
+    }
+    return element += '"';
+  }
+
   /// An expression for a column of one of these rows. `place` counts them from 1.
   std::string cell_at(std::span<const cell_row* const> rows, std::size_t column,
                       const std::string& place) const {
@@ -415,9 +460,17 @@ private:
       return (*row)[column].type == first.type && (*row)[column].text == first.text;
     };
     if (std::ranges::all_of(rows, is_same)) return parameter(first);
-    return "(array["
-           + join(rows, [&](const cell_row* row) { return parameter((*row)[column]); }) + "])["
-           + place + "]";
+    // As one parameter, since the server would parse and plan each of many.
+    std::string elements;
+    bool has_numbers = false;
+    for (const auto* row : rows) {
+      const auto& cell = (*row)[column];
+      has_numbers = has_numbers || cell.type == database::cell_type::number;
+      elements += elements.empty() ? '{' : ',';
+      elements += cell.type == database::cell_type::null ? "NULL" : array_element(cell.text);
+    }
+    return "(" + text(elements + '}') + (has_numbers ? "::bigint[])[" : "::text[])[") + place
+           + "]";
   }
 
   std::string text_array(const std::vector<std::string>& texts) const {

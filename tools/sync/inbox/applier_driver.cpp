@@ -25,7 +25,7 @@ constexpr std::size_t max_inbox_batch = 50'000;
 constexpr auto lock_pause = 10ms;
 
 bool is_local(const table_binding* binding) {
-  return binding != nullptr && binding->receives && binding->settings.sends();
+  return binding != nullptr && binding->receives && !binding->settings.is_mirror();
 }
 
 error load_stopped() { return make_error(errc::expired, "the load was stopped"); }
@@ -99,7 +99,9 @@ newest_mirrored(const plan& planned,
   for (auto first = changes.begin(), end = first; first != changes.end(); first = end) {
     auto awaited = awaited_by(*first->second);
 
-    for (; end != changes.end() && end->second->operation == first->second->operation; ++end)
+    for (; end != changes.end() && end->second->operation == first->second->operation
+           && end->second->transaction == first->second->transaction;
+         ++end)
       if (const auto held = waiting.find(end->first);
           held != waiting.end() && !first->second->independent)
         awaited.insert(held->second.begin(), held->second.end());
@@ -124,6 +126,13 @@ newest_mirrored(const plan& planned,
   return newest;
 }
 
+std::set<std::string> cleaned_tables(const plan& planned) {
+  std::set<std::string> names;
+  for (const auto& binding : planned.tables)
+    if (binding.rules.is_cleaned) names.insert(binding.settings.chain);
+  return names;
+}
+
 /// Of the tables that are in tally_history.
 std::string history_version(const plan& planned) {
   std::string versions;
@@ -137,7 +146,7 @@ std::string history_version(const plan& planned) {
 applier_driver::applier_driver(const settings& file, const plan& planned, local_database local,
                                chain_view chain, const sync_state& state)
     : plan_(planned), local_(std::move(local)), chain_(std::move(chain)),
-      machine_(file.max_deletes, state.deletes_applied) {}
+      machine_(file.max_deletes, state.deletes_applied, cleaned_tables(planned)) {}
 
 std::set<std::string> applier_driver::tables() const {
   std::set<std::string> names{accounts_table, transaction_ends_table};
@@ -558,6 +567,8 @@ applier_driver::local_changes(std::span<const chain_event> events) {
                      && local_operations.contains(change->transaction);
     if (change->is_own && local_operations.at(change->transaction).contains(change->key))
       change->is_new = true; // here, even if the chain had a row with this key
+    if (event.transaction && !change->is_own)
+      change->transaction += " " + std::to_string(*event.transaction);
     if (event.independent) change->transaction = event.operation + " " + event.id; // R2.6
     if (event.part_of && !change->is_own) {                                        // R2.7
       change->transaction = event.author + " " + *event.part_of;
@@ -829,8 +840,9 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
   applying::inbox_read found;
   TALLYMESH_TRY(const bool has_rows, local_.exists("has_inbox_rows"));
   if (!has_rows) return found;
-  TALLYMESH_TRY(found.has_paused, local_.exists("has_inbox_rows_with_status",
-                                                {{"status", constant(inbox_status::paused)}}));
+  TALLYMESH_TRY(const auto paused, local_.select("tables_with_paused_deletes"));
+  for (const auto& row : paused)
+    found.paused_tables.insert(row["chain_table"]);
   bool has_moves = false;
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
@@ -940,6 +952,15 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
 
 applier_driver::answer applier_driver::carry_out(const applying::write_rows& request) {
   TALLYMESH_TRY(auto written, write_local_rows(replica_, plan_, request.writes, batch_.height));
+  std::set<const table_binding*> overwritten;
+  for (const auto& write : request.writes)
+    if (!write.copied.empty()) overwritten.insert(plan_.receiver_of(write.key.table));
+  for (const auto* binding : overwritten) // R6.6
+    if (!binding->settings.sends()) {
+      TALLYMESH_CHECK(
+          local_.suspect(binding->settings.local,
+                         "the chain has overwritten local changes, which `undo` lists"));
+    }
   return written;
 }
 

@@ -3,7 +3,10 @@
 #include "contracts/execution/floors.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/sync/inbox/keyless.hpp"
+#include "tools/sync/log/backlog.hpp"
+#include "tools/sync/log/held_rows.hpp"
 #include "tools/sync/outbox/entries.hpp"
+#include "tools/sync/outbox/maintenance.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <unordered_map>
@@ -20,12 +23,14 @@ public:
         options_(options), out_{&binding} {}
 
   result<comparison> run() {
+    if (plan_.reads_log()) TALLYMESH_CHECK(backlog_.emplace(plan_, local_).open());
     TALLYMESH_TRY(out_.height, head_height(chain_.node, true));
     if (binding_.rules.is_keyless) return count_rows();
     TALLYMESH_CHECK(local_.transaction([&] { return read_local(); }, "begin_snapshot"));
+    if (backlog_) TALLYMESH_CHECK(skip_backlog());
     TALLYMESH_CHECK(read_snapshot(chain_.node, binding_.settings.chain, out_.height,
                                   std::bind_front(&table_comparer::compare_page, this),
-                                  binding_.settings.sends()));
+                                  !binding_.settings.is_mirror()));
     TALLYMESH_CHECK(skip_retired());
     for (const auto& [hex, content] : digests_) {
       const row_key key{binding_.settings.chain, hex};
@@ -65,8 +70,60 @@ private:
     return {};
   }
 
+  /// Calls `visit` with the changes of this table that are in the log, and not on the chain.
+  result<void> each_unsent(const std::function<void(const pgoutput::begin&,
+                                                    const streaming::logged_change&)>& visit) {
+    bool is_unknown = false;
+    TALLYMESH_CHECK(backlog_->read(chain_, out_.height, std::nullopt,
+                                   [&](const log_backlog::unsent_change& unsent) {
+                                     if (&unsent.binding != &binding_) return;
+                                     is_unknown = is_unknown || !unsent.change;
+                                     if (unsent.change)
+                                       visit(unsent.transaction, *unsent.change);
+                                   }));
+    backlog_.reset();
+    if (!is_unknown) return {};
+    return make_error(
+        errc::conflict,
+        binding_.settings.local
+            + " was truncated or altered, and `tally sync run` has not repaired it yet");
+  }
+
+  result<void> skip_backlog() {
+    TALLYMESH_CHECK(each_unsent([&](const auto&, const streaming::logged_change& change) {
+      skipped_.insert({change.key, change.old_key});
+    }));
+    TALLYMESH_TRY(const auto held, read_held_rows(local_));
+    for (const auto& [key, row] : held)
+      if (row.held.status != entry_status::discarded) skipped_.insert(key);
+    for (const auto& key : skipped_)
+      if (key.table == binding_.settings.chain) digests_.erase(key.hex);
+    return {};
+  }
+
+  result<sent_rows> read_logged_rows() {
+    sent_rows rows{row_counts(binding_), {}, out_.height};
+    transaction_snapshot snapshot;
+    const auto read = [&]() -> result<void> {
+      TALLYMESH_TRY(snapshot, transaction_snapshot::read(local_));
+      return local_.each_row(
+          "read_rows", binding_.arguments(local_.sql()), [&](database::session::row row) {
+            rows.counts.add(
+                binding_.read(local_.sql().restored(row["row_json"].value_or(""))).values);
+          });
+    };
+    TALLYMESH_CHECK(local_.transaction(read, "begin_snapshot"));
+    TALLYMESH_CHECK(each_unsent(
+        [&](const pgoutput::begin& transaction, const streaming::logged_change& change) {
+          if (snapshot.sees(transaction.xid))
+            rows.counts.take(*change.request.arguments.as<value_map>());
+        }));
+    return rows;
+  }
+
   result<comparison> count_rows() {
-    TALLYMESH_TRY(auto local, read_sent_rows(binding_, local_, out_.height));
+    TALLYMESH_TRY(auto local, backlog_ ? read_logged_rows()
+                                       : read_sent_rows(binding_, local_, out_.height));
     out_.height = local.height;
     const auto count_page = [&](const table_page& page) -> result<void> {
       TALLYMESH_CHECK(report_progress(page.rows.size()));
@@ -103,14 +160,15 @@ private:
     const auto& sql = local_.sql();
     TALLYMESH_TRY(const auto state, local_.state());
     if (binding_.receives)
-      out_.height = binding_.settings.sends() ? state.local_height.value_or(0) : state.height;
-    if (binding_.settings.sends()) {
+      out_.height =
+          binding_.settings.is_mirror() ? state.height : state.local_height.value_or(0);
+    if (binding_.settings.sends() && !backlog_) {
       TALLYMESH_TRY(skipped_, all_unsent(local_, plan_, out_.height));
     }
     TALLYMESH_TRY(const auto waiting_rows,
-                  options_.with_held ? local_.select(
+                  options_.with_held ? local_.ours().select(
                       "inbox_keys_with_status", {{"status", constant(inbox_status::waiting)}})
-                                     : local_.select("inbox_keys"));
+                                     : local_.ours().select("inbox_keys"));
     for (const auto& row : waiting_rows)
       skipped_.insert(row_key::from_text(row["row_key"]));
     TALLYMESH_CHECK(
@@ -126,21 +184,14 @@ private:
     return make_error(errc::expired, "the comparison was stopped");
   }
 
-  value_map comparable(value_map row) const {
-    const auto opaque = opaque_fields(*binding_.declared, binding_.account, row);
-    std::erase_if(row, [&](const auto& field) { return opaque.contains(field.first); });
-    return row;
-  }
-
   void add_local(row_image image) {
     if (image.key.empty())
       return void(
           out_.differences.push_back({difference::kind::unreadable, {}, image.problem}));
     if (skipped_.contains(image.key)) return;
-    const auto content =
-        image.problem.empty()
-            ? hash(digest_kind::record, encode(comparable(std::move(image.values))))
-            : digest();
+    const auto content = image.problem.empty()
+                             ? digest_of(comparable(binding_, std::move(image.values)))
+                             : digest();
     if (!digests_.emplace(image.key.hex, content).second)
       out_.differences.push_back(
           {difference::kind::unreadable,
@@ -156,10 +207,10 @@ private:
       const row_key key{binding_.settings.chain, to_hex(encoded_key)};
       TALLYMESH_TRY(const auto whole, decode<value_map>(encoded));
       if (skipped_.contains(key) || !binding_.has_constants(whole, false)) continue;
-      auto row = comparable(binding_.project(whole));
+      auto row = comparable(binding_, binding_.project(whole));
       const bool is_ours = is_of_this_account(whole);
       const auto local = digests_.extract(key.hex);
-      const auto content = hash(digest_kind::record, encode(row));
+      const auto content = digest_of(row);
       if (local && local.mapped() == content)
         ++out_.equal;
       else if (local || binding_.receives || is_ours)
@@ -182,6 +233,7 @@ private:
   const comparison_options& options_;
   comparison out_;
   std::uint64_t rows_ = 0;
+  std::optional<log_backlog> backlog_;
   std::set<row_key> skipped_;
   std::unordered_map<std::string, digest> digests_; ///< by key
 };
@@ -253,7 +305,13 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
       .now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
   ended.differences = count_unaccepted(
       marks_of(compared, is_suspected || before.differences > 0), ended.accepted);
-  TALLYMESH_CHECK(local.transaction([&] { return local.change_table(name, ended); }));
+  TALLYMESH_CHECK(local.ours().transaction([&]() -> result<void> {
+    // L5: with one writer, the database is right.
+    if (planned.reads_log() && !binding.rules.is_keyless && ended.differences > 0
+        && before.comparing == bypass_cause)
+      TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
+    return local.change_table(name, ended);
+  }));
   return compared;
 }
 
@@ -264,6 +322,9 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
   const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
   std::vector<const table_binding*> due;
   for (const auto& binding : planned.tables) {
+    if (planned.reads_log()
+        && state.table(binding.settings.local).sending != sending_phase::live)
+      continue;
     const auto& verified = state.table(binding.settings.local).verified;
     const auto last_ms = verified.compared_ms;
     const bool is_time = now_ms >= last_ms + retry_ms;

@@ -5,29 +5,6 @@
 
 namespace tallymesh::tally::sync {
 
-std::string row_counts::digest_of(const value_map& row) const {
-  auto shared = binding_->project(row);
-  const auto opaque = opaque_fields(*binding_->declared, binding_->account, {});
-  std::erase_if(shared, [&](const auto& field) { return opaque.contains(field.first); });
-  constexpr std::size_t short_bytes = 15; // a string holds them without an allocation
-  return std::string(
-      as_text(hash(digest_kind::record, encode(shared)).raw).substr(0, short_bytes));
-}
-
-bool row_counts::take(const value_map& row) {
-  const auto found = counts_.find(digest_of(row));
-  if (found == counts_.end()) return false;
-  if (--found->second == 0) counts_.erase(found);
-  return true;
-}
-
-std::uint64_t row_counts::size() const {
-  std::uint64_t total = 0;
-  for (const auto& [row, count] : counts_)
-    total += count;
-  return total;
-}
-
 result<sent_rows> read_sent_rows(const table_binding& binding, local_database& local,
                                  std::uint64_t head) {
   const auto& sql = local.sql();

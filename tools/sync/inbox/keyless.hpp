@@ -2,29 +2,10 @@
 // are those of the database and the gateway. One thread.
 #pragma once
 
+#include "tools/sync/model/row_digests.hpp"
 #include "tools/sync/survey.hpp"
 
-#include <unordered_map>
-
 namespace tallymesh::tally::sync {
-
-/// How often each row occurs. It keeps a digest of each in memory.
-class row_counts {
-public:
-  explicit row_counts(const table_binding& binding) : binding_(&binding) {}
-
-  /// For rows of both sides.
-  void add(const value_map& row) { ++counts_[digest_of(row)]; }
-  /// Returns whether there was one left.
-  bool take(const value_map& row);
-  std::uint64_t size() const;
-
-private:
-  std::string digest_of(const value_map& row) const;
-
-  const table_binding* binding_;
-  std::unordered_map<std::string, std::uint64_t> counts_;
-};
 
 /// The local rows that the chain should have after a block.
 struct sent_rows {

@@ -1,6 +1,7 @@
 #include "tools/sync/inbox/repair.hpp"
 
 #include "tools/sync/inbox/row_writer.hpp"
+#include "tools/sync/log/held_rows.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -11,7 +12,7 @@ result<void> add_from_chain(repair& out, const table_binding& binding, const dif
                             chain_view& chain) {
   if (found.type == difference::kind::only_local) {
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding.declared, found.key));
-    if (binding.settings.sends() && last.state < chain_row::presence::deleted) return {};
+    if (!binding.settings.is_mirror() && last.state < chain_row::presence::deleted) return {};
     ++out.deletes;
   }
   out.inbox.push_back({found.key, change_action::repair, binding.shared_fields()});
@@ -71,7 +72,12 @@ result<repair> plan_repair(const comparison& compared, side source, const plan& 
   if (source == side::chain ? !binding.receives : !binding.settings.sends()) return out;
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
   for (const auto& found : compared.differences) {
-    if (found.key.empty()) continue;
+    if (planned.reads_log()) {
+      out.logged[{binding.settings.chain, binding.rules.is_keyless ? "" : found.key.hex}] = {};
+      out.deletes +=
+          found.type == difference::kind::only_chain && !binding.rules.is_keyless ? 1 : 0;
+    }
+    if (found.key.empty() || planned.reads_log()) continue;
     TALLYMESH_CHECK(source == side::chain ? add_from_chain(out, binding, found, chain)
                                           : add_from_local(out, binding, found, planned, local,
                                                            chain, being_erased));
@@ -79,15 +85,17 @@ result<repair> plan_repair(const comparison& compared, side source, const plan& 
   return out;
 }
 
-result<void> start_repair(const table_binding& binding, const repair& planned,
-                          local_database& local) {
-  if (planned.rows() == 0) return {};
-  return local.transaction([&]() -> result<void> {
-    TALLYMESH_CHECK(local.append_to_inbox(planned.inbox));
-    TALLYMESH_CHECK(local.sql().insert(local.session(),
-                                       local.sql().table("tally_outbox")
-                                           + " (target, action, arguments, expect, row_key)",
-                                       planned.outbox));
+result<void> start_repair(const table_binding& binding, const repair& repairs,
+                          const plan& planned, local_database& local) {
+  if (repairs.rows() == 0) return {};
+  auto& ours = local.ours();
+  return ours.transaction([&]() -> result<void> {
+    TALLYMESH_CHECK(ours.append_to_inbox(repairs.inbox));
+    TALLYMESH_CHECK(ours.sql().insert(ours.session(),
+                                      ours.sql().table("tally_outbox")
+                                          + " (target, action, arguments, expect, row_key)",
+                                      repairs.outbox));
+    TALLYMESH_CHECK(store_held_rows(local, planned, repairs.logged, decision::confirm));
     return local.suspect(binding.settings.local, "it is being repaired");
   });
 }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "tools/sync/inbox/comparison.hpp"
+#include "tools/sync/machines/streamer.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -13,15 +14,16 @@ constexpr auto names_of(side) { return std::array{"chain", "local"}; }
 struct repair {
   std::vector<row_change> inbox{};
   std::vector<cell_row> outbox{};
-  std::uint64_t deletes = 0; ///< of rows on the other side
+  streaming::held_rows logged{}; ///< instead, if the log is read
+  std::uint64_t deletes = 0;     ///< of rows on the other side
 
-  std::uint64_t rows() const { return inbox.size() + outbox.size(); }
+  std::uint64_t rows() const { return inbox.size() + outbox.size() + logged.size(); }
 };
 
 /// Changes nothing. `source`: the side that is right.
 result<repair> plan_repair(const comparison& compared, side source, const plan& planned,
                            local_database& local, chain_view& chain);
-result<void> start_repair(const table_binding& binding, const repair& planned,
-                          local_database& local);
+result<void> start_repair(const table_binding& binding, const repair& repairs,
+                          const plan& planned, local_database& local);
 
 } // namespace tallymesh::tally::sync

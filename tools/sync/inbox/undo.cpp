@@ -34,7 +34,7 @@ public:
     TALLYMESH_CHECK(replica_.take_captured());
     TALLYMESH_TRY(const auto state, local_.state());
     for (const auto& binding : plan_.tables)
-      if (out.restored > 0 && binding.settings.sends()
+      if (out.restored > 0 && !binding.settings.is_mirror()
           && (tables_.contains(binding.settings.local)
               || std::ranges::any_of(plan_.tables, &table_binding::fires_triggers))) {
         TALLYMESH_CHECK(local_.change_table(

@@ -87,7 +87,7 @@ bool applier::reads_linked_rows(const inbox_read& inbox) {
 void applier::on(inbox_read inbox) {
   TALLYMESH_INVARIANT(batch_.now == phase::reading_inbox);
   if (reads_linked_rows(inbox)) return;
-  batch_.has_paused = inbox.has_paused;
+  batch_.paused_tables = std::move(inbox.paused_tables);
   for (const auto& parent : inbox.parents)
     for (const auto& link : parent.identities)
       if (is_missing(parent, parent.status)) batch_.missing_parents[link] = parent.status;
@@ -372,25 +372,27 @@ void applier::plan_missing(task& row, const local_row& local) {
   plan(row, local);
 }
 
-/// R4.3
+bool applier::is_unconfirmed_delete(const task& row) const {
+  return row.write && row.write->action == row_write::kind::remove && !row.write->has_moved
+         && row.change.confirmed == consent::none
+         && !cleaned_tables_.contains(row.change.key.table);
+}
+
+/// R4.3: the tables with the most deletes pause, until the others are within the limit.
 void applier::pause_mass_deletes(const std::map<std::string, std::size_t>& table_sizes) {
-  std::vector<task*> unconfirmed;
-  std::map<std::string, std::size_t> by_table;
-  bool empties_table = false;
-  for (auto& [key, row] : batch_.tasks) {
-    if (!row.write || row.write->action != row_write::kind::remove || row.write->has_moved
-        || row.change.confirmed != consent::none)
-      continue;
-    unconfirmed.push_back(&row);
-    const auto count = ++by_table[key.table];
-    empties_table = empties_table
-                    || (count >= min_emptying_deletes && table_sizes.contains(key.table)
-                        && count >= table_sizes.at(key.table));
-  }
-  if (batch_.has_paused || empties_table
-      || deletes_.recent(batch_.now_ms) + unconfirmed.size() > max_deletes_)
-    for (auto* row : unconfirmed)
-      hold(*row, inbox_status::paused);
+  std::map<std::string, std::size_t> deletes;
+  for (const auto& [key, row] : batch_.tasks)
+    if (is_unconfirmed_delete(row)) ++deletes[key.table];
+  auto paused = batch_.paused_tables;
+  for (const auto& [table, count] : deletes)
+    if (count >= min_emptying_deletes && table_sizes.contains(table)
+        && count >= table_sizes.at(table))
+      paused.insert(table);
+  pause_largest(deletes, max_deletes_ - std::min(max_deletes_, deletes_.recent(batch_.now_ms)),
+                paused);
+  for (auto& [key, row] : batch_.tasks)
+    if (is_unconfirmed_delete(row) && paused.contains(key.table))
+      hold(row, inbox_status::paused);
 }
 
 void applier::on(rows_written answer) {
@@ -534,8 +536,7 @@ void applier::finish() {
     if (row.has_unsent && !row.held) done.held.push_back({key, change_action::refresh});
     if (row.differs) done.differing.insert(key.table);
     done.written += row.write && !row.held ? 1 : 0;
-    if (row.write && row.write->action == row_write::kind::remove && !row.write->has_moved
-        && change.confirmed == consent::none) {
+    if (is_unconfirmed_delete(row)) {
       deletes.add(batch_.now_ms, 1);
       done.deletes = deletes;
     }

@@ -63,8 +63,8 @@ struct batch_received {
 };
 
 struct inbox_read {
-  std::vector<row_change> changes;   ///< ascending
-  bool has_paused = false;           ///< of any key
+  std::vector<row_change> changes;       ///< ascending
+  std::set<std::string> paused_tables{}; ///< with any key
   std::vector<row_change> parents{}; ///< of other keys: those that these rows could refer to
   std::vector<std::pair<row_key, row_key>>
       moves{}; ///< key and origin, of all rows that have one
@@ -139,8 +139,11 @@ using effect = std::variant<read_inbox, fetch_rows, lock_rows, write_rows, roll_
 
 class applier {
 public:
-  applier(std::uint64_t max_deletes, delete_meter deletes)
-      : max_deletes_(max_deletes), deletes_(deletes) {}
+  /// `cleaned_tables`: their deletes never pause.
+  applier(std::uint64_t max_deletes, delete_meter deletes,
+          std::set<std::string> cleaned_tables = {})
+      : max_deletes_(max_deletes), deletes_(deletes),
+        cleaned_tables_(std::move(cleaned_tables)) {}
 
   std::vector<effect> handle(event happened);
 
@@ -178,6 +181,7 @@ private:
   void plan(task& row, const local_row& local);
   void plan_update(task& row, const local_row& local);
   void plan_missing(task& row, const local_row& local);
+  bool is_unconfirmed_delete(const task& row) const;
   void pause_mass_deletes(const std::map<std::string, std::size_t>& table_sizes);
   void hold(task& row, inbox_status status, std::string problem = {});
   void hold_dependents();
@@ -187,6 +191,7 @@ private:
 
   const std::uint64_t max_deletes_;
   delete_meter deletes_;
+  const std::set<std::string> cleaned_tables_;
   std::vector<effect> effects_;
 
   struct batch_state {
@@ -200,7 +205,8 @@ private:
         moving{}; ///< by new key, the origins of rows that have not arrived
     std::map<row_key, task> tasks{};
     std::map<link_id, inbox_status> missing_parents{}; ///< they are in the inbox
-    bool has_paused = false, has_deletes = false;
+    std::set<std::string> paused_tables{};
+    bool has_deletes = false;
     std::size_t folded = 0, lock_attempts = 0, write_attempts = 0;
   } batch_;
 };

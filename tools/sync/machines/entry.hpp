@@ -8,8 +8,8 @@ namespace tallymesh::tally::sync {
 enum class entry_status {
   pending,
   loading, ///< pending, in an initial load
-  paused,  ///< one of too many deletes
-  waiting, ///< behind a refused entry or a conflict
+  paused,  ///< one of too many deletes, or of its transaction
+  waiting, ///< behind an entry that is paused, refused or in conflict
   refused,
   conflict,
   done,
@@ -38,10 +38,10 @@ constexpr auto names_of(entry_action) {
                     "delete", "store",    "call",   "rekey"};
 }
 
-/// Of a person.
-enum class decision { none, retry, overwrite, confirm, discard };
+/// Of a person. The last one is of the set-up (R7.6).
+enum class decision { none, retry, overwrite, confirm, discard, pause };
 constexpr auto names_of(decision) {
-  return std::array{"", "retry", "overwrite", "confirm", "discard"};
+  return std::array{"", "retry", "overwrite", "confirm", "discard", "pause"};
 }
 
 /// The shared columns of a local row, as fields.
@@ -86,11 +86,12 @@ struct entry {
   bool is_in_doubt = false;
   std::uint64_t attempts = 0; ///< operations that have ended without effect
   std::uint64_t height = 0;   ///< of the last outcome
-  std::uint64_t created_ms = 0, size_bytes = 0;
-  bool is_ordered = true;   ///< its outcome can depend on other rows
-  bool is_frozen = false;   ///< its contract takes no operations now
-  value_map differences{};  ///< of an update in place: what it has added to counters
-  bool is_addition = false; ///< it changes nothing else
+  std::uint64_t created_ms = 0;
+  std::uint64_t size_bytes = 0; ///< about that of its steps
+  bool is_ordered = true;       ///< its outcome can depend on other rows
+  bool is_frozen = false;       ///< its contract takes no operations now
+  value_map differences{};      ///< of an update in place: what it has added to counters
+  bool is_addition = false;     ///< it changes nothing else
   /// R7.2: it comes after the entries that provide what it needs. That is a row that it refers
   /// to, or the end of all references to a row that it removes.
   link_ids needs{}, provides{};

@@ -95,6 +95,7 @@ struct captured_table {
   field_names with_digest{}; ///< a condition can name their values by a digest
   field_names encrypted{};
   bool has_deferred_key = false; ///< within a transaction, two local rows can have one key
+  bool is_cleaned = false;       ///< its deletes never pause (R4.3)
 };
 
 /// A delete that empties a table of fewer rows does not pause.
@@ -115,5 +116,16 @@ struct delete_meter {
     current += deletes;
   }
 };
+
+/// Adds the tables with the most deletes to `paused`, until the others have at most `allowed`.
+template <class Table>
+void pause_largest(const std::map<Table, std::size_t>& deletes, std::uint64_t allowed,
+                   std::set<Table>& paused) {
+  std::multimap<std::size_t, Table> by_count;
+  for (const auto& [table, count] : deletes)
+    if (!paused.contains(table)) by_count.emplace(count, table);
+  for (std::uint64_t total = 0; const auto& [count, table] : by_count)
+    if ((total += count) > allowed) paused.insert(table);
+}
 
 } // namespace tallymesh::tally::sync

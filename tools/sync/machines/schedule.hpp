@@ -18,7 +18,7 @@ std::size_t bytes_of(const unit& entries);
 
 /// Earlier entries that new ones must not pass.
 struct obstacles {
-  /// For each key, the first entry that is refused, in conflict or waiting.
+  /// For each key, the first entry that is paused, refused, in conflict or waiting.
   std::map<row_key, std::uint64_t> keys{};
   /// The same for each link that such an entry provides.
   std::map<link_id, std::uint64_t> links{};

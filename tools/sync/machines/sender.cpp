@@ -6,7 +6,8 @@ namespace tallymesh::tally::sync::sending {
 
 namespace {
 
-constexpr std::size_t max_request_operations = 10'000, max_request_bytes = 4 << 20;
+constexpr std::size_t max_request_operations = 10'000, max_request_bytes = 4 << 20,
+                      min_window_bytes = 1 << 20;
 
 std::size_t steps_in(const unit& entries) {
   std::size_t count = 0;
@@ -26,7 +27,10 @@ const entry* entry_of_step(const unit& entries, std::size_t step) {
 }
 
 bool is_unconfirmed_delete(const entry& change) {
-  return change.is_delete() && change.decision == decision::none;
+  return change.is_delete()
+         && (change.decision == decision::pause
+             || (change.decision == decision::none
+                 && !(change.table && change.table->is_cleaned)));
 }
 
 /// An initial load adds nothing to the chain for rows that it knows, and an overwrite does not
@@ -135,15 +139,15 @@ void sender::on(window_read window) {
     selected_ = entry_status::pending;
     return on(round_started{});
   }
-  if (window.entries.empty() || window.is_paused) return finish();
+  if (window.entries.empty()) return finish();
   round_.now_ms = window.now_ms;
   round_.entries = std::move(window.entries);
-  if (deletes_too_much(window)) { // R4.3
-    effects_.emplace_back(pause_deletes{});
-    round_.end.has_progress = true;
+  const auto units = form_units(window);
+  if (pause_deletes(units, window)) {
+    window_ = options_.max_window;
     return finish();
   }
-  choose(form_units(window), std::move(window.earlier));
+  choose(units, std::move(window.earlier));
 
   inspect_chain questions;
   auto taken = round_.unsaved.updates.size();
@@ -161,31 +165,57 @@ void sender::on(window_read window) {
   }
   questions.rows.insert(questions.counted.begin(), questions.counted.end());
   round_.end.has_progress = taken == 0 && window.is_cut && window_ < options_.max_window;
+  // Wide rows that change one after the other must not all be read again in each round.
+  const auto affordable = min_window_bytes * round_.entries.size() / (window.size_bytes + 1);
   window_ = taken == 0 ? options_.max_window
-                       : std::clamp(4 * taken, options_.min_window, options_.max_window);
+                       : std::clamp(4 * taken, std::min(affordable, options_.min_window),
+                                    options_.max_window);
   round_.now = phase::preparing;
   if (questions.rows.empty() && questions.dry_runs.empty()) return prepare({});
   effects_.emplace_back(std::move(questions));
 }
 
-bool sender::deletes_too_much(const window_read& window) const {
-  std::map<const captured_table*, std::size_t> by_table;
-  std::uint64_t count = 0, in_flight = 0;
+/// R4.3
+std::set<std::string> sender::tables_to_pause(const window_read& window) const {
+  auto paused = window.paused_tables;
+  std::map<std::string, std::size_t> deletes;
+  auto counted = deletes_.recent(window.now_ms);
   for (const auto& change : round_.entries) {
     if (!is_unconfirmed_delete(change)) continue;
     if (!change.operation.empty()) { // The meter gets it only with its outcome.
-      ++in_flight;
+      ++counted;
       continue;
     }
-    ++count;
-    if (change.action == entry_action::truncate
-        || (++by_table[change.table] >= min_emptying_deletes
-            && window.empty_tables.contains(change.table)))
-      return true;
+    const bool empties_table = ++deletes[change.key.table] >= min_emptying_deletes
+                               && window.empty_tables.contains(change.table);
+    if (change.action == entry_action::truncate || empties_table
+        || change.decision == decision::pause)
+      paused.insert(change.key.table);
   }
-  return count > 0
-         && deletes_.recent(window.now_ms) + in_flight + count + window.deletes_behind
-                > options_.max_deletes;
+  for (const auto& [table, count] : window.deletes_behind)
+    deletes[table] += count;
+  pause_largest(deletes, options_.max_deletes - std::min(options_.max_deletes, counted),
+                paused);
+  std::erase_if(paused, [&](const std::string& table) { return !deletes.contains(table); });
+  return paused;
+}
+
+/// With the rest of their transactions. Returns whether it has paused any.
+bool sender::pause_deletes(const std::vector<unit>& units, const window_read& window) {
+  const auto tables = tables_to_pause(window);
+  // The other parts of a split transaction can be in any window.
+  const bool pauses_parts = window.has_paused_parts || !tables.empty();
+  const auto must_pause = [&](const entry* change) {
+    return is_unconfirmed_delete(*change) && change->operation.empty()
+           && (tables.contains(change->key.table) || (change->is_split && pauses_parts));
+  };
+  bool has_paused = false;
+  for (const auto& entries : units)
+    if (std::ranges::any_of(entries, must_pause)) {
+      record({entries, entry_status::paused});
+      has_paused = true;
+    }
+  return has_paused;
 }
 
 std::vector<unit> sender::form_units(const window_read& window) {

@@ -43,11 +43,14 @@ struct round_started {};
 struct window_read {
   std::vector<entry> entries; ///< ascending
   std::uint64_t now_ms = 0;
-  bool is_paused = false; ///< some entry is
-  bool is_cut = false;    ///< there can be more entries
+  std::size_t size_bytes = 0;            ///< of what was read
+  std::set<std::string> paused_tables{}; ///< of the chain
+  bool has_paused_parts = false;         ///< of a split transaction
+  bool is_cut = false;                   ///< there can be more entries
   /// The operations and transactions of `entries` that have more entries behind the cut.
   std::set<std::string> unfinished{};
-  std::uint64_t deletes_behind = 0; ///< unsent and unconfirmed ones behind the cut
+  /// By table, the unsent and unconfirmed ones behind the cut that can pause.
+  std::map<std::string, std::size_t> deletes_behind{};
   std::set<const captured_table*> empty_tables{}; ///< of those with deletes
   obstacles earlier{};                            ///< at least those that concern `entries`
 };
@@ -71,9 +74,6 @@ struct read_window {
   entry_status status = entry_status::pending;
   std::size_t max_entries = 0;
 };
-
-/// Gives all pending deletes that have no operation and no decision the status `paused`.
-struct pause_deletes {};
 
 /// Asks for the newest state of the chain.
 struct inspect_chain {
@@ -111,11 +111,11 @@ struct submit {
 
 struct end_round {
   bool has_progress = false;
-  std::string delay{}; ///< why pending entries were not sent
+  std::string delay{};     ///< why pending entries were not sent
+  bool is_reading = false; ///< changes can be on their way from the database
 };
 
-using effect =
-    std::variant<read_window, pause_deletes, inspect_chain, persist, submit, end_round>;
+using effect = std::variant<read_window, inspect_chain, persist, submit, end_round>;
 
 struct options {
   std::string instance; ///< six hexadecimal digits
@@ -154,7 +154,8 @@ private:
   void on(chain_inspected chain);
   void on(receipts_received answer);
 
-  bool deletes_too_much(const window_read& window) const;
+  std::set<std::string> tables_to_pause(const window_read& window) const;
+  bool pause_deletes(const std::vector<unit>& units, const window_read& window);
   std::vector<unit> form_units(const window_read& window);
   void choose(const std::vector<unit>& units, obstacles earlier);
   void hold(const unit& entries, turn when);

@@ -94,23 +94,19 @@ bool shows_wall_time(const field_binding& binding) {
          && binding.column.kind == column_kind::datetime;
 }
 
-database::cell captured_cell(const field_binding& binding, const json::value& input) {
-  if (input.is_null()) return {};
-  const auto whole = shown(input);
-  std::string_view text = whole;
+database::cell cell_in(const field_binding& binding, std::string_view text) {
   if (is_verbatim(binding)
       && binding.column.kind == column_kind::float4) // MySQL writes it as a double
-    return database::text_cell(
-        contracts::canonical_text({.kind = field_kind::float32}, text).value_or(whole));
+    return database::text_cell(contracts::canonical_text({.kind = field_kind::float32}, text)
+                                   .value_or(std::string(text)));
   if (is_verbatim(binding)) return database::text_cell(text);
   if (binding.column.base_type == "money" && binding.field->kind != field_kind::text) {
-    auto amount = whole; // "-$1,234.50", in the locale C
+    std::string amount(text); // "-$1,234.50", in the locale C
     std::erase_if(amount, [](char c) { return c == '$' || c == ','; });
     return database::decimal_cell(amount);
   }
   switch (binding.column.kind) {
-  case column_kind::dynamic:
-    return dynamic_cell(binding, input);
+
   case column_kind::boolean:
     if (binding.field->kind == field_kind::int64 && !binding.rule.values)
       return number_cell(text == "t" ? 1 : 0);
@@ -137,6 +133,12 @@ database::cell captured_cell(const field_binding& binding, const json::value& in
   default:
     return database::text_cell(text);
   }
+}
+
+database::cell captured_cell(const field_binding& binding, const json::value& input) {
+  if (input.is_null()) return {};
+  return binding.column.kind == column_kind::dynamic ? dynamic_cell(binding, input)
+                                                     : cell_in(binding, shown(input));
 }
 
 result<value> read_field(const field_binding& binding, const database::cell& local) {
@@ -182,14 +184,33 @@ std::string local_text(const configs::field_rule& rule, const value& content) {
   return scaled ? std::to_string(scaled->units) : text;
 }
 
-/// A UUID of version 7, which a restored database derives again.
-std::string row_id_of(const entry& change, const std::string& instance) {
-  auto id =
-      operation_id_of({.number = change.number, .created_ms = change.created_ms}, instance);
-  id = id.substr(0, 12) + "7" + id.substr(12, 3) + "8" + id.substr(15, 15);
-  for (const int place : {20, 16, 12, 8})
-    id.insert(place, 1, '-');
-  return id;
+/// `value_of` gets places in the fields, and returns what `read_member` does.
+row_image image_of(const table_binding& table, const auto& value_of) {
+  row_image image;
+  image.values.reserve(table.fields.size());
+  for (std::size_t i = 0; i < table.fields.size(); ++i) {
+    const auto& binding = table.fields[i];
+    auto found = value_of(i);
+    if (!found) continue;
+    auto& typed = *found;
+    if (typed) {
+      image.values.emplace_back(binding.field->name, std::move(*typed));
+      continue;
+    }
+    image.unreadable.insert(binding.field->name);
+    if (image.problem.empty())
+      image.problem = "column " + binding.column.name + ": " + typed.error().context;
+  }
+  if (table.rules.is_keyless) return image;
+  if (auto key = row_key_of(*table.declared, image.values)) {
+    image.key = std::move(*key);
+    image.opaque = opaque_fields(*table.declared, table.account, image.values);
+    std::erase_if(image.opaque,
+                  [&](const auto& name) { return table.rules.unmapped.contains(name); });
+  } else if (image.problem.empty()) {
+    image.problem = key.error().context;
+  }
+  return image;
 }
 
 void add_differences(const table_binding& binding, entry& change) {
@@ -277,31 +298,27 @@ field_names opaque_fields(const contracts::table& declared, const contracts::pri
 }
 
 row_image table_binding::read(std::string_view row_json) const {
-  row_image image;
   const auto local = parse_exactly(row_json);
   if (!local) return {.problem = local.error().context};
-  for (const auto& binding : fields) {
-    auto found = read_member(binding, *local);
-    if (!found) continue;
-    auto& typed = *found;
-    if (typed) {
-      image.values.emplace_back(binding.field->name, std::move(*typed));
-      continue;
-    }
-    image.unreadable.insert(binding.field->name);
-    if (image.problem.empty())
-      image.problem = "column " + binding.column.name + ": " + typed.error().context;
-  }
-  if (rules.is_keyless) return image;
-  if (auto key = row_key_of(*declared, image.values)) {
-    image.key = std::move(*key);
-    image.opaque = opaque_fields(*declared, account, image.values);
-    std::erase_if(image.opaque,
-                  [&](const auto& name) { return rules.unmapped.contains(name); });
-  } else if (image.problem.empty()) {
-    image.problem = key.error().context;
-  }
-  return image;
+  return image_of(*this, [&](std::size_t field) { return read_member(fields[field], *local); });
+}
+
+row_image
+table_binding::read_columns(const std::function<column_text(std::size_t)>& text_of) const {
+  return image_of(*this, [&](std::size_t field) -> std::optional<result<value>> {
+    const auto& binding = fields[field];
+    const auto text = binding.column.name.empty() ? column_text(std::in_place) : text_of(field);
+    if (!text) return std::nullopt;
+    return read_field(binding, *text ? cell_in(binding, **text) : database::cell());
+  });
+}
+
+std::string row_id_from(const std::string& operation_id) {
+  auto id = operation_id.substr(0, 12) + "7" + operation_id.substr(12, 3) + "8"
+            + operation_id.substr(15, 15);
+  for (const int place : {20, 16, 12, 8})
+    id.insert(place, 1, '-');
+  return id;
 }
 
 link_ids ids_of(const std::vector<link>& links, const value_map& row) {
@@ -326,7 +343,10 @@ void table_binding::complete(entry& change) const {
         errc::malformed,
         settings.local + " has no key, so only its inserts are shared; discard this change");
   } else if (rules.is_keyless) {
-    put(change.after->values, row_id_field, row_id_of(change, instance));
+    // A restored database derives it again.
+    const auto id =
+        operation_id_of({.number = change.number, .created_ms = change.created_ms}, instance);
+    put(change.after->values, row_id_field, row_id_from(id));
     change.after->key = row_key_of(*declared, change.after->values).value();
   }
   for (auto* image : {&change.before, &change.after}) {
@@ -345,6 +365,14 @@ void table_binding::complete(entry& change) const {
     });
   add_differences(*this, change);
   change.derive_keys();
+  if (!change.before || !change.after || change.overwrites() || !change.old_key.empty()) return;
+  // An update sends only what it has changed.
+  for (const auto& [name, content] : change.after->values)
+    if (const auto* text = content.as<std::string>();
+        text && find(change.before->values, name)
+        && *find(change.before->values, name) == content
+        && std::ranges::count(rules.key, name) == 0)
+      change.size_bytes -= std::min<std::uint64_t>(change.size_bytes, 2 * text->size());
 }
 
 value_map table_binding::project(const value_map& row) const {

@@ -51,6 +51,10 @@ struct table_binding {
 
   /// Reads a row as dialect::row_json writes it. A field whose column is not there is left out.
   row_image read(std::string_view row_json) const;
+  /// Nothing if the column is not there, and nothing within it for NULL.
+  using column_text = std::optional<std::optional<std::string_view>>;
+  /// The same from the texts that PostgreSQL writes. `text_of` gets places in `fields`.
+  row_image read_columns(const std::function<column_text(std::size_t)>& text_of) const;
   /// The values of a row of the chain that have a column, with null for missing ones. Those
   /// that the account cannot read are left out.
   value_map project(const value_map& row) const;
@@ -74,6 +78,9 @@ struct table_binding {
   /// Changes whenever the shared values could have changed without an entry in the outbox.
   std::string fingerprint() const;
 };
+
+/// R7.5: a UUID of version 7, from the id of an operation.
+std::string row_id_from(const std::string& operation_id);
 
 /// What the column gets for the field of this row.
 database::cell cell_for(const field_binding& binding, const value_map& row);

@@ -38,7 +38,8 @@ void read_mesh(section entries, settings& out) {
   out.mesh.consistency = "bounded";
 }
 
-table_settings read_table(section& entries, const std::vector<table_settings>& earlier) {
+table_settings read_table(section& entries, const std::vector<table_settings>& earlier,
+                          bool reads_log) {
   table_settings out;
   entries.text("chain", out.chain, presence::required);
   entries.text("local", out.local, presence::required, 128);
@@ -57,7 +58,8 @@ table_settings read_table(section& entries, const std::vector<table_settings>& e
       || out.local.find('\0') != out.local.npos)
     entries.fail("local", "names that begin with tally_ are reserved; choose another one");
   for (const auto* key : {"map", "zone", "on_conflict", "columns", "local_columns"})
-    if (!out.sends() && entries.has(key)) entries.fail(key, "a mirror does not have this key");
+    if (out.is_mirror() && entries.has(key))
+      entries.fail(key, "a mirror does not have this key");
   if (!out.map.empty() && (entries.has("columns") || entries.has("local_columns")))
     entries.fail("map",
                  "a mapping lists the shared columns itself; remove columns and local_columns");
@@ -68,12 +70,15 @@ table_settings read_table(section& entries, const std::vector<table_settings>& e
   if (out.way == direction::capture && out.on_conflict == conflict_rule::chain)
     entries.fail("on_conflict", "the chain can win only with direction = \"both\"");
   if (out.keeps_history && !out.receives())
-    entries.fail("history", "needs the direction \"mirror\" or \"both\"");
+    entries.fail("history", "needs the direction \"mirror\", \"receive\" or \"both\"");
+  if (reads_log && out.way != direction::capture)
+    entries.fail("direction", "with capture = \"log\", tables only send; give those that "
+                              "receive a file of their own");
   for (const auto& other : earlier) {
     if (other.local == out.local) entries.fail("local", out.local + " is named twice");
     if (other.chain == out.chain
         && ((other.receives() && out.receives()) || other.way == direction::both
-            || out.way == direction::both))
+            || out.way == direction::both || reads_log))
       entries.fail("chain", out.chain + " already goes into a table, or both ways");
   }
   return out;
@@ -158,11 +163,15 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
     if (state.failure) return *state.failure;
     return out;
   }
-  auto database = root.table("database", {"connection", "password_file", "atomic",
-                                          "max_deletes", "keep_days", "verify_hours",
-                                          "serial_step", "serial_offset", "local_tables"});
+  auto database =
+      root.table("database", {"connection", "password_file", "capture", "state_file",
+                              "unlimited_log", "atomic", "max_deletes", "keep_days",
+                              "verify_hours", "serial_step", "serial_offset", "local_tables"});
   database.text("connection", out.connection, presence::required, 4096);
   database.path("password_file", out.password_file, presence::optional);
+  database.choice("capture", out.capture, presence::optional, choices<capture_method>());
+  database.path("state_file", out.state_file, presence::optional);
+  database.flag("unlimited_log", out.allows_unlimited_log);
   database.flag("atomic", out.is_atomic);
   database.number("max_deletes", out.max_deletes, 0, 1'000'000'000);
   database.number("keep_days", out.keep_days, 0, 36'500);
@@ -174,7 +183,7 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
        root.tables("table", max_synced_tables,
                    {"chain", "local", "direction", "on_conflict", "history", "map", "zone",
                     "columns", "local_columns", "triggers", "functions"}))
-    out.tables.push_back(read_table(table, out.tables));
+    out.tables.push_back(read_table(table, out.tables, out.reads_log()));
   if (state.failure) return *state.failure;
   if (out.connection.starts_with("sqlite")) { // like other paths, from the folder of the file
     const auto start = std::min(out.connection.find("://"), out.connection.size() - 3) + 3;
@@ -188,6 +197,15 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
 result<settings> load_settings(const std::string& path) {
   TALLYMESH_TRY(const auto text, configs::read_file(path));
   return parse_settings(text, path);
+}
+
+std::filesystem::path settings::state_path() const {
+  if (!state_file.empty()) return state_file;
+  auto beside = std::filesystem::path(path).replace_extension(".state");
+  std::error_code unknown;
+  const auto folder =
+      std::filesystem::absolute(beside, unknown).lexically_normal().parent_path();
+  return folder == "/etc/tally-sync" ? "/var/lib/tally-sync" / beside.filename() : beside;
 }
 
 std::string to_toml(const settings& file) {
@@ -210,6 +228,9 @@ std::string to_toml(const settings& file) {
   if (file.files) return text + files_section(*file.files);
   text += "\n[database]\n" + toml_line("connection", file.connection)
           + toml_line("password_file", file.password_file.string())
+          + toml_line("capture", file.reads_log() ? name_of(file.capture) : "", "or triggers")
+          + toml_line("state_file", file.state_file.string())
+          + (file.allows_unlimited_log ? "unlimited_log = true\n" : "")
           + "max_deletes = " + std::to_string(file.max_deletes)
           + " # more within ten minutes wait for a person\nkeep_days = "
           + std::to_string(file.keep_days)
@@ -224,9 +245,9 @@ std::string to_toml(const settings& file) {
     text += toml_list("local_tables", file.local_tables, "these are not shared");
   for (const auto& table : file.tables) {
     text += "\n[[table]]\n" + toml_line("chain", table.chain) + toml_line("local", table.local)
-            + toml_line("direction", name_of(table.way), "mirror, capture or both")
+            + toml_line("direction", name_of(table.way), "mirror, receive, capture or both")
             + toml_line("map", table.map.string()) + toml_line("zone", table.zone);
-    if (table.sends() && table.map.empty())
+    if (!table.is_mirror() && table.map.empty())
       text += toml_list("columns", table.columns, "only these are shared")
               + toml_list("local_columns", table.local_columns, "these stay in the database");
     if (!table.triggers.empty())
@@ -234,7 +255,7 @@ std::string to_toml(const settings& file) {
     if (!table.functions.empty())
       text += toml_list("functions", table.functions,
                         "of other users: these may run with our rights");
-    if (table.sends())
+    if (table.sends() && (!file.reads_log() || table.on_conflict != conflict_rule::wait))
       text += toml_line("on_conflict", name_of(table.on_conflict),
                         "wait for a person, or who wins: chain, local");
     if (table.keeps_history) text += "history = true\n";

@@ -8,8 +8,14 @@
 
 namespace tallymesh::tally::sync {
 
-enum class direction { mirror, capture, both };
-constexpr auto names_of(direction) { return std::array{"mirror", "capture", "both"}; }
+enum class direction { mirror, capture, both, receive };
+constexpr auto names_of(direction) {
+  return std::array{"mirror", "capture", "both", "receive"};
+}
+
+/// How the changes of the application are found.
+enum class capture_method { triggers, log };
+constexpr auto names_of(capture_method) { return std::array{"triggers", "log"}; }
 
 struct table_settings {
   std::string chain; ///< "contract.table"
@@ -24,7 +30,9 @@ struct table_settings {
   std::vector<std::string>
       functions{}; ///< of other users: these may run with our rights (R5.1)
 
-  bool sends() const { return way != direction::mirror; }
+  /// Otherwise it is a table of the application.
+  bool is_mirror() const { return way == direction::mirror; }
+  bool sends() const { return way == direction::capture || way == direction::both; }
   bool receives() const { return way != direction::capture; }
 };
 
@@ -44,6 +52,9 @@ struct settings {
   place mesh;
   std::filesystem::path token_file, password_file;
   std::string connection;
+  capture_method capture = capture_method::triggers;
+  std::filesystem::path state_file{}; ///< with the log; empty for the default
+  bool allows_unlimited_log = false;
   bool is_atomic = true;           ///< false: each change of a row is an operation of its own
   std::uint64_t max_deletes = 500; ///< see delete_meter
   std::uint64_t keep_days = 3;     ///< finished entries of the outbox, and copies for undo
@@ -55,6 +66,10 @@ struct settings {
   std::vector<table_settings> tables;
   std::optional<files_settings> files; ///< instead of a database and its tables
   std::string text;                    ///< as it was read
+
+  bool reads_log() const { return capture == capture_method::log; }
+  /// Beside the file. The service of the Debian package cannot write there.
+  std::filesystem::path state_path() const;
 };
 
 /// Errors: bad_config, with file and line.

@@ -15,6 +15,11 @@ struct sync_state {
   std::optional<database_identity> identity{}; ///< where it has last run (R5.4)
   bool is_copy = false;                        ///< it has been seen beside its original
 
+  bool has_read_log = false;
+  /// L3: positions on the chain at which the log was found to be another one, and at which a
+  /// person has promoted it.
+  std::string diverged_at{}, promoted_at{};
+
   std::uint64_t recoveries = 0;     ///< those of the mesh that were dealt with
   std::uint64_t erased_through = 0; ///< the height of the last erasure that was purged
 
@@ -45,6 +50,9 @@ enum class state_key {
   identity_lineage,
   identity_location,
   is_copy,
+  has_read_log,
+  diverged_at,
+  promoted_at,
   recoveries,
   erased_through,
   loaded_for,
@@ -58,7 +66,8 @@ enum class state_key {
 constexpr auto names_of(state_key) {
   return std::array{"chain",          "instance",         "format",
                     "identity_name",  "identity_lineage", "identity_location",
-                    "is_copy",        "recoveries",       "erased_through",
+                    "is_copy",        "has_read_log",     "diverged_at",
+                    "promoted_at",    "recoveries",       "erased_through",
                     "loaded_for",     "history_for",      "position",
                     "height",         "local_height",     "deletes_sent",
                     "deletes_applied"};

@@ -9,7 +9,7 @@ namespace events = table_events;
 void handle(table_state& state, const events::registered& event) {
   state.role = event.role;
   state.sql_name = event.sql_name;
-  if (event.role == table_role::mirror) state.chain = event.chain;
+  if (event.role == table_role::mirror || !event.sends) state.chain = event.chain;
   if (state.verified.compared_ms == 0) state.verified.compared_ms = event.now_ms;
 }
 
@@ -61,7 +61,18 @@ void handle(table_state& state, const events::load_queued& event) {
   state.reserved = {};
 }
 
+void handle(table_state& state, const events::sending_ended&) {
+  state.sending = sending_phase::none;
+  state.verified.fingerprint.clear();
+}
+
+void handle(table_state& state, const events::repair_needed&) {
+  if (state.sending == sending_phase::live) state.sending = sending_phase::repairing;
+}
+
 void handle(table_state& state, const events::load_finished&) {
+  if (state.sending == sending_phase::repairing && state.verified.differences > 0)
+    state.verified.suspicion = "it was repaired";
   state.sending = sending_phase::live;
   state.reserved = {};
 }

@@ -12,19 +12,20 @@ namespace tallymesh::tally::sync {
 enum class table_role {
   none,        ///< it is not shared now
   mirror,      ///< it belongs to us, and only follows the chain
-  application, ///< its changes are captured; it can receive too
+  application, ///< it sends, receives, or both
 };
 constexpr auto names_of(table_role) { return std::array{"", "mirror", "application"}; }
 
 enum class sending_phase {
   none,
   capturing, ///< it may have triggers, but the initial load has not begun
-  snapshot,  ///< the load has only reserved its entries (R7.8)
+  snapshot,  ///< its rows are still to be read from a snapshot (R7.8, L5)
   matching,  ///< the load can have rows that the chain has already (R7.5)
+  repairing, ///< the log may lack changes of it (L5)
   live,      ///< each row is on the chain or in the outbox
 };
 constexpr auto names_of(sending_phase) {
-  return std::array{"", "capturing", "snapshot", "matching", "live"};
+  return std::array{"", "capturing", "snapshot", "matching", "repairing", "live"};
 }
 
 enum class receiving_phase {
@@ -88,7 +89,7 @@ struct verification {
 
 struct table_state {
   table_role role = table_role::none;
-  std::string chain{}; ///< "contract.table": what it mirrors, or was loaded into
+  std::string chain{}; ///< "contract.table": what it follows, or was loaded into
   std::string sql_name{};
   bool is_created = false; ///< by us, for the application
 
@@ -122,6 +123,7 @@ struct registered {
   table_role role;
   std::string chain, sql_name;
   std::uint64_t now_ms = 0;
+  bool sends = true; ///< then `chain` is recorded with its load
 };
 struct created {};
 struct left_file {};
@@ -152,6 +154,8 @@ struct load_queued {
   sending_phase next = sending_phase::live;
 };
 struct load_finished {};
+struct repair_needed {};
+struct sending_ended {};
 
 // --- Receiving
 
@@ -205,12 +209,12 @@ using table_event = std::variant<
     table_events::registered, table_events::created, table_events::left_file,
     table_events::blocked, table_events::invalidated, table_events::column_shared,
     table_events::backfill_queued, table_events::catalog_recorded, table_events::capture_began,
-    table_events::load_queued, table_events::load_finished, table_events::receiving_began,
-    table_events::receiving_ended, table_events::reloaded, table_events::missing_rows_inserted,
-    table_events::caught_up, table_events::rows_kept, table_events::mesh_recovered,
-    table_events::suspected, table_events::catalog_seen, table_events::restore_noticed,
-    table_events::witness_chosen, table_events::comparison_began,
-    table_events::comparison_ended>;
+    table_events::load_queued, table_events::load_finished, table_events::repair_needed,
+    table_events::sending_ended, table_events::receiving_began, table_events::receiving_ended,
+    table_events::reloaded, table_events::missing_rows_inserted, table_events::caught_up,
+    table_events::rows_kept, table_events::mesh_recovered, table_events::suspected,
+    table_events::catalog_seen, table_events::restore_noticed, table_events::witness_chosen,
+    table_events::comparison_began, table_events::comparison_ended>;
 
 /// It is idempotent, because each step can be repeated after a crash.
 table_state transition(table_state state, const table_event& event);

@@ -74,7 +74,7 @@ result<removals> removals_by(local_database& local, const selection& entries, de
   const sql_arguments arguments{
       {"decided", selected.decided},
       {"retried", selected.retried},
-      {"paused", entries.local_deletes ? sql.fill("is_paused") : "false"}};
+      {"paused", entries.local_deletes ? sql.fill("is_paused_delete") : "false"}};
   removals rows;
   if (choice == decision::discard) {
     TALLYMESH_TRY(rows.on_chain, local.number("count_deletes_sent_by_discard", arguments));
@@ -108,8 +108,9 @@ result<std::uint64_t> decide(local_database& local, const selection& entries, de
     TALLYMESH_CHECK(mark_entries(local, selected.retried, decision::retry));
     if (entries.local_deletes) {
       TALLYMESH_CHECK(
-          add(mark_entries(local, local.sql().fill("is_paused"),
+          add(mark_entries(local, local.sql().fill("is_paused_delete"),
                            choice == decision::retry ? decision::confirm : choice)));
+      TALLYMESH_CHECK(local.execute("release_paused"));
     }
     if (entries.all && choice != decision::discard) {
       TALLYMESH_CHECK(

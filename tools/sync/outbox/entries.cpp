@@ -1,7 +1,5 @@
 #include "tools/sync/outbox/entries.hpp"
 
-#include "messages/text/json_out.hpp"
-
 #include <algorithm>
 
 namespace tallymesh::tally::sync {
@@ -140,95 +138,6 @@ std::vector<step> steps_in(const std::string& request) {
   return steps;
 }
 
-void write_members(text::json_out& out, const step& change) {
-  const auto dot = change.target.find('.');
-  const auto name = change.target.substr(dot + 1);
-  out.field("contract", change.target.substr(0, dot));
-  if (change.action == entry_action::call) {
-    out.field("action", name).key("arguments").typed(change.arguments);
-    return;
-  }
-  out.field("action", name_of(change.action))
-      .key("arguments")
-      .begin_object()
-      .field("table", name);
-  if (change.action == entry_action::rekey) out.key("key").typed(change.old_key);
-  out.key(change.action == entry_action::remove ? "key" : "row").typed(change.arguments);
-  if (!change.expect.is_null()) out.key("expect").typed(change.expect);
-  if (!change.add.empty()) out.key("add").typed(change.add);
-  out.end_object();
-}
-
-/// Whether there are several, which all delete from one table or store the same fields in it.
-bool fit_into_set(const std::vector<const step*>& steps) {
-  constexpr auto name = &value_map::value_type::first;
-  const auto fits = [&](const step* each) {
-    const auto& first = *steps.front();
-    if (each->action != first.action || each->target != first.target || !each->add.empty())
-      return false;
-    const auto* row = each->arguments.as<value_map>();
-    return each->action == entry_action::remove
-           || (each->action == entry_action::store && row != nullptr
-               && std::ranges::equal(*row, *first.arguments.as<value_map>(), {}, name, name));
-  };
-  return steps.size() > 1 && std::ranges::all_of(steps, fits);
-}
-
-void write_rows(text::json_out& out, const std::vector<const step*>& steps) {
-  if (steps.front()->action == entry_action::remove) {
-    out.key("keys").begin_array();
-    for (const auto* each : steps)
-      out.typed(each->arguments);
-  } else {
-    out.key("fields").begin_array();
-    for (const auto& field : *steps.front()->arguments.as<value_map>())
-      out.typed(value(field.first));
-    out.end_array().key("rows").begin_array();
-    for (const auto* each : steps) {
-      out.begin_array();
-      for (const auto& field : *each->arguments.as<value_map>())
-        out.typed(field.second);
-      out.end_array();
-    }
-  }
-  out.end_array();
-}
-
-std::string set_text(const std::string& id, const std::vector<const step*>& steps,
-                     bool is_independent) {
-  const auto& first = *steps.front();
-  const auto dot = first.target.find('.');
-  std::string text;
-  text::json_out out(text);
-  out.begin_object().field("id", id).field("contract", first.target.substr(0, dot));
-  out.field("action", name_of(first.action)).key("arguments").begin_object();
-  out.field("table", first.target.substr(dot + 1))
-      .key("independent")
-      .typed(value(is_independent));
-  write_rows(out, steps);
-  out.key("expect").begin_array();
-  for (const auto* each : steps)
-    out.typed(each->expect);
-  out.end_array().end_object().end_object().end_line();
-  return text;
-}
-
-/// `whole`: see whole_of.
-std::string transaction_text(const std::string& id, const std::vector<const step*>& steps,
-                             const std::string& whole = {}) {
-  std::string text;
-  text::json_out out(text);
-  out.begin_object().field("id", id);
-  if (!whole.empty()) out.field("part_of", whole);
-  out.key("steps").begin_array();
-  for (const auto* change : steps) {
-    write_members(out.begin_object(), *change);
-    out.end_object();
-  }
-  out.end_array().end_object().end_line();
-  return text;
-}
-
 /// `section`: a query for key_columns.
 result<void> each_entry(local_database& local, const plan& planned, std::string_view section,
                         const sql_arguments& arguments,
@@ -304,40 +213,6 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
   return change;
 }
 
-std::string steps_text(const std::vector<step>& steps) {
-  std::string text;
-  if (steps.empty()) return text;
-  text::json_out out(text);
-  out.begin_array();
-  for (const auto& change : steps) {
-    write_members(out.begin_object(), change);
-    out.end_object();
-  }
-  out.end_array();
-  return text;
-}
-
-std::string operation_text(const std::string& id, const std::vector<const step*>& steps,
-                           bool is_load) {
-  if (fit_into_set(steps)) return set_text(id, steps, is_load);
-  if (steps.size() > 1) return transaction_text(id, steps);
-  std::string text;
-  text::json_out out(text);
-  write_members(out.begin_object().field("id", id), *steps.front());
-  out.end_object().end_line();
-  return text;
-}
-
-std::string operation_text(const unit& entries, const std::string& instance) {
-  std::vector<const step*> steps;
-  for (const auto* change : entries)
-    for (const auto& part : change->steps)
-      steps.push_back(&part);
-  const auto& first = *entries.front();
-  return first.is_split ? transaction_text(first.operation, steps, whole_of(first, instance))
-                        : operation_text(first.operation, steps, is_load(entries));
-}
-
 result<void> each_captured(local_database& local, const plan& planned,
                            const std::string& condition,
                            const std::function<void(const entry&)>& visit) {
@@ -358,7 +233,8 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
   const auto look_up = [&](const auto& part) -> result<void> {
     std::set<std::string> tables;
     for (const auto& key : part)
-      if (const auto* binding = planned.receiver_of(key.table); !binding->rules.is_keyless)
+      if (const auto* binding = planned.receiver_of(key.table);
+          binding->settings.sends() && !binding->rules.is_keyless)
         tables.insert(binding->settings.local);
     if (tables.empty()) return {};
     const sql_arguments arguments{{"height", at},

@@ -1,8 +1,9 @@
-// Reads the rows of tally_outbox, and writes their steps as JSON. An application or a trigger
-// has written them, so they can contain anything. One thread.
+// Reads the rows of tally_outbox. An application or a trigger has written them, so they can
+// contain anything. One thread.
 #pragma once
 
 #include "tools/sync/machines/applier.hpp"
+#include "tools/sync/operation_text.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
@@ -26,14 +27,6 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
 inline std::string stored_key(const entry& change) {
   return change.key.empty() ? "-" : change.key.to_text();
 }
-/// A JSON array; empty without steps.
-std::string steps_text(const std::vector<step>& steps);
-/// A line for POST /v1/operations. `is_load`: receivers may apply its rows one by one.
-std::string operation_text(const std::string& id, const std::vector<const step*>& steps,
-                           bool is_load = false);
-/// The same for entries that have their id and their steps. `instance`: of the database.
-std::string operation_text(const unit& entries, const std::string& instance);
-
 /// Calls `visit` with number, action and keys of the captured entries that satisfy `condition`.
 result<void> each_captured(local_database& local, const plan& planned,
                            const std::string& condition,

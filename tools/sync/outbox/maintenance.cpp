@@ -78,32 +78,6 @@ result<void> give_up_and_purge(local_database& local, const plan& planned,
   });
 }
 
-/// The sender does not look at a paused outbox, so it would not notice these.
-result<void> purge_while_paused(local_database& local, const plan& planned,
-                                const std::vector<erasure>& orders) {
-  const auto& sql = local.sql();
-  TALLYMESH_TRY(const bool is_paused, local.exists("has_paused_entries"));
-  if (!is_paused) return {};
-  std::set<row_key> erased;
-  for (const auto& order : orders)
-    if (!order.has_other_row) erased.insert(order.key);
-  std::vector<std::uint64_t> numbers;
-  TALLYMESH_CHECK(
-      each_captured(local, planned, sql.fill("is_held_by_pause"), [&](const entry& change) {
-        if (change.is_new_row() || !change.old_key.empty())
-          erased.erase(change.key); // another row
-        if (erased.contains(change.key)) numbers.push_back(change.number);
-      }));
-  return in_parts(numbers, [&](const auto& part) {
-    return local.transaction([&]() -> result<void> {
-      const sql_arguments arguments{{"numbers", number_list(part)}};
-      TALLYMESH_CHECK(local.execute("discard_entries", arguments));
-      return local.execute("purge_entries",
-                           {{"condition", sql.fill("has_numbers", arguments)}});
-    });
-  });
-}
-
 /// The operation of the newest such change that this account has made above a height. Empty if
 /// there is none among the first thousands.
 result<std::string>
@@ -147,19 +121,6 @@ result<void> rewind(local_database& local, std::uint64_t height, std::size_t rec
 
 } // namespace
 
-result<void> index_paused_entries(local_database& local, const plan& planned) {
-  static const std::string columns[] = {"number", "row_key", "old_key"};
-  TALLYMESH_TRY(const bool is_paused, local.exists("has_paused_entries"));
-  if (!is_paused) return {};
-  std::vector<cell_row> rows;
-  TALLYMESH_CHECK(each_captured(
-      local, planned, local.sql().fill("lacks_key_in_pause"), [&](const entry& change) {
-        rows.push_back({number_cell(change.number), text_or_null(stored_key(change)),
-                        text_or_null(change.old_key.to_text())});
-      }));
-  return local.run_all(local.sql().upsert(local.sql().table("tally_outbox"), columns, 1, rows));
-}
-
 result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned) {
   constexpr std::size_t orders_at_once = 200;
   const auto& sql = local.sql();
@@ -182,7 +143,6 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
   for (auto& order : orders) {
     TALLYMESH_CHECK(read_history(local, chain, planned, order));
   }
-  TALLYMESH_CHECK(purge_while_paused(local, planned, orders));
   // These get their outcome later, so the erasures must be applied again then.
   TALLYMESH_TRY(const bool is_incomplete, local.exists("has_open_outcomes"));
   TALLYMESH_CHECK(local.execute("forget_trigger_values"));
@@ -280,8 +240,8 @@ result<void> note_fingerprints(local_database& local, const plan& planned) {
   return {};
 }
 
-result<void> remove_old_entries(local_database& local, const plan& planned,
-                                std::uint64_t days) {
+result<void> remove_old_entries(local_database& local, const plan& planned, std::uint64_t days,
+                                std::uint64_t settled_height) {
   constexpr std::size_t rows_at_once = 20'000;
   const auto remove_old = [&](const char* table, const char* find, const char* remove,
                               sql_arguments arguments) -> result<void> {
@@ -297,6 +257,12 @@ result<void> remove_old_entries(local_database& local, const plan& planned,
   const std::uint64_t applied = std::ranges::any_of(planned.tables, &table_binding::receives)
                                     ? state.local_height.value_or(0)
                                     : INT64_MAX;
+  TALLYMESH_TRY(const auto first_kept,
+                local.number("height_after_first_entries", {{"count", 5 * rows_at_once}}));
+  TALLYMESH_CHECK(
+      local.execute("delete_finished_entries",
+                    {{"height", std::min({applied + 1, settled_height,
+                                          first_kept == 0 ? UINT64_MAX : first_kept + 1})}}));
   for (const auto status : {entry_status::done, entry_status::discarded}) {
     TALLYMESH_CHECK(remove_old("tally_outbox", "last_old_entry", "delete_old_entries",
                                {{"status", constant(status)}, {"height", applied}}));

@@ -6,9 +6,6 @@
 
 namespace tallymesh::tally::sync {
 
-/// Stores the keys of entries that a pause holds up, so that the applier need not read them
-/// all.
-result<void> index_paused_entries(local_database& local, const plan& planned);
 /// R4.2: purges entries and copies of the rows that the chain has erased since the last call.
 result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned);
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
@@ -22,8 +19,10 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
 std::vector<std::string> bypassed_tables(const sync_state& state, const plan& planned);
 /// Asks for a comparison of these.
 result<void> note_fingerprints(local_database& local, const plan& planned);
-/// Removes some finished entries and copies for undo that are older than this.
-result<void> remove_old_entries(local_database& local, const plan& planned, std::uint64_t days);
+/// Removes the captured changes that the chain got below `settled_height`, and other finished
+/// entries and copies for undo that are older than `days`. One call does a bounded part.
+result<void> remove_old_entries(local_database& local, const plan& planned, std::uint64_t days,
+                                std::uint64_t settled_height);
 
 inline const std::string bypass_cause = "its triggers, columns or storage have changed";
 

@@ -12,9 +12,9 @@ class outbox_source final : public source {
 public:
   outbox_source(const settings& file, const plan& planned, local_database& local,
                 chain_view& chain, std::function<result<local_database>()> connect,
-                const sync_state& state)
+                const sync_state& state, std::uint64_t newest_height)
       : file_(file), plan_(planned), local_(local), chain_(chain), connect_(std::move(connect)),
-        sender_(file, planned, local, chain, state) {}
+        sender_(file, planned, local, chain, state), newest_height_(newest_height) {}
 
   result<void> load(const load_progress& progress) override {
     if (!plan_.can_send) return {};
@@ -36,11 +36,16 @@ public:
   }
 
   result<void> maintain() override {
-    TALLYMESH_CHECK(local_.run_all(local_.sql().limit_readers()));
     TALLYMESH_CHECK(sender_.look_for_truncates());
-    TALLYMESH_CHECK(index_paused_entries(local_, plan_));
+
     TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
-    return remove_old_entries(local_, plan_, file_.keep_days);
+    // A comparison needs the entries above the height that it has just chosen.
+    if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {
+      next_settling_ = now + std::chrono::seconds(30);
+      settled_height_ = newest_height_;
+      TALLYMESH_TRY(newest_height_, local_.number("newest_height"));
+    }
+    return remove_old_entries(local_, plan_, file_.keep_days, settled_height_);
   }
 
 private:
@@ -71,6 +76,8 @@ private:
   chain_view& chain_;
   const std::function<result<local_database>()> connect_;
   sender_driver sender_;
+  std::uint64_t newest_height_, settled_height_ = 0; ///< of the outbox, at the last two looks
+  std::chrono::steady_clock::time_point next_settling_;
 };
 
 } // namespace
@@ -82,8 +89,9 @@ result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& pl
   TALLYMESH_CHECK(notice_restore(local, chain, planned, file.keep_days));
   TALLYMESH_CHECK(local.execute("release_waiting"));
   TALLYMESH_TRY(const auto state, local.state());
-  return std::unique_ptr<source>(
-      std::make_unique<outbox_source>(file, planned, local, chain, std::move(connect), state));
+  TALLYMESH_TRY(const auto newest_height, local.number("newest_height"));
+  return std::unique_ptr<source>(std::make_unique<outbox_source>(
+      file, planned, local, chain, std::move(connect), state, newest_height));
 }
 
 } // namespace tallymesh::tally::sync

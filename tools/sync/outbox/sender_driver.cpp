@@ -19,30 +19,6 @@ constexpr std::uint64_t max_resend_ms =
 /// E6: by so much, the clock of the database may be ahead of the chain's.
 constexpr std::int64_t max_clock_skew_ms = 60'000;
 
-/// `code`: the node's, for an operation that has not taken effect.
-sending::receipt::outcome outcome_named(std::string_view code) {
-  using enum sending::receipt::outcome;
-  static constexpr std::pair<std::string_view, sending::receipt::outcome> known[] = {
-      {"conflict", conflict},
-      {"not_found", not_found},
-      {"retired", retired},
-      {"too_large", too_large},
-      {"out_of_gas", too_large},
-      {"missing_reference", needs_other_row},
-      {"referenced", needs_other_row},
-      {"not_unique", needs_other_row},
-      {"out_of_range", needs_other_row},
-      {"expired", postponed},
-      {"valid_too_long", postponed},
-      {"block_full", postponed},
-      {"frozen", postponed},
-      {"overloaded", unknown},
-      {"unavailable", unknown}};
-  for (const auto& [name, outcome] : known)
-    if (name == code) return outcome;
-  return refused;
-}
-
 sending::store_effect effect_named(std::string_view name) {
   using enum sending::store_effect;
   return name == "new"         ? created
@@ -105,12 +81,6 @@ sender_driver::answer sender_driver::carry_out(const sending::end_round& end) {
 sender_driver::answer sender_driver::carry_out(const sending::read_window& request) {
   const auto& sql = local_.sql();
   sending::window_read window{.now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
-  if (may_be_paused_) {
-    TALLYMESH_TRY(may_be_paused_, local_.exists("has_paused_entries"));
-  }
-  // An initial load has no deletes.
-  window.is_paused = may_be_paused_ && request.status != entry_status::loading;
-  if (window.is_paused) return window;
   std::vector<outbox_row> rows;
   std::size_t size = 0;
   TALLYMESH_CHECK(local_.each_row(
@@ -121,6 +91,7 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
         size += row.arguments.size() + row.expect.size() + row.request.size();
       }));
   window.is_cut = rows.size() == request.max_entries || size >= max_window_bytes;
+  window.size_bytes = size;
   window.entries.reserve(rows.size());
   for (const auto& row : rows) {
     TALLYMESH_TRY(const auto contract,
@@ -166,11 +137,20 @@ result<void> sender_driver::look_at_deletes(sending::window_read& window) {
   std::map<const captured_table*, std::size_t> deletes;
   for (const auto& change : window.entries)
     if (change.is_delete() && change.decision == decision::none) ++deletes[change.table];
-  if (window.is_cut && !deletes.empty()) {
-    TALLYMESH_TRY(
-        window.deletes_behind,
-        local_.number("count_deletes_behind_window", {{"last", window.entries.back().number}}));
+  if (deletes.empty()) return {};
+  TALLYMESH_TRY(const auto paused, local_.select("paused_tables"));
+  for (const auto& row : paused) {
+    window.paused_tables.insert(row["target"]);
+    window.has_paused_parts = window.has_paused_parts || row.is_true("is_split");
   }
+  TALLYMESH_TRY(const auto behind, window.is_cut
+                                       ? local_.select("deletes_behind_window",
+                                                       {{"last", window.entries.back().number}})
+                                       : std::vector<text_row>());
+  for (const auto& row : behind)
+    if (const auto* binding = plan_.sender_of(row["target"]);
+        binding == nullptr || !binding->rules.is_cleaned)
+      window.deletes_behind[row["target"]] = row.number("deletes");
   for (const auto& binding : plan_.tables) {
     if (deletes[&binding.rules] < min_emptying_deletes) continue;
     TALLYMESH_TRY(const bool has_rows,
@@ -258,12 +238,6 @@ result<void> sender_driver::find_stuck_links(sending::window_read& window) {
           known = last_dependent ? std::max(known, number) : std::min(known, number);
         }
       });
-}
-
-sender_driver::answer sender_driver::carry_out(const sending::pause_deletes&) {
-  may_be_paused_ = true;
-  TALLYMESH_CHECK(local_.execute("pause_deletes"));
-  return std::nullopt;
 }
 
 sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& request) {
@@ -471,7 +445,6 @@ result<sending::receipt> sender_driver::look_up(const sending::submit::operation
 
 result<sending::receipt> sender_driver::receipt_in(api::result_line response,
                                                    const sending::submit::operation& sent) {
-  using outcome = sending::receipt::outcome;
   if (const auto* refused = std::get_if<api::refused_line>(&response);
       sent.is_resent && refused && refused->code != "conflict") {
     // Contract or rights may have changed since it was executed.
@@ -479,21 +452,8 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
     if (!earlier && !is_absent_or_forbidden(earlier.error())) return earlier.error();
     if (earlier) std::visit([&](auto& status) { response = std::move(status); }, *earlier);
   }
-  sending::receipt receipt{outcome::unknown};
-  if (const auto* refused = std::get_if<api::refused_line>(&response)) {
-    receipt = {outcome_named(refused->code), refused->code, refused->detail};
-  } else if (const auto* executed = std::get_if<api::receipt>(&response)) {
-    receipt = {executed->result == "no_change" ? outcome::no_change : outcome::done,
-               executed->result, executed->detail};
-    receipt.height = executed->height;
-    chain_.node.read_after(receipt.height);
-    if (executed->ok) return receipt;
-    receipt.result = outcome_named(receipt.reason);
-    receipt.step = executed->step.value_or(0);
-    receipt.detail =
-        executed->description + (receipt.detail.empty() ? "" : " (" + receipt.detail + ")");
-  }
-  if (receipt.detail.empty()) receipt.detail = "the mesh does not finalize operations";
+  const auto receipt = sync::receipt_in(response);
+  if (receipt.height > 0) chain_.node.read_after(receipt.height);
   for (const auto* change : sent.entries)
     if (receipt.reason == "frozen" && !change->steps.empty())
       chain_.note_frozen(change->steps.front().target);

@@ -26,7 +26,6 @@ public:
 private:
   using answer = result<std::optional<sending::event>>;
   answer carry_out(const sending::read_window& request);
-  answer carry_out(const sending::pause_deletes&);
   answer carry_out(const sending::inspect_chain& request);
   answer carry_out(const sending::persist& request);
   answer carry_out(const sending::submit& request);
@@ -56,7 +55,6 @@ private:
   truncate_watch truncates_;
   const std::string instance_;
   end_marks end_marks_;
-  bool may_be_paused_ = true;
   /// By id, for operations without an outcome whose entries were already old at that time.
   std::map<std::string, std::uint64_t> first_sent_ms_;
   /// R7.10: for entries of this round, the stuck entry that ends when they are done.

@@ -25,7 +25,7 @@ std::string label_text(const contracts::table& declared, std::string_view subjec
 std::string definition_of(const dialect& sql, const table_binding& binding,
                           const field_binding& shared) {
   const auto& [field, rule, column, former] = shared;
-  if (!binding.settings.sends()) return sql.definition(column);
+  if (binding.settings.is_mirror()) return sql.definition(column);
   if (field->name == binding.declared->sql.serial && column.is_key)
     return sql.definition(column) + " " + sql.fill("serial_attribute");
   if (field->default_value.is_null()) return sql.definition(column);
@@ -118,6 +118,48 @@ std::string add_column(const dialect& sql, const local_table& table,
                   {{"table", table.sql_name}, {"definition", sql.definition(column)}});
 }
 
+statements widen_column(const dialect& sql, const table_binding& binding,
+                        const field_binding& shared) {
+  const auto& [field, rule, column, former] = shared;
+  auto type = field_for(sql.traits.product, column, true);
+  type.optional = field->optional;
+  const bool lacks_fraction =
+      type.kind == contracts::field_kind::int64 && column.kind == column_kind::number
+      && (field->kind == contracts::field_kind::decimal
+          || field->kind == contracts::field_kind::long_decimal || field->is_float());
+  const auto needed = widened(type, *field);
+  const bool is_narrow =
+                 lacks_fraction
+                 || (type.kind == field->kind && needed.type_text() != type.type_text()),
+             needs_null = field->optional && !column.is_nullable && !column.is_key;
+  // R5.1: a person pastes these into a client.
+  if (!(is_narrow || needs_null) || column.kind == column_kind::dynamic
+      || !sql.is_safe_in_script(column.name + binding.settings.local + joined(needed.choices)))
+    return {};
+  const auto quoted = [&](const std::string& text) { return sql.quoted(text); };
+  const bool is_enum = !column.choices.empty();
+  const auto preset = constant_default(column);
+  sql_arguments arguments{
+      {"table", binding.table.sql_name},
+      {"column", identifier(column.name)},
+      {"type", !is_narrow ? column.type
+               : is_enum  ? "enum(" + join(needed.choices, quoted) + ")"
+                          : sql.column_for(*binding.declared, *field).type},
+      {"attributes", (column.charset.empty() ? "" : " character set " + column.charset)
+                         + (column.is_nullable || needs_null ? "" : " not null")
+                         + (preset ? " default " + quoted(*preset) : "")
+                         + (column.is_serial ? " auto_increment" : "")}};
+  if (sql.traits.product != database::product::postgresql)
+    return sql.script("change_column", arguments);
+  statements all;
+  if (is_narrow && !is_enum) all = sql.script("change_column", arguments);
+  for (const auto& choice : std::span(needed.choices).subspan(type.choices.size()))
+    all.push_back(
+        sql.fill("add_choice", {{"type", column.base_type}, {"choice", quoted(choice)}}));
+  if (needs_null) all.push_back(sql.fill("allow_null", arguments));
+  return all;
+}
+
 std::vector<std::string> key_columns(const table_binding& binding) {
   std::vector<std::string> names;
   for (const auto number : binding.declared->key)
@@ -141,10 +183,10 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
       parts.push_back(definition_of(sql, binding, *shared));
   if (!table.key.empty()) parts.push_back("primary key (" + join(table.key, identifier) + ")");
   if (const auto* serial = binding.column_of(binding.declared->sql.serial);
-      binding.settings.sends() && serial && serial->column.is_key && table.key.size() > 1)
+      !binding.settings.is_mirror() && serial && serial->column.is_key && table.key.size() > 1)
     parts.push_back("unique (" + identifier(serial->column.name)
                     + ")"); // the key also has the owner
-  if (!binding.settings.sends())
+  if (binding.settings.is_mirror())
     parts.push_back("constraint " + derived_name(table.name) + " check ("
                     + identifier(table.key.front()) + " is not null)");
   auto all =

@@ -21,6 +21,10 @@ field_binding with_adopted_column(const dialect& sql, const contracts::table& de
 std::string add_column(const dialect& sql, const local_table& table,
                        const local_column& column);
 
+/// They let the column take all values of its field. Empty if it does, or no statement can.
+statements widen_column(const dialect& sql, const table_binding& binding,
+                        const field_binding& shared);
+
 /// In the order of the chain's key.
 std::vector<std::string> key_columns(const table_binding& binding);
 

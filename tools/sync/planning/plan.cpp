@@ -23,9 +23,17 @@ const table_binding* plan::receiver_of(std::string_view chain) const {
   return found == tables.end() ? nullptr : &*found;
 }
 
+const table_binding* plan::sender_of(std::string_view chain) const {
+  const auto found = std::ranges::find_if(tables, [&](const table_binding& binding) {
+    return binding.settings.sends() && binding.settings.chain == chain;
+  });
+  return found == tables.end() ? nullptr : &*found;
+}
+
 bool plan::is_loaded(const sync_state& state) const {
   const auto is_loading = [](const auto& table) {
-    return table.second.receiving == receiving_phase::loading;
+    return table.second.receiving == receiving_phase::loading
+           || table.second.sending == sending_phase::repairing;
   };
   return set_up.empty() && std::ranges::none_of(state.tables, is_loading)
          && !state.unread_rows()
@@ -93,7 +101,9 @@ result<std::string> script_of(const dialect& sql, const plan& planned) {
                               + " in a script; let `tally sync run` do the set-up");
   auto script = sql.fill("script_start") + "\n";
   const auto add = [&](const set_up_step& step) {
-    if (step.action == set_up_step::kind::read_rows) return;
+    if (step.action == set_up_step::kind::read_rows
+        || (planned.reads_log() && step.is_for_our_tables()))
+      return;
     if (!step.description.empty()) script += "\n-- " + printable(step.description) + "\n";
     for (const auto* part : {&step.grants, &step.sql})
       for (const auto& statement : *part)

@@ -9,7 +9,9 @@ namespace tallymesh::tally::sync {
 
 struct set_up_step {
   enum class kind {
-    record, ///< only changes the state
+    record,         ///< only changes the state
+    service_tables, ///< creates or converts them
+    publish,        ///< for the log
     create_tables,
     alter_table, ///< also its indexes, comments and sequences
     replace_triggers,
@@ -20,6 +22,9 @@ struct set_up_step {
   std::string description; ///< empty for bookkeeping
   statements sql;
   statements grants{}; ///< an administrator runs these first
+
+  /// With the log, it runs in the file of the state.
+  bool is_for_our_tables() const { return action <= kind::service_tables; }
 };
 
 /// A failed precondition.
@@ -40,6 +45,8 @@ struct problem {
     unlisted_triggers,
     unlisted_functions,
     copy, ///< of a database that runs elsewhere (R5.4)
+    log_unusable,
+    unlimited_log,
   };
   kind type = kind::mapping;
   std::string cause; ///< with the remedy
@@ -50,10 +57,19 @@ struct problem {
   std::string text() const;
 };
 
+/// Of a database whose log is read.
+struct log_plan {
+  std::string slot; ///< empty if it has triggers instead
+  std::vector<std::string> publications;
+  std::string version;                         ///< changes when one of them is created
+  std::map<std::uint32_t, std::string> tables; ///< by oid, the name in the file
+};
+
 struct plan {
   std::vector<table_binding> tables; ///< without those that have a problem
   std::vector<problem> problems;     ///< those of a mirror stop only that mirror
   bool can_send = true;
+  log_plan log;
   std::vector<std::string> inventory; ///< what each table shares
   std::vector<std::string> notes;
   /// By table, how file, catalog and contract have grown apart. A person must decide about it.
@@ -84,6 +100,9 @@ struct plan {
 
   const table_binding* of_local(std::string_view local) const;
   const table_binding* receiver_of(std::string_view chain) const;
+  /// The first one.
+  const table_binding* sender_of(std::string_view chain) const;
+  bool reads_log() const { return !log.slot.empty(); }
   /// Whether set-up and loads are complete.
   bool is_loaded(const sync_state& state) const;
   /// Why the synchronisation cannot run in full. Empty if it can.

@@ -5,7 +5,7 @@ namespace tallymesh::tally::sync {
 statements plan_builder::change_table(const std::string& table, const table_event& event) {
   const auto before = state.table(table);
   const auto& after = state.tables[table] = transition(before, event);
-  return store_table_state(sql, table, before, after);
+  return store_table_state(state_sql, table, before, after);
 }
 
 void plan_builder::record(const std::string& table, const table_event& event) {
@@ -16,7 +16,7 @@ void plan_builder::record(const std::string& table, const table_event& event) {
 void plan_builder::require_load() {
   if (!std::exchange(state.loaded_for, {}).empty())
     out.set_up.push_back(
-        {set_up_step::kind::record, {}, store_state(sql, {{state_key::loaded_for, ""}})});
+        {set_up_step::kind::record, {}, store_state(state_sql, {{state_key::loaded_for, ""}})});
 }
 
 void plan_builder::note_schema_change(const std::string& table, const std::string& text) {

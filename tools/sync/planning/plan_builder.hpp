@@ -12,6 +12,7 @@ using first_problem = std::optional<problem>;
 struct plan_builder {
   const settings& file;
   const dialect& sql;
+  const dialect& state_sql; ///< of our tables
   const plan_input& input;
   const contracts::principal account;
   sync_state state = input.state;       ///< as it is after the steps so far
@@ -52,6 +53,11 @@ std::vector<std::string> names_in(const auto& items) {
 
 /// Adds the table to the plan, or else its problem.
 void plan_table(plan_builder& builder, const table_settings& table);
+
+/// Whether the log has all that the table needs.
+first_problem check_for_log(plan_builder& builder, const table_binding& binding);
+/// Instead of triggers and loads, after all tables are planned.
+void plan_log(plan_builder& builder);
 
 /// Sets the fields of a table of the application (R3.1, R3.2, R6.4). `is_in_catalog`: false if
 /// this plan creates it.

@@ -16,11 +16,12 @@ using step_kind = set_up_step::kind;
 // --- Our own tables
 
 result<void> plan_service_tables(plan_builder& builder) {
-  const auto& [catalog, chain, state, mappings, now_ms, instance] = builder.input;
-  const auto& sql = builder.sql;
+  const auto& [catalog, chain, state, mappings, now_ms] = builder.input;
+  const auto& sql = builder.state_sql;
+
   TALLYMESH_TRY(auto tables, create_service_tables(sql, catalog.own_tables));
   append(tables, store_state(sql, {{state_key::chain, chain.self.chain},
-                                   {state_key::instance, instance},
+                                   {state_key::instance, state.instance},
                                    {state_key::format, std::to_string(first_service_format)},
                                    {state_key::erased_through, std::to_string(chain.height)},
                                    {state_key::recoveries,
@@ -28,7 +29,11 @@ result<void> plan_service_tables(plan_builder& builder) {
   auto all = sql.script("prepare_database");
   append(all, sql.atomically(tables));
   builder.out.set_up.push_back(
-      {step_kind::create_tables, "create " + joined(service_tables), all});
+      {step_kind::service_tables,
+       "create "
+           + (builder.file.reads_log() ? builder.file.state_path().string()
+                                       : joined(service_tables)),
+       all});
   return {};
 }
 
@@ -37,12 +42,12 @@ void plan_format_changes(plan_builder& builder) {
   for (const auto& change : service_format_changes()) {
     if (++format <= builder.state.format) continue;
     if (change.since > builder.input.chain.self.mesh_version) return;
-    auto all = change.make(builder.sql);
-    append(all, store_state(builder.sql, {{state_key::format, std::to_string(format)}}));
+    auto all = change.make(builder.state_sql);
+    append(all, store_state(builder.state_sql, {{state_key::format, std::to_string(format)}}));
     builder.out.set_up.push_back(
-        {step_kind::alter_table,
+        {step_kind::service_tables,
          "convert the tables tally_* to format " + std::to_string(format),
-         builder.sql.atomically(all)});
+         builder.state_sql.atomically(all)});
   }
 }
 
@@ -51,7 +56,7 @@ void plan_format_changes(plan_builder& builder) {
 void select_tables(plan_builder& builder) {
   for (const auto& table : builder.file.tables) {
     const auto* declared = builder.input.chain.table(table.chain);
-    if (declared == nullptr || !declared->is_dropped || !table.sends())
+    if (declared == nullptr || !declared->is_dropped || table.is_mirror())
       builder.tables.push_back(table);
     else
       builder.out.notes.push_back(
@@ -81,16 +86,18 @@ set_up_step remove_triggers(const settings& file, const dialect& sql,
 void plan_former_tables(plan_builder& builder) {
   for (const auto role : {table_role::application, table_role::mirror})
     for (const auto& name : builder.state.tables_with(role)) {
-      const bool sends = role == table_role::application;
+      const bool is_mirror = role == table_role::mirror;
       if (std::ranges::any_of(builder.tables, [&](const auto& table) {
-            return table.local == name && table.sends() == sends;
+            return table.local == name && table.is_mirror() == is_mirror;
           }))
         continue;
       auto& step = builder.out.set_up.emplace_back(
-          sends ? remove_triggers(builder.file, builder.sql, builder.input.catalog, name)
-                : set_up_step{step_kind::record,
-                              "leave " + name + " as it is; it is no longer a mirror",
-                              {}});
+          !is_mirror && !builder.file.reads_log()
+              ? remove_triggers(builder.file, builder.sql, builder.input.catalog, name)
+              : set_up_step{step_kind::record,
+                            is_mirror ? "leave " + name + " as it is; it is no longer a mirror"
+                                      : "",
+                            {}});
       append(step.sql, builder.change_table(name, table_events::left_file{}));
     }
 }
@@ -142,7 +149,7 @@ void add_link(table_binding& child, std::vector<std::string> from, table_binding
 void link_tables(plan& planned) {
   std::map<std::string, table_binding*> by_sql_name, by_chain;
   for (auto& binding : planned.tables)
-    if (binding.settings.sends())
+    if (!binding.settings.is_mirror())
       by_sql_name[binding.table.sql_name] = by_chain[binding.settings.chain] = &binding;
   for (const auto& key : planned.foreign_keys)
     if (by_sql_name.contains(key.child_table) && by_sql_name.contains(key.parent_table)) {
@@ -186,11 +193,21 @@ void plan_triggers(plan_builder& builder, const capture& source) {
     step.sql.push_back(sql.fill("pause_cascaded_deletes", binding.arguments(sql)));
 }
 
+void plan_end_of_sending(plan_builder& builder, const std::string& table) {
+  auto& step = builder.out.set_up.emplace_back(
+      remove_triggers(builder.file, builder.sql, builder.input.catalog, table));
+  append(step.sql, builder.change_table(table, table_events::sending_ended{}));
+}
+
 void plan_all_triggers(plan_builder& builder) {
   auto& tables = builder.out.tables;
   std::vector<capture> sources;
   for (const auto& binding : tables)
-    if (binding.settings.sends()) sources.push_back(binding.capture());
+    if (binding.settings.sends())
+      sources.push_back(binding.capture());
+    else if (!binding.settings.is_mirror()
+             && builder.state_of(binding).sending != sending_phase::none)
+      plan_end_of_sending(builder, binding.settings.local);
   for (auto& source : sources) {
     source.is_atomic = builder.file.is_atomic;
     if (builder.sql.traits.captures_cascades) continue;
@@ -295,7 +312,7 @@ void plan_backfills(plan_builder& builder) {
   for (const auto& binding : builder.out.tables)
     for (const auto& [name, field] :
          recorded_columns(builder.state_of(binding), *binding.declared))
-      if (binding.backfills.contains(field)
+      if (binding.settings.sends() && binding.backfills.contains(field)
           && builder.state_of(binding).columns.at(name).backfill == backfill_phase::pending)
         plan_backfill(builder, binding, name, binding.column_of(field)->column);
 }
@@ -311,7 +328,7 @@ void plan_grants(plan_builder& builder) {
   for (const auto& binding : planned.tables) {
     planned.grants.insert(binding.receives ? binding.table.write_grant
                                            : binding.table.read_grant);
-    if (!binding.receives || !binding.settings.sends()) continue;
+    if (!binding.receives || binding.settings.is_mirror()) continue;
     if (rights.is_superuser && binding.table.is_foreign)
       builder.note(binding,
                    "its owner could run code as this superuser, by a default or a constraint; "
@@ -330,7 +347,7 @@ void plan_grants(plan_builder& builder) {
     planned.notes.push_back("some changes of the chain wait until an administrator runs: "
                             + grant);
   if (!rights.limitation.empty()
-      && std::ranges::any_of(builder.file.tables, &table_settings::sends))
+      && !std::ranges::all_of(builder.file.tables, &table_settings::is_mirror))
     planned.notes.push_back(rights.limitation);
 }
 
@@ -356,6 +373,9 @@ std::string readable_part(const contracts::table& declared) {
 void set_versions(plan& planned, const std::string& account) {
   auto loaded = account + joined(planned.emptied);
   auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "");
+  all += planned.log.version + join(planned.log.tables, [](const auto& table) {
+           return std::to_string(table.first);
+         });
   all += join(planned.enabled_triggers, &application_trigger::definition);
   for (auto& binding : planned.tables) {
     auto described = account + readable_part(*binding.declared) + binding.settings.chain
@@ -367,7 +387,7 @@ void set_versions(plan& planned, const std::string& account) {
     all += binding.contract->source.hex() + (binding.range ? "serial" : "")
            + (binding.rules.has_deferred_key ? "deferred" : "")
            + (binding.table.hides_truncate ? "watched" : "");
-    if (!binding.receives || !binding.settings.sends()) continue;
+    if (!binding.receives || binding.settings.is_mirror()) continue;
     for (const auto& column : binding.table.columns)
       all += column.name
              + std::to_string(column.is_nullable + 2 * column.is_unique
@@ -404,7 +424,9 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
                       "this database was synchronised with another mesh; correct [mesh] in "
                           + file.path + ", or start again with `tally sync remove " + file.path
                           + " --mirrors`");
-  plan_builder builder{file, sql, input, client::principal_of(input.chain.self)};
+  static const auto file_sql = sqlite_dialect();
+  plan_builder builder{file, sql, file.reads_log() ? *file_sql : sql, input,
+                       client::principal_of(input.chain.self)};
   auto& planned = builder.out;
   planned.height = input.chain.height;
   planned.foreign_keys = input.catalog.foreign_keys;
@@ -419,9 +441,13 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_table(builder, table);
   if (planned.receivers.empty() && !state.position.empty()) plan_end_of_receiving(builder);
   link_tables(planned);
-  plan_all_triggers(builder);
-  plan_initial_load(builder);
-  plan_backfills(builder);
+  if (file.reads_log()) {
+    plan_log(builder);
+  } else {
+    plan_all_triggers(builder);
+    plan_initial_load(builder);
+    plan_backfills(builder);
+  }
   plan_grants(builder);
   notice_new_tables(builder);
   set_versions(planned, account_identity(input.chain.self));
@@ -443,7 +469,8 @@ std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
                      sql.script("drop_table", {{"table", sql_name}})});
   };
   for (const auto& name : state.tables_with(table_role::application))
-    steps.push_back(remove_triggers(file, sql, catalog, name));
+    if (state.table(name).sending != sending_phase::none)
+      steps.push_back(remove_triggers(file, sql, catalog, name));
   for (const auto& [name, table] : state.tables)
     if (table.is_created)
       steps.push_back(

@@ -14,6 +14,7 @@ struct catalog_snapshot {
   /// The same for mirrors, and before the set-up for `service_tables`.
   std::map<std::string, local_table> own_tables{};
   std::vector<std::string> table_names{}; ///< of all tables; only if a contract is adopted
+  log_catalog log{};                      ///< only if the file reads the log
 };
 
 struct chain_snapshot {
@@ -29,11 +30,10 @@ struct chain_snapshot {
 struct plan_input {
   catalog_snapshot catalog{};
   chain_snapshot chain{};
-  sync_state state{};
+  sync_state state{}; ///< before the set-up, only with a new instance
   /// By local table, the rules of its `map`, or why that cannot be read.
   std::map<std::string, result<std::vector<configs::field_rule>>> mappings{};
   std::uint64_t now_ms = 0;
-  std::string new_instance{}; ///< six random hexadecimal digits, for a database that has none
 };
 
 /// Errors: bad_config, if the database belongs to another mesh, or a name of ours is taken.
@@ -44,6 +44,15 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
 std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
                                       const sync_state& state, const catalog_snapshot& catalog,
                                       bool with_mirrors);
+
+/// The same for the slot and the publications.
+std::vector<set_up_step> plan_log_removal(const dialect& sql, const sync_state& state,
+                                          const log_catalog& log);
+
+/// Also the name of its position on the chain. Those of its publications begin with it.
+std::string slot_name(const std::string& instance);
+/// What the server lacks, with the remedy. Empty if its log can be read.
+std::string why_log_is_unusable(const log_catalog& log, bool is_set_up);
 
 /// Changes with everything of the account that decides its rights.
 std::string account_identity(const client::session& self);

@@ -16,7 +16,7 @@ public:
     binding_.contract = builder.input.chain.contract_of(table.chain);
     binding_.declared = builder.input.chain.table(table.chain);
     binding_.table =
-        (table.sends() ? catalog_.application_tables : catalog_.own_tables).at(name_);
+        (table.is_mirror() ? catalog_.own_tables : catalog_.application_tables).at(name_);
     binding_.receives = table.receives() && binding_.declared != nullptr
                         && may_see_some(binding_.declared->readers, builder.account);
   }
@@ -25,7 +25,7 @@ public:
     const auto& table = binding_.settings;
     if (table.receives()) out_.receivers.insert(table.chain);
     const auto earlier_steps = out_.with_load.size();
-    if (auto found = table.sends() ? plan_capture() : plan_mirror()) {
+    if (auto found = table.is_mirror() ? plan_mirror() : plan_application_table()) {
       builder_.record(name_, table_events::blocked{builder_.state.local_height.value_or(0)});
       found->table = name_;
       out_.problems.push_back(std::move(*found));
@@ -46,13 +46,19 @@ private:
   using enum problem::kind;
 
   const table_state& state() const { return builder_.state_of(binding_); }
+  /// For a table that only receives: whether it has begun to follow this table of the chain.
+  bool was_loaded() const {
+    return binding_.settings.sends()
+               ? builder_.is_loaded(binding_)
+               : state().receives_from && state().chain == binding_.settings.chain;
+  }
   const std::string& account_name() const { return builder_.input.chain.self.account; }
   void note(const std::string& text) { builder_.note(binding_, text); }
 
   void register_as(table_role role) {
-    builder_.record(name_,
-                    table_events::registered{role, binding_.settings.chain,
-                                             binding_.table.sql_name, builder_.input.now_ms});
+    builder_.record(
+        name_, table_events::registered{role, binding_.settings.chain, binding_.table.sql_name,
+                                        builder_.input.now_ms, binding_.settings.sends()});
   }
 
   problem unreadable() const {
@@ -82,10 +88,11 @@ private:
         .receives = binding_.receives,
         .may_read = covered_in_part(declared.readers, actor),
         .has_constraints = !declared.references.empty() || !declared.unique.empty(),
-        .may_store = covered_in_part(declared.storers, actor),
-        .is_keyless = binding_.settings.sends() && is_keyless(declared),
+        .may_store = binding_.settings.sends() && covered_in_part(declared.storers, actor),
+        .is_keyless = !binding_.settings.is_mirror() && is_keyless(declared),
         .retires = declared.retire.has_value(),
-        .has_deferred_key = has_deferred_key()};
+        .has_deferred_key = has_deferred_key(),
+        .is_cleaned = declared.sql.is_cleaned};
     for (const auto number : declared.key)
       rules.key.push_back(declared.fields[number].name);
     for (const auto number : declared.counters)
@@ -245,31 +252,32 @@ private:
 
   // --- A table of the application
 
-  first_problem plan_capture() {
+  first_problem plan_application_table() {
     const bool exists = !binding_.table.columns.empty();
     if (binding_.declared == nullptr) return unreadable();
     if (auto found = check_rights()) return found;
-    if (!exists
-        && (!binding_.receives || binding_.settings.columns.empty()
-            || builder_.is_loaded(binding_)))
+    if (!exists && (!binding_.receives || binding_.settings.columns.empty() || was_loaded()))
       return problem{missing_table, "there is no such table"};
     if (auto found = check_table()) return found;
     if (auto found = !exists || state().is_created ? plan_created_table() : std::nullopt)
       return found;
     if (auto found = bind_columns(builder_, binding_, exists)) return found;
     if (auto found = binding_.receives ? check_triggers() : std::nullopt) return found;
-    if (auto found = plan_serials()) return found;
+    if (auto found =
+            builder_.file.reads_log() ? check_for_log(builder_, binding_) : plan_serials())
+      return found;
     if (state().is_created) plan_indexes(sql_, binding_, out_);
-    register_as(table_role::application);
+    const bool was_loaded_before = was_loaded();
     record_receiving();
-    record_columns();
+    register_as(table_role::application);
+    record_columns(was_loaded_before);
     return {};
   }
 
   first_problem check_rights() {
     const auto& declared = *binding_.declared;
     const auto actor = builder_.account.actor();
-    if (!covered_in_part(declared.storers, actor)) {
+    if (binding_.settings.sends() && !covered_in_part(declared.storers, actor)) {
       const auto text = account_name() + " may not store in " + binding_.settings.chain;
       if (!binding_.receives)
         return problem{missing_right, text + "; see `tally account explain`"};
@@ -309,8 +317,9 @@ private:
       });
     };
     for (const auto& reference : catalog_.foreign_keys) // R7.6
-      if (!sql_.traits.captures_cascades && reference.child_table == table.sql_name
-          && reference.acts() && !is_captured(reference.parent_table))
+      if (binding_.settings.sends() && !sql_.traits.captures_cascades
+          && reference.child_table == table.sql_name && reference.acts()
+          && !is_captured(reference.parent_table))
         return problem{dependent_object,
                        "its foreign key " + reference.name
                            + " changes rows without firing triggers; share "
@@ -360,7 +369,8 @@ private:
   first_problem plan_serials() {
     const auto& declared = *binding_.declared;
     const auto& node = builder_.account.node;
-    const bool is_contested = covered_in_part(declared.storers, builder_.account.actor())
+    const bool is_contested = binding_.settings.sends()
+                              && covered_in_part(declared.storers, builder_.account.actor())
                               && has_other_writers(declared, node);
     const auto agreed = is_contested && !declared.sql.serial.empty()
                             ? range_of(*binding_.contract, node)
@@ -394,8 +404,7 @@ private:
     if (!serial.failed_precondition.empty())
       return problem{serial_keys, serial.failed_precondition};
     if (!serial.grant.empty()) { // a table that is running goes on without it
-      (state().sending != sending_phase::none ? out_.later_grants : out_.grants)
-          .insert(serial.grant);
+      (state().role != table_role::none ? out_.later_grants : out_.grants).insert(serial.grant);
       binding_.range.reset();
     }
     if (serial.set_up.empty()) return {};
@@ -411,15 +420,19 @@ private:
   }
 
   void record_receiving() {
-    const bool is_loaded = builder_.is_loaded(binding_);
+    const bool is_loaded = was_loaded();
     if (!binding_.receives) return builder_.record(name_, table_events::receiving_ended{});
     if (is_loaded && state().receives_from) return;
     builder_.require_load();
     builder_.record(name_, table_events::receiving_began{out_.height, is_loaded});
+    // Without an initial load, only a comparison finds the rows that the chain lacks.
+    if (!binding_.settings.sends())
+      builder_.record(name_,
+                      table_events::suspected{"it may have had rows before it was shared"});
   }
 
   /// R3.1, R3.3. A column that feeds several fields is recorded with the first.
-  void record_columns() {
+  void record_columns(bool was_loaded_before) {
     const auto& declared = *binding_.declared;
     const auto recorded = recorded_columns(state(), declared);
     std::set<std::string> seen;
@@ -427,7 +440,7 @@ private:
       if (!seen.insert(shared->column.name).second) continue;
       const auto& field = shared->field->name;
       const bool needs_backfill =
-          builder_.is_loaded(binding_) && !is_keyless(declared)
+          was_loaded_before && !is_keyless(declared)
           && std::ranges::count(recorded, field, &column_fields::value_type::second) == 0;
       builder_.record(name_,
                       table_events::column_shared{shared->column.name, field, needs_backfill});

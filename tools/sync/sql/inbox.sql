@@ -66,6 +66,9 @@ update {tally_inbox} set status = 'waiting' where status = {status}
 -- name: release_incomplete_rows
 update {tally_inbox} set status = 'waiting', awaited = null where status = 'incomplete'
 
+-- name: tables_with_paused_deletes
+select distinct chain_table from {tally_inbox} where status = 'paused'
+
 -- name: tables_with_waiting_deletes
 select distinct chain_table from {tally_inbox} where {waits_for_confirmation}
 

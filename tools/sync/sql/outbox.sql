@@ -5,9 +5,9 @@ status in ('pending', 'loading')
 -- name: is_failed
 status in ('refused', 'conflict')
 -- name: is_stuck
-status in ('refused', 'conflict', 'waiting')
--- name: is_paused
-status = 'paused'
+status in ('paused', 'refused', 'conflict', 'waiting')
+-- name: is_paused_delete
+status = 'paused' and {is_delete}
 -- name: is_unfinished
 status in ('pending', 'loading', 'paused', 'waiting', 'refused', 'conflict')
 -- name: is_delete
@@ -33,9 +33,6 @@ number, local_table, target, action, {readable}(arguments) as arguments, {readab
 
 -- name: newest_entry
 select max(number) from {tally_outbox}
-
--- name: has_paused_entries
-select 1 from {tally_outbox} where {is_paused} limit 1
 
 -- name: has_unfinished_entries
 select 1 from {tally_outbox} where {is_unfinished} limit 1
@@ -65,8 +62,11 @@ select distinct name from (
   select coalesce(operation_id, transaction_id) as name from {tally_outbox} where number > {last} and {oldest_with_status}
 ) later where name in {names}
 
--- name: count_deletes_behind_window
-select count(*) from {tally_outbox} where {is_unconfirmed_delete} and number > {last}
+-- name: deletes_behind_window
+select target, count(*) as deletes from {tally_outbox} where {is_unconfirmed_delete} and number > {last} group by target
+
+-- name: paused_tables
+select distinct target, is_split from {tally_outbox} where {is_paused_delete}
 
 -- name: has_stuck_entries
 select 1 from {tally_outbox} where {is_stuck} limit 1
@@ -103,15 +103,12 @@ update {tally_outbox} set arguments = null, expect = null where number = {earlie
 -- name: stuck_links
 -- R7.2. A discarded entry concerns the entries up to last_dependent.
 select number, links, last_dependent from {tally_outbox}
-where status in ('refused', 'conflict', 'waiting', 'discarded') and links is not null
+where ({is_stuck} or status = 'discarded') and links is not null
   and coalesce(last_dependent, number) >= case when status = 'discarded' then {first} else 0 end
-
--- name: pause_deletes
-update {tally_outbox} set status = 'paused' where {is_unconfirmed_delete}
 
 -- name: pause_cascaded_deletes
 -- R7.6: the old triggers of this table may have followed a foreign key that no longer deletes.
-update {tally_outbox} set status = 'paused'
+update {tally_outbox} set decision = 'pause'
 where status = 'pending' and action = 'delete' and decision is null and operation_id is null and local_table <> {table_name}
 
 -- name: finish_entries
@@ -119,6 +116,9 @@ update {tally_outbox} set status = 'done', reason = 'done', height = {height} wh
 
 -- name: release_waiting
 update {tally_outbox} set {pending_again} where status = 'waiting'
+
+-- name: release_paused
+update {tally_outbox} set {pending_again} where status = 'paused'
 
 -- Transactions that are too large for one operation (R2.7)
 
@@ -230,26 +230,28 @@ action = 'call' and operation_id in {operations}
 -- name: is_stuck_among
 {is_stuck} and ({condition})
 
--- name: is_held_by_pause
-status in ('paused', 'pending') and operation_id is null
-
--- name: lacks_key_in_pause
-status in ('paused', 'pending') and row_key is null
-
 -- name: has_open_outcomes
 select 1 from {tally_outbox} where {is_unsent} and (operation_id is not null or decision is not null) limit 1
-
--- name: discard_entries
-update {tally_outbox} set status = 'discarded' where number in {numbers}
 
 -- name: purge_entries
 update {tally_outbox}
 set arguments = null, expect = null, request = null, chain_row = null, detail = null, links = null, reason = 'erased',
   status = case when status = 'done' then status else 'discarded' end
-where status not in ('pending', 'loading', 'paused') and coalesce(reason, '') <> 'erased' and ({condition});
+where status not in ('pending', 'loading') and coalesce(reason, '') <> 'erased' and ({condition});
 {release_waiting};
 
 -- name: forget_trigger_values
+
+-- name: height_after_first_entries
+select height from {tally_outbox} where height > 0 and {is_finished_change} order by height limit 1 offset {count}
+
+-- name: is_finished_change
+-- Applications read the outcomes of the entries that they have written, so those stay longer.
+status = 'done' and local_table is not null and coalesce(reason, '') <> 'superseded'
+
+-- name: delete_finished_entries
+-- The applier knows its own changes by their entries, and a restore is noticed by the newest ones (E6).
+delete from {tally_outbox} where height < {height} and {is_finished_change}
 
 -- name: is_first_row_old
 -- Of the outbox, or of tally_undo.
@@ -295,7 +297,8 @@ select count(*) from {tally_outbox} where ({retried}) and not ({decided}) and {i
 select count(*) from {tally_outbox} where ({decided} or {retried} or {paused}) and {is_delete}
 
 -- name: counts
-status, count(*) as entries, sum(is_split) as split, sum(case reason when 'superseded' then 1 else 0 end) as superseded
+status, count(*) as entries, sum(case when {is_delete} then 1 else 0 end) as deletes, sum(is_split) as split,
+  sum(case reason when 'superseded' then 1 else 0 end) as superseded
 
 -- name: count_entries
 select {counts} from {tally_outbox} group by status
@@ -309,3 +312,20 @@ select {age_ms} from {tally_outbox} where {oldest_with_status}
 -- name: first_failed_entries
 select number, status, reason, detail, target, request, chain_row, attempts, operation_id from {tally_outbox}
 where {is_failed} and reason <> 'transaction' order by status, number limit 20
+
+-- The rows that are held back from a log (L4). These entries have keys, and no values. `height` is a position in the log,
+-- and `is_in_doubt` says that later changes of the row are held too.
+
+-- name: held_rows
+select number, row_key, old_key, status, reason, detail, decision, height, action, is_in_doubt from {tally_outbox} order by number
+
+-- name: has_rows_to_repair
+select 1 from {tally_outbox} where status = 'pending'
+  or status = 'waiting' and not exists (select 1 from {tally_outbox} where status = 'refused') limit 1
+
+-- name: delete_held_rows
+delete from {tally_outbox} where row_key in {keys}
+
+-- name: keep_discarded_rows
+-- A row that has left the key of an erased one stays held.
+update {tally_outbox} set status = 'discarded', decision = null, action = 'update', is_in_doubt = old_key is not null where number in {numbers}

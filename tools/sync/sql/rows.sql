@@ -84,5 +84,6 @@ x'{digits}'
 -- name: pass_key
 -- name: limit_idleness
 -- name: allow_idleness
+-- name: catalog_version
 -- name: keys_version
 -- name: triggers_version

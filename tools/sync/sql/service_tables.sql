@@ -69,6 +69,9 @@ create table {table} (
 -- name: add_column
 alter table {table} add column {definition}
 
+-- name: change_column
+alter table {table} modify {column} {type}{attributes}
+
 -- name: drop_column
 alter table {table} drop column {column}
 

@@ -74,6 +74,14 @@ result<std::unique_ptr<session>> open_session(std::string_view target,
                     "the connection must begin with postgresql://, mysql:// or sqlite3://");
 }
 
+result<std::unique_ptr<replication_link>> open_replication(std::string_view target,
+                                                           const std::string& password) {
+  const auto [kind, settings] = split_target(target);
+  if (kind == "postgresql" || kind == "postgres")
+    return open_postgresql_replication(settings, password);
+  return make_error(errc::bad_config, "only PostgreSQL has a log that can be read");
+}
+
 result<std::string> password_in(const std::string& file) {
   if (file.empty()) {
     const char* const given = std::getenv("TALLY_DB_PASSWORD");

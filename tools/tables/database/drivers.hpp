@@ -3,7 +3,7 @@
 #pragma once
 
 #include "tools/tables/database/cells.hpp"
-#include "tools/tables/database/session.hpp"
+#include "tools/tables/database/replication.hpp"
 
 namespace tallymesh::tally::database {
 
@@ -21,6 +21,8 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
 result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
                                               const std::string& password);
 result<std::unique_ptr<session>> open_sqlite(std::string_view settings);
+result<std::unique_ptr<replication_link>>
+open_postgresql_replication(std::string_view settings, const std::string& password);
 
 template <auto release>
 struct releaser {

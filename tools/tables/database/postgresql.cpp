@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 #include <libpq-fe.h>
+#include <poll.h>
 
 namespace tallymesh::tally::database {
 
@@ -179,6 +180,21 @@ private:
   bool at_end_ = false;
 };
 
+/// `answer` can be null.
+error pg_failure(const PGconn* link, const PGresult* answer) {
+  const auto* state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
+  const auto* message = PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY);
+  return statement_failed(state != nullptr ? state : "",
+                          message != nullptr ? message : PQerrorMessage(link));
+}
+
+/// For sessions and replication, so that both have the same texts.
+const std::string pg_output_settings =
+    "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD'; set extra_float_digits = 3;"
+    "set bytea_output = 'hex'; set IntervalStyle = 'postgres'; set lc_monetary = 'C';"
+    "set standard_conforming_strings = on; set statement_timeout = 0; set tcp_keepalives_idle "
+    "= 30;";
+
 class postgresql_session final : public session {
 public:
   explicit postgresql_session(handle<PGconn, PQfinish> link) : link_(std::move(link)) {
@@ -245,12 +261,7 @@ private:
            == 1;
   }
 
-  error failure(const PGresult* answer) const {
-    const auto* state = PQresultErrorField(answer, PG_DIAG_SQLSTATE);
-    const auto* message = PQresultErrorField(answer, PG_DIAG_MESSAGE_PRIMARY);
-    return statement_failed(state != nullptr ? state : "",
-                            message != nullptr ? message : PQerrorMessage(link_.get()));
-  }
+  error failure(const PGresult* answer) const { return pg_failure(link_.get(), answer); }
 
   /// Reads all results, also after an error, so that the session stays usable.
   result<std::uint64_t> finish(const row_visitor& visit) {
@@ -278,8 +289,94 @@ private:
   handle<PGconn, PQfinish> link_;
 };
 
-result<handle<PGconn, PQfinish>> pg_link(std::string_view settings,
-                                         const std::string& password) {
+class postgresql_replication final : public replication_link {
+public:
+  explicit postgresql_replication(handle<PGconn, PQfinish> link) : link_(std::move(link)) {}
+
+  result<void> begin_command(const std::string& command) override {
+    return PQsendQuery(link_.get(), command.c_str()) == 1 ? result<void>()
+                                                          : pg_failure(link_.get(), nullptr);
+  }
+
+  result<std::optional<std::vector<std::string>>>
+  end_command(std::chrono::milliseconds timeout) override {
+    for (const auto end = std::chrono::steady_clock::now() + timeout;;) {
+      if (PQconsumeInput(link_.get()) == 0) return pg_failure(link_.get(), nullptr);
+      if (PQisBusy(link_.get()) == 0) return first_row();
+      const auto left =
+          std::chrono::ceil<std::chrono::milliseconds>(end - std::chrono::steady_clock::now());
+      if (left.count() <= 0) return std::nullopt;
+      wait(left);
+    }
+  }
+
+  result<std::optional<message>> receive() override {
+    constexpr std::size_t data_header_bytes = 1 + 3 * 8, keepalive_bytes = 1 + 2 * 8 + 1;
+    char* buffer = nullptr;
+    auto size = PQgetCopyData(link_.get(), &buffer, 1);
+    if (size == 0)
+      size = PQconsumeInput(link_.get()) == 0 ? -2 : PQgetCopyData(link_.get(), &buffer, 1);
+    received_.reset(buffer);
+    if (size == 0) return std::nullopt;
+    if (size < 0) {
+      const pg_result answer(size == -1 ? PQgetResult(link_.get()) : nullptr);
+      if (PQresultStatus(answer.get()) == PGRES_FATAL_ERROR)
+        return pg_failure(link_.get(), answer.get());
+      return make_error(errc::unavailable,
+                        "database: the server has ended the stream of its log");
+    }
+    const std::string_view content(buffer, size);
+    if (content.starts_with('w') && content.size() > data_header_bytes)
+      return message{content.substr(data_header_bytes)};
+    if (!content.starts_with('k') || content.size() != keepalive_bytes)
+      return make_error(errc::malformed, "database: its stream has an unknown message");
+    message keepalive{.content = {}, .wants_report = content.back() != 0};
+    for (const unsigned char byte : content.substr(1, 8))
+      keepalive.server_lsn = keepalive.server_lsn << 8 | byte;
+    return keepalive;
+  }
+
+  void wait(std::chrono::milliseconds timeout) override {
+    pollfd socket{PQsocket(link_.get()), POLLIN, 0};
+    ::poll(&socket, 1, static_cast<int>(timeout.count()));
+  }
+
+  result<void> report(std::uint64_t received_lsn, std::uint64_t confirmed_lsn,
+                      bool wants_keepalive) override {
+    std::string content = "r";
+    // The last two are the applied position, and a time that only statistics use.
+    for (const std::uint64_t number :
+         {received_lsn, confirmed_lsn, confirmed_lsn, std::uint64_t{0}})
+      for (int shift = 56; shift >= 0; shift -= 8)
+        content += static_cast<char>(number >> shift);
+    content += static_cast<char>(wants_keepalive);
+    if (PQputCopyData(link_.get(), content.data(), static_cast<int>(content.size())) == 1
+        && PQflush(link_.get()) == 0)
+      return {};
+    return pg_failure(link_.get(), nullptr);
+  }
+
+private:
+  result<std::optional<std::vector<std::string>>> first_row() {
+    std::vector<std::string> row;
+    std::optional<error> failure;
+    while (const pg_result answer{PQgetResult(link_.get())}) {
+      if (PQresultStatus(answer.get()) == PGRES_COPY_BOTH) break;
+      if (PQresultStatus(answer.get()) == PGRES_FATAL_ERROR)
+        failure = pg_failure(link_.get(), answer.get());
+      for (int i = 0; PQntuples(answer.get()) > 0 && i < PQnfields(answer.get()); ++i)
+        row.emplace_back(PQgetvalue(answer.get(), 0, i));
+    }
+    if (failure) return *failure;
+    return std::optional(std::move(row));
+  }
+
+  handle<PGconn, PQfinish> link_;
+  handle<char, PQfreemem> received_;
+};
+
+result<handle<PGconn, PQfinish>> pg_link(std::string_view settings, const std::string& password,
+                                         bool replicates = false) {
   // libpq takes "host=db dbname=erp" as well as a URI.
   const bool is_uri = settings.find('=') >= settings.find('?');
   const auto target = (is_uri ? "postgresql://" : "") + std::string(settings);
@@ -290,10 +387,18 @@ result<handle<PGconn, PQfinish>> pg_link(std::string_view settings,
       return password_in_target();
   // Later entries override earlier ones, and `dbname` is expanded.
   const char* const keys[] = {
-      "connect_timeout", "keepalives_idle",           "dbname", "password",
-      "client_encoding", "fallback_application_name", nullptr};
-  const char* const values[] = {"30",   "30",    target.c_str(), password.c_str(),
-                                "UTF8", "tally", nullptr};
+      "connect_timeout", "keepalives_idle",  "dbname",
+      "password",        "client_encoding",  "fallback_application_name",
+      "replication",     "application_name", nullptr};
+  const char* const values[] = {"30",
+                                "30",
+                                target.c_str(),
+                                password.c_str(),
+                                "UTF8",
+                                "tally",
+                                replicates ? "database" : nullptr,
+                                replicates ? replication_client_name.c_str() : nullptr,
+                                nullptr};
   handle<PGconn, PQfinish> session(PQconnectdbParams(keys, values, 1));
   if (PQstatus(session.get()) != CONNECTION_OK)
     return connection_failed(PQerrorMessage(session.get()));
@@ -321,14 +426,28 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
   // Statistics of a queue are always out of date, so plans must prefer the order of an index.
   // It waits for locks less than deadlock_timeout, so an application is rarely the victim.
   TALLYMESH_CHECK(opened->execute(
-      "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD'; set extra_float_digits = 3;"
-      "set bytea_output = 'hex'; set standard_conforming_strings = on; set jit = off;"
-      "set IntervalStyle = 'postgres'; set lc_monetary = 'C';"
-      "set default_transaction_isolation = 'read committed'; set synchronous_commit = on;"
-      "set row_security = off;" // an error instead of a part of the rows
-      "set enable_sort = off; set max_parallel_workers_per_gather = 0;"
-      "set statement_timeout = 0; set lock_timeout = '500ms'; set tcp_keepalives_idle = 30"));
+      pg_output_settings
+      + "set jit = off;"
+        "set default_transaction_isolation = 'read committed'; set synchronous_commit = on;"
+        "set row_security = off;" // an error instead of a part of the rows
+        "set enable_sort = off; set max_parallel_workers_per_gather = 0;"
+        "set lock_timeout = '500ms'"));
   return opened;
+}
+
+result<std::unique_ptr<replication_link>>
+open_postgresql_replication(std::string_view settings, const std::string& password) {
+  TALLYMESH_TRY(auto link, pg_link(settings, password, true));
+  PQsetNoticeProcessor(
+      link.get(), [](void*, const char*) {}, nullptr);
+  // A new slot waits for open transactions. The texts of some types depend on the search path.
+  const auto script =
+      pg_output_settings + "set lock_timeout = 0; set search_path = pg_catalog, pg_temp";
+  if (const pg_result answer(PQexec(link.get(), script.c_str()));
+      PQresultStatus(answer.get()) != PGRES_COMMAND_OK)
+    return pg_failure(link.get(), answer.get());
+  return std::unique_ptr<replication_link>(
+      std::make_unique<postgresql_replication>(std::move(link)));
 }
 
 } // namespace tallymesh::tally::database

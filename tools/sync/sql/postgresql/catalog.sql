@@ -144,6 +144,8 @@ select 'application', rulename, ev_enabled::text, '' from pg_rewrite where ev_ty
 union all
 select 'part', oid::text, '', case relkind when 'p' then xmin::text else relfilenode::text end from pg_class where oid in {parts}
 union all
+select 'part', inhrelid::text, '', xmin::text from pg_inherits where inhrelid in {parts}
+union all
 select 'function', proname, '', xmin::text from pg_proc p
 where {is_our_function} and (starts_with(proname, {mark}) or p.oid in (select tgfoid from pg_trigger where tgrelid = {oid}))
 order by 1, 2, 3, 4
@@ -173,6 +175,23 @@ select i as place, conname as name, confdeltype as on_delete, confupdtype as on_
   coalesce(nullif(to_jsonb(c) -> 'confdelsetcols', 'null') @> to_jsonb(conkey[i]), true) as is_cleared
 from pg_constraint c, generate_subscripts(conkey, 1) i
 where contype = 'f' and conparentid = 0 order by c.oid, i
+
+-- name: catalog_version
+-- Changes with the rows of the catalog that the queries here read. Temporary tables come and go, and are left out.
+select concat_ws(' ', count(*), sum(xmin::text::bigint), pg_conf_load_time(), (select md5(string_agg(r::text, '' order by oid)) from pg_roles r))
+from (
+  select xmin from pg_class where oid >= 16384 and relpersistence <> 't'
+  union all select a.xmin from pg_attribute a join pg_class c on c.oid = attrelid
+    where c.oid >= 16384 and attrelid >= 16384 and relpersistence <> 't' and relkind in ('r', 'p') and attnum > 0
+  union all select xmin from pg_proc where oid >= 16384
+  union all select xmin from pg_constraint where oid >= 16384
+  union all select xmin from pg_index where indexrelid >= 16384
+  union all select xmin from pg_trigger union all select xmin from pg_rewrite union all select xmin from pg_attrdef
+  union all select xmin from pg_enum union all select xmin from pg_sequence union all select xmin from pg_namespace
+  union all select xmin from pg_statistic_ext union all select xmin from pg_auth_members
+  union all select xmin from pg_database where datname = current_database()
+  union all select xmin from pg_publication union all select xmin from pg_publication_rel
+) parts
 
 -- name: keys_version
 select count(*), sum(oid::bigint) from pg_constraint where contype = 'f'

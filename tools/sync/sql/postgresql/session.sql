@@ -117,6 +117,13 @@ create schema if not exists {schema} authorization {user}
 -- An administrator may have created it.
 alter table {table} owner to {user}
 
+-- name: change_column
+alter table {table} alter column {column} type {type}
+-- name: allow_null
+alter table {table} alter column {column} drop not null
+-- name: add_choice
+alter type {type} add value {choice}
+
 -- name: comment_on_table
 comment on table {table} is {comment}
 -- name: comment_on_column

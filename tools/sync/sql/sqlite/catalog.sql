@@ -54,3 +54,6 @@ from pragma_table_xinfo(p.name) where name = "to" collate nocase or "to" is null
 
 -- name: database_file
 select file from pragma_database_list where name = 'main'
+
+-- name: catalog_version
+pragma schema_version

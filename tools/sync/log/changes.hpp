@@ -1,0 +1,38 @@
+// Turns the rows of the log and of snapshots into steps for the chain. Pure; one thread.
+#pragma once
+
+#include "tools/sync/machines/streamer.hpp"
+#include "tools/sync/planning/plan.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// The whole row, which may replace an erased one only if `is_insert` (L7).
+streaming::logged_change store_of(const table_binding& binding, row_image row, bool is_insert);
+streaming::logged_change delete_of(const table_binding& binding, const row_key& key,
+                                   const value_map& row);
+streaming::logged_change rekey_of(const table_binding& binding, row_image row,
+                                  const row_key& old_key, const value_map& old_row);
+
+class change_reader {
+public:
+  /// `planned` must outlive it.
+  explicit change_reader(const plan& planned) : plan_(planned) {}
+
+  void learn(const pgoutput::relation& described);
+  /// Null if the table is not shared.
+  const table_binding* binding_of(std::uint32_t oid) const;
+  /// Nothing if the log has other columns or another replica identity than the plan. The table
+  /// must be shared.
+  std::optional<streaming::logged_change> read(const pgoutput::change& change) const;
+
+private:
+  struct relation {
+    std::size_t width = 0;
+    std::vector<std::size_t> columns; ///< for each field; SIZE_MAX if it has none
+  };
+
+  const plan& plan_;
+  std::map<std::uint32_t, relation> relations_; ///< those that have all shared columns
+};
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,75 @@
+#include "tools/sync/log/streamer_driver.hpp"
+
+#include "messages/base/clock.hpp"
+#include "tools/sync/log/held_rows.hpp"
+#include "tools/sync/operation_text.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// L1
+std::string streamer_driver::text_of(const streaming::operation& operation) const {
+  value_map positions{{"stream", plan_.log.slot}, {"to", operation.to.to_text()}};
+  if (operation.from.operations > 0) put(positions, "from", operation.from.to_text());
+  const step move{entry_action::call, "distribution.move_position", std::move(positions)},
+      end{entry_action::call, "distribution.end_transaction",
+          value_map{{"id", operation.part_of}}};
+  auto transactions = operation.transactions;
+  if (transactions.empty()) transactions.emplace_back();
+  transactions.front().insert(transactions.front().begin(), &move);
+  if (operation.ends_part_of) transactions.back().push_back(&end);
+  return ordered_text(client::new_operation_id(), transactions, operation.part_of);
+}
+
+result<void> streamer_driver::store_notes() {
+  const auto notes = machine_.take_notes();
+  if (notes.rows.empty() && !notes.deletes) return {};
+  return local_.ours().transaction([&]() -> result<void> {
+    TALLYMESH_CHECK(store_held_rows(local_, plan_, notes.rows));
+    return notes.deletes
+               ? local_.set_state({{state_key::deletes_sent, meter_text(*notes.deletes)}})
+               : result<void>();
+  });
+}
+
+result<bool> streamer_driver::begin_round(bool moves_position) {
+  if (lines_.empty()) {
+    std::set<const captured_table*> empty_tables;
+    for (const auto* table : machine_.tables_that_may_be_empty()) {
+      TALLYMESH_TRY(const bool has_rows,
+                    local_.exists("has_rows",
+                                  {{"table", plan_.sender_of(table->chain)->table.sql_name}}));
+      if (!has_rows) empty_tables.insert(table);
+    }
+    const auto round = machine_.next_round(static_cast<std::uint64_t>(wall_clock_ms()),
+                                           empty_tables, moves_position);
+    for (const auto& operation : round)
+      lines_ += text_of(operation);
+    operations_ = round.size();
+    TALLYMESH_CHECK(store_notes());
+  }
+  if (lines_.empty()) return false;
+  responses_ = std::async(std::launch::async, [this] {
+    return submit_lines(node_, lines_, operations_,
+                        {{"wait", "finalized"}, {"timeout_ms", 5000}});
+  });
+  return true;
+}
+
+result<std::string> streamer_driver::end_round() {
+  using outcome = sending::receipt::outcome;
+  if (!responses_.valid()) return std::string();
+  TALLYMESH_TRY(const auto responses, responses_.get());
+  std::vector<sending::receipt> receipts;
+  for (const auto& response : responses)
+    receipts.push_back(receipt_in(response));
+  const auto first_open = std::ranges::find_if(
+      receipts, [](const auto& receipt) { return receipt.result != outcome::done; });
+  if (first_open != receipts.end() && first_open->result == outcome::unknown)
+    return first_open->detail;
+  lines_.clear();
+  TALLYMESH_TRY(auto delay, machine_.finish_round(receipts));
+  TALLYMESH_CHECK(store_notes());
+  return delay;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,73 @@
+// Decodes the messages of PostgreSQL's plugin pgoutput, in version 1 of its protocol ("Logical
+// Replication Message Formats" in its manual). Pure; any thread.
+#pragma once
+
+#include "messages/base/result.hpp"
+
+#include <variant>
+#include <vector>
+
+namespace tallymesh::tally::sync::pgoutput {
+
+/// Names one commit, also among the diverging logs of a server and its restored copy.
+struct commit_mark {
+  std::uint64_t lsn = 0;     ///< where its record begins; 0: none
+  std::uint64_t time_us = 0; ///< since 2000
+
+  std::uint64_t time_ms() const { return time_us / 1000 + 946'684'800'000; }
+  bool operator==(const commit_mark&) const = default;
+};
+
+struct begin {
+  commit_mark commit;
+  std::uint32_t xid = 0;
+};
+
+struct commit {
+  std::uint64_t end_lsn = 0;
+};
+
+/// It comes before the first change of a table, and again when its columns have changed.
+struct relation {
+  std::uint32_t oid = 0;
+  std::vector<std::string> columns;
+  std::vector<bool> is_in_identity; ///< for each column
+};
+
+/// Refers to the message.
+struct column_value {
+  enum class kind {
+    unchanged,
+    null,
+    text
+  }; ///< the log lacks a long value that has not changed
+  kind type = kind::unchanged;
+  std::string_view text{};
+};
+using tuple = std::vector<column_value>;
+
+struct change {
+  enum class kind { insert, update, remove };
+  kind action = kind::insert;
+  std::uint32_t oid = 0;
+  /// At least the replica identity; other columns can be null. An update has it only if needed.
+  tuple old_row{};
+  tuple new_row{};
+};
+
+struct truncate {
+  std::vector<std::uint32_t> oids;
+};
+
+/// The first alternative is for types and origins, which we do not need.
+using message = std::variant<std::monostate, begin, commit, relation, change, truncate>;
+
+/// Errors: malformed.
+result<message> decode(std::string_view encoded);
+
+/// "16/B374D848"
+std::string lsn_text(std::uint64_t lsn);
+/// 0 for any other text.
+std::uint64_t lsn_in(std::string_view text);
+
+} // namespace tallymesh::tally::sync::pgoutput

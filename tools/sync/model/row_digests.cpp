@@ -1,0 +1,35 @@
+#include "tools/sync/model/row_digests.hpp"
+
+#include "messages/encoding/encoding.hpp"
+
+namespace tallymesh::tally::sync {
+
+value_map comparable(const table_binding& binding, value_map row) {
+  const auto opaque = opaque_fields(*binding.declared, binding.account, row);
+  std::erase_if(row, [&](const auto& field) { return opaque.contains(field.first); });
+  return row;
+}
+
+digest digest_of(const value_map& row) { return hash(digest_kind::record, encode(row)); }
+
+std::string row_counts::name_of(const value_map& row) const {
+  constexpr std::size_t short_bytes = 15; // a string holds them without an allocation
+  const auto whole = digest_of(comparable(*binding_, binding_->project(row)));
+  return std::string(as_text(whole.raw).substr(0, short_bytes));
+}
+
+bool row_counts::take(const value_map& row) {
+  const auto found = counts_.find(name_of(row));
+  if (found == counts_.end()) return false;
+  if (--found->second == 0) counts_.erase(found);
+  return true;
+}
+
+std::uint64_t row_counts::size() const {
+  std::uint64_t total = 0;
+  for (const auto& [row, count] : counts_)
+    total += count;
+  return total;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,175 @@
+// What a database needs whose log is read: settings, replica identities and publications.
+#include "tools/sync/planning/created_tables.hpp"
+#include "tools/sync/planning/plan_builder.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// Runs the statements, or asks an administrator for them.
+void publish(plan_builder& builder, bool is_allowed, std::string description, statements all) {
+  if (is_allowed)
+    builder.out.set_up.push_back(
+        {set_up_step::kind::publish, std::move(description), std::move(all)});
+  else
+    builder.out.grants.insert(join(all, std::identity(), "; "));
+}
+
+/// `is_for_inserts`: PostgreSQL would refuse the updates of a published table without a replica
+/// identity.
+void plan_publication(plan_builder& builder, const std::string& name, bool is_for_inserts) {
+  const auto& sql = builder.sql;
+  const auto& log = builder.input.catalog.log;
+  const auto* present = log.publications.contains(name) ? &log.publications.at(name) : nullptr;
+  const bool is_usable = present != nullptr && present->is_intact;
+  std::vector<std::string> added;
+  auto dropped = is_usable ? present->tables : decltype(present->tables)();
+  bool is_allowed = (present == nullptr || present->may_alter) && (is_usable || log.may_create);
+  for (auto& binding : builder.out.tables) {
+    if (binding.rules.is_keyless != is_for_inserts) continue;
+    const auto& table = binding.table.sql_name;
+    if (const auto member = dropped.extract(table)) {
+      binding.table.fingerprint += " published " + member.mapped(); // R6.1
+      continue;
+    }
+    builder.record(binding.settings.local, table_events::repair_needed{});
+    added.push_back(table);
+    is_allowed = is_allowed && log.tables.at(table).may_publish;
+  }
+  if (!builder.out.problems.empty()) dropped.clear(); // their changes are needed afterwards
+  const auto fill = [&](const char* section, const std::string& tables) {
+    return sql.fill(
+        section,
+        {{"publication", identifier(name)},
+         {"tables", tables},
+         {"actions",
+          sql.quoted(is_for_inserts ? "insert" : "insert, update, delete, truncate")}});
+  };
+  const auto former = join(dropped, [](const auto& table) { return table.first; });
+  if (!dropped.empty())
+    publish(builder, present->may_alter, "stop publishing " + former,
+            {fill("drop_from_publication", former)});
+  if (is_usable || !added.empty()) builder.out.log.publications.push_back(name);
+  if (added.empty()) return;
+  statements all{fill(is_usable ? "add_to_publication" : "create_publication", joined(added))};
+  if (present != nullptr && !is_usable) all.insert(all.begin(), fill("drop_publication", ""));
+  publish(builder, is_allowed, "publish the changes of " + joined(added) + " as " + name,
+          std::move(all));
+}
+
+} // namespace
+
+std::string slot_name(const std::string& instance) { return "tally_" + instance; }
+
+std::string why_log_is_unusable(const log_catalog& log, bool is_set_up) {
+  if (log.wal_level.empty()) return "only PostgreSQL has a log that can be read";
+  if (log.encoding != "UTF8" && log.encoding != "LATIN1")
+    return "in the encoding " + log.encoding
+           + ", one character that UTF-8 lacks would stop the log for all tables";
+  if (log.is_standby) return "this server is a standby; connect to the primary";
+  if (log.wal_level != "logical")
+    return "the server needs wal_level = logical in postgresql.conf, and a restart";
+  if (log.would_be_synchronous)
+    return "with its synchronous_standby_names, the server could take the reader of its log "
+           "for a standby; list the names of the standbys there";
+  if (!log.has_room && !is_set_up)
+    return "the server needs room for two more of max_replication_slots and max_wal_senders";
+  return {};
+}
+
+first_problem check_for_log(plan_builder& builder, const table_binding& binding) {
+  using enum problem::kind;
+  const auto& log = builder.input.catalog.log;
+  if (!log.tables.contains(binding.table.sql_name)) return {}; // plan_log names the cause
+  const auto& table = log.tables.at(binding.table.sql_name);
+  if (!binding.table.all_triggers.empty())
+    return problem{log_unusable, "it still has triggers of `tally sync`; run `tally sync "
+                                 "remove` with capture = \"triggers\" first"};
+  if (!table.is_logged)
+    return problem{log_unusable,
+                   "it is unlogged, or a partition, or has a foreign table as a partition"};
+  if (!covered_in_part(binding.declared->readers, builder.account.actor()))
+    return problem{missing_right, builder.input.chain.self.account + " may not read "
+                                      + binding.settings.chain
+                                      + ", so no gap in the log could be repaired"};
+  if (has_other_writers(*binding.declared, builder.account.node)
+      && binding.settings.on_conflict != conflict_rule::local)
+    return problem{log_unusable,
+                   "other nodes may write its rows, and the log has no old values to find "
+                   "conflicts with. To overwrite their changes, ",
+                   "on_conflict = \"local\""};
+  for (const auto* shared : binding.columns())
+    if (shared->column.is_generated)
+      return problem{log_unusable, "the log lacks its generated column " + shared->column.name
+                                       + "; move that to local_columns"};
+  if (is_keyless(*binding.declared)) return {};
+  if (binding.table.is_partitioned && binding.table.key.empty())
+    return problem{log_unusable, "it has no primary key, so a new partition would have no "
+                                 "replica identity, and refuse updates"};
+  const auto columns = key_columns(binding);
+  const auto has_key = [&](const auto& identity) {
+    return std::ranges::all_of(columns, std::bind_front(is_listed, identity));
+  };
+  if (std::ranges::all_of(table.identities, has_key)) return {};
+  return problem{log_unusable,
+                 "its replica identity lacks the key (" + joined(columns)
+                     + "); give it that primary key, or use REPLICA IDENTITY USING INDEX"};
+}
+
+void plan_log(plan_builder& builder) {
+  const auto& log = builder.input.catalog.log;
+  auto& planned = builder.out;
+  if (auto why = why_log_is_unusable(log, builder.state.is_set_up()); !why.empty()) {
+    planned.problems.push_back({problem::kind::log_unusable, std::move(why)});
+    planned.can_send = false;
+    return;
+  }
+  if (log.is_unlimited && !builder.file.allows_unlimited_log)
+    planned.problems.push_back(
+        {problem::kind::unlimited_log,
+         "while nothing is sent, the server would keep its log until its disk is full. Limit "
+         "that, such as with: alter system set max_slot_wal_keep_size = '20GB'; select "
+         "pg_reload_conf(). Or accept it: unlimited_log = true in [database]"});
+  if (!log.may_replicate) planned.grants.insert(builder.sql.fill("grant_replication"));
+  planned.log.slot = slot_name(builder.state.instance);
+  for (const auto& binding : planned.tables) {
+    const auto& name = binding.settings.local;
+    planned.log.tables[log.tables.at(binding.table.sql_name).oid] = name;
+    if (!builder.is_loaded(binding))
+      builder.record(
+          name, table_events::load_queued{binding.settings.chain, sending_phase::snapshot});
+    for (const auto& [column, state] : table_state(builder.state_of(binding)).columns)
+      if (state.backfill == backfill_phase::pending) { // R3.3
+        builder.record(name, table_events::repair_needed{});
+        builder.record(name, table_events::backfill_queued{column});
+      }
+  }
+  plan_publication(builder, planned.log.slot, false);
+  plan_publication(builder, planned.log.slot + "_inserts", true);
+  // A publication that is added later has not existed at the slot's earlier positions.
+  planned.log.version =
+      derived_name(join(planned.log.publications, [&](const auto& name) {
+        return log.publications.contains(name) ? log.publications.at(name).oid : "";
+      })).substr(6);
+}
+
+std::vector<set_up_step> plan_log_removal(const dialect& sql, const sync_state& state,
+                                          const log_catalog& log) {
+  const auto slot = slot_name(state.instance);
+  std::vector<set_up_step> steps{
+      {set_up_step::kind::publish, "drop the slot " + slot,
+       sql.script("drop_slot", {{"slot", sql.quoted(slot)},
+                                {"condition", sql.fill("is_slot_of_this_database")}})}};
+  for (const auto& [name, publication] : log.publications) {
+    const auto drop = sql.fill("drop_publication", {{"publication", identifier(name)}});
+    if (publication.may_alter)
+      steps.push_back({set_up_step::kind::publish, "drop the publication " + name, {drop}});
+    else
+      steps.push_back({set_up_step::kind::record,
+                       "leave the publication " + name + ". Its owner can run: " + drop,
+                       {}});
+  }
+  return steps;
+}
+
+} // namespace tallymesh::tally::sync
