@@ -670,7 +670,7 @@ outcome join_contract(join_options options, const invocation& args) {
     if (!created.empty() && planned.grants.empty()) {
       for (const auto& step : planned.set_up)
         if (const auto done = step.action == set_up_step::kind::create_tables
-                                      || step.action == set_up_step::kind::service_tables
+                                      || step.action == set_up_step::kind::our_tables
                                   ? both.local.run_all(step.sql)
                                   : result<void>();
             !done)

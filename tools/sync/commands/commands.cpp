@@ -482,7 +482,7 @@ result<void> create_state_file(const settings& file, examined& both) {
   TALLYMESH_CHECK(both.local.keep_state_apart(file, true));
   TALLYMESH_TRY(const auto planned, survey_and_plan(file, both.local, both.chain));
   for (const auto& step : planned.set_up)
-    if (step.action == set_up_step::kind::service_tables) {
+    if (step.action == set_up_step::kind::our_tables) {
       TALLYMESH_CHECK(both.local.carry_out(step));
     }
   return {};

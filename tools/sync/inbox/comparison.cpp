@@ -305,13 +305,14 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
       .now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
   ended.differences = count_unaccepted(
       marks_of(compared, is_suspected || before.differences > 0), ended.accepted);
-  TALLYMESH_CHECK(local.ours().transaction([&]() -> result<void> {
+  const auto record = [&]() -> result<void> {
     // L5: with one writer, the database is right.
     if (planned.reads_log() && !binding.rules.is_keyless && ended.differences > 0
         && before.comparing == bypass_cause)
       TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
     return local.change_table(name, ended);
-  }));
+  };
+  TALLYMESH_CHECK(local.ours().transaction(record));
   return compared;
 }
 

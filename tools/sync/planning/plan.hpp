@@ -9,9 +9,9 @@ namespace tallymesh::tally::sync {
 
 struct set_up_step {
   enum class kind {
-    record,         ///< only changes the state
-    service_tables, ///< creates or converts them
-    publish,        ///< for the log
+    record,     ///< only changes the state
+    our_tables, ///< creates or converts them
+    publish,    ///< for the log
     create_tables,
     alter_table, ///< also its indexes, comments and sequences
     replace_triggers,
@@ -24,7 +24,7 @@ struct set_up_step {
   statements grants{}; ///< an administrator runs these first
 
   /// With the log, it runs in the file of the state.
-  bool is_for_our_tables() const { return action <= kind::service_tables; }
+  bool is_for_our_tables() const { return action <= kind::our_tables; }
 };
 
 /// A failed precondition.

@@ -29,7 +29,7 @@ result<void> plan_service_tables(plan_builder& builder) {
   auto all = sql.script("prepare_database");
   append(all, sql.atomically(tables));
   builder.out.set_up.push_back(
-      {step_kind::service_tables,
+      {step_kind::our_tables,
        "create "
            + (builder.file.reads_log() ? builder.file.state_path().string()
                                        : joined(service_tables)),
@@ -45,7 +45,7 @@ void plan_format_changes(plan_builder& builder) {
     auto all = change.make(builder.state_sql);
     append(all, store_state(builder.state_sql, {{state_key::format, std::to_string(format)}}));
     builder.out.set_up.push_back(
-        {step_kind::service_tables,
+        {step_kind::our_tables,
          "convert the tables tally_* to format " + std::to_string(format),
          builder.state_sql.atomically(all)});
   }
