@@ -257,12 +257,12 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
   const std::uint64_t applied = std::ranges::any_of(planned.tables, &table_binding::receives)
                                     ? state.local_height.value_or(0)
                                     : INT64_MAX;
-  TALLYMESH_TRY(const auto first_kept,
-                local.number("height_after_first_entries", {{"count", 5 * rows_at_once}}));
+  const auto height = std::min(applied + 1, settled_height);
+  TALLYMESH_TRY(const auto last,
+                local.number("height_after_first_entries",
+                             {{"height", height}, {"count", 5 * rows_at_once}}));
   TALLYMESH_CHECK(
-      local.execute("delete_finished_entries",
-                    {{"height", std::min({applied + 1, settled_height,
-                                          first_kept == 0 ? UINT64_MAX : first_kept + 1})}}));
+      local.execute("delete_finished_entries", {{"height", last == 0 ? height : last + 1}}));
   for (const auto status : {entry_status::done, entry_status::discarded}) {
     TALLYMESH_CHECK(remove_old("tally_outbox", "last_old_entry", "delete_old_entries",
                                {{"status", constant(status)}, {"height", applied}}));

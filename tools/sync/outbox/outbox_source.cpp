@@ -37,7 +37,6 @@ public:
 
   result<void> maintain() override {
     TALLYMESH_CHECK(sender_.look_for_truncates());
-
     TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
     // A comparison needs the entries above the height that it has just chosen.
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {

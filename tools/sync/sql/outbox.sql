@@ -243,7 +243,7 @@ where status not in ('pending', 'loading') and coalesce(reason, '') <> 'erased' 
 -- name: forget_trigger_values
 
 -- name: height_after_first_entries
-select height from {tally_outbox} where height > 0 and {is_finished_change} order by height limit 1 offset {count}
+select height from {tally_outbox} where height > 0 and height < {height} and {is_finished_change} order by height limit 1 offset {count}
 
 -- name: is_finished_change
 -- Applications read the outcomes of the entries that they have written, so those stay longer.
