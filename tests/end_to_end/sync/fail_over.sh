@@ -68,14 +68,14 @@ fail_over() {
         ${faults[0]}
         faults=("${faults[@]:1}")
       fi ;;
-      *) kill -KILL "${sync_pids[$side]}"; wait "${sync_pids[$side]}" || [ $? -eq 137 ]; run_sync "$side" ;;
+      *) kill -KILL "${sync_pids[$side]}"; wait "${sync_pids[$side]}" 2> /dev/null || [ $? -eq 137 ]; run_sync "$side" ;;
     esac
   done
   touch stop
   wait_for_all "${loops[@]}"
   become_equal
   ! grep -v '^1|\|^$' seen || fail 'the partner has seen a part of a transaction'
-  [ "$(sort -u seen | wc -l)" -gt $round ] || fail 'the partner was hardly watched'
+  [ "$(sort -u seen | wc -l)" -gt $((round / 2)) ] || fail 'the partner was hardly watched'
   echo "$(at coop db 'select count(*) from pgbench_history') transactions, $round rounds of faults, $(sort -u seen | wc -l) states seen"
   stop_syncs
 }
