@@ -394,6 +394,9 @@ class RealNodes(WithProbe):
         for each in VECTORS["operations"]:
             operation = json.loads(json.dumps(each["operation"]).replace('"new"', '"absent"'))
             del operation["id"]
+            if operation.get("action") == "rekey":  # from 2 to 3
+                self.submit("store", table="samples", row={"id": 2, "price": "2"})
+                self.submit("delete", table="samples", key=[3])
             self.assertEqual((answer := self.ask("submit", operation=operation)).get("result"), "done", answer)
         self.assertEqual(self.ask("submit"), {"result": "done", "returned": [None, {"lines": "1"}, None], "refused_rows": {}})
         self.assertEqual(self.ask("store_again", table="shop.samples", key=[1]), "no_change")

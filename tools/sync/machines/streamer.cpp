@@ -126,8 +126,10 @@ void streamer::hold(const row_key& key, held_row row) {
 void streamer::drop(const transaction& whole, logged_change& change, held_row row) {
   change.is_dropped = true;
   row.lsn = whole.commit.lsn;
-  // The rest of its transaction goes on, and no status would name this row.
-  expects_repair_ = expects_repair_ || (row.status == entry_status::pending && !whole.repair);
+  // The rest of its transaction goes on. Unless the status has named a cause, partners wait.
+  expects_repair_ =
+      expects_repair_
+      || (row.status == entry_status::pending && row.reason.empty() && !whole.repair);
   const auto note = [&](const row_key& key, held_row next) {
     if (const auto known = held_.find(key); known != held_.end()) {
       const auto& earlier = known->second;
@@ -191,8 +193,9 @@ void streamer::follow_held_row(const transaction& whole, logged_change& change) 
     change.is_dropped = true;
   else
     drop(whole, change,
-         {cause->status == entry_status::waiting ? entry_status::waiting
-                                                 : entry_status::pending});
+         cause->status == entry_status::waiting
+             ? held_row{entry_status::waiting}
+             : held_row{entry_status::pending, cause->reason});
 }
 
 /// R4.3: all unconfirmed deletes of the transaction pause together.
