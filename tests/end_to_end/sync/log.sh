@@ -69,7 +69,7 @@ adopt_says_what_the_log_needs() {
   "${adopt[@]}" > unlimited || code=$?
   expect 0 "${adopt[@]}" --allow-unlimited-log
   as_administrator db "alter system set max_slot_wal_keep_size = '1GB'" && as_administrator db 'select pg_reload_conf()' > /dev/null
-  [ $code -eq 1 ] && grep -q max_slot_wal_keep_size unlimited || fail "exit $code: $(cat unlimited)"
+  if [ $code -ne 1 ] || ! grep -q max_slot_wal_keep_size unlimited; then fail "exit $code: $(cat unlimited)"; fi
 }
 
 scenario a_partner_gets_logged_changes_without_triggers postgresql
