@@ -278,6 +278,21 @@ BOOST_AUTO_TEST_CASE(a_row_that_differs_is_held_and_an_erased_one_stays_away) {
   run_seeds({true, true, true});
 }
 
+BOOST_AUTO_TEST_CASE(partners_wait_for_a_repair_only_if_the_status_has_named_no_cause) {
+  const auto partners_wait = [](entry_status status, const char* reason) {
+    streamer sender({}, {}, 0,
+                    {{key_of(1), {.status = status, .reason = reason, .is_blocking = true}}},
+                    {});
+    BOOST_TEST_REQUIRE(sender.begin({10, 10}).has_value());
+    for (const auto id : {1, 2})
+      if (sender.count_change().value()) sender.add(change_of({id, 5}));
+    sender.commit(11);
+    return !sender.next_round(0, {}, false).at(0).part_of.empty();
+  };
+  BOOST_TEST(partners_wait(entry_status::pending, ""));
+  BOOST_TEST(!partners_wait(entry_status::refused, "malformed"));
+}
+
 BOOST_AUTO_TEST_CASE(a_server_is_judged_by_what_it_has_of_the_position) {
   using enum log_verdict;
   const auto is = [](log_verdict expected, const log_facts& here) {
