@@ -98,7 +98,8 @@ public:
   }
 
   void wait(std::chrono::milliseconds pause) {
-    // Each commit of other tables causes a keepalive.
+    // The stream is the event. But each commit of other tables causes a keepalive, so after one
+    // it pauses; and a pending snapshot is polled.
     if (link_ && !std::exchange(has_keepalive_, false) && !needs_repair())
       link_->wait(500ms);
     else
@@ -340,7 +341,7 @@ private:
   result<bool> wait_until_visible() {
     for (auto pause = 0ms; !unconfirmed_xids_.empty() && pause < 200ms;
          pause = 2 * pause + 1ms) {
-      std::this_thread::sleep_for(pause);
+      std::this_thread::sleep_for(pause); // polling interval
       TALLYMESH_TRY(const auto visible, transaction_snapshot::read(local_));
       std::erase_if(unconfirmed_xids_, [&](auto xid) { return visible.sees(xid); });
     }

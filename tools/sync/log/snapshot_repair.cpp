@@ -235,7 +235,6 @@ private:
   }
 
   void compare(row_image row) {
-
     if (moved_.contains(row.key.hex)) return;
     const auto found = scope_.held.find(row.key);
     if (!scope_.is_whole && found == scope_.held.end())

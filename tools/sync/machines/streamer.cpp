@@ -300,7 +300,6 @@ private:
     }
     auto& to = operation_.to;
     if (whole.repair) {
-
       to.lsn = to.snapshot_lsn = whole.commit.lsn;
       if (to.last_commit.lsn >= to.lsn) to.last_commit = {}; // an older database was promoted
       to.changes = 0;
