@@ -75,7 +75,6 @@ add_library(tallymesh_sync STATIC
   outbox/maintenance.cpp
   outbox/outbox_source.cpp
   outbox/sender_driver.cpp
-  outbox/snapshot_load.cpp
   outbox/truncate_watch.cpp
   survey.cpp
 )

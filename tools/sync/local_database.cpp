@@ -26,7 +26,7 @@ result<local_database> local_database::open(const settings& file) {
   TALLYMESH_TRY(const auto password, database::password_in(file.password_file));
   TALLYMESH_TRY(auto session, database::open_session(file.connection, password));
   TALLYMESH_TRY(auto opened, open(std::move(session)));
-  if (file.reads_log()) TALLYMESH_CHECK(opened.keep_state_apart(file, false));
+  if (file.has_state_file()) TALLYMESH_CHECK(opened.keep_state_apart(file, false));
   return opened;
 }
 

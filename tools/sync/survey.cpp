@@ -97,7 +97,8 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
 }
 
 result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain) {
-  plan_input input{.now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
+  plan_input input{.now_ms = static_cast<std::uint64_t>(wall_clock_ms()),
+                   .new_secret = client::new_operation_id()};
   TALLYMESH_TRY(input.chain, survey_chain(file, chain));
   TALLYMESH_TRY(input.state, local.state());
   if (!input.state.is_set_up()) input.state.instance = new_instance(file, chain.self);

@@ -116,7 +116,7 @@ a_load_merges_new_rows() {
   create_orders
   put orders "$(new_order 1100 2)"
   db "insert into orders $(series 900) select 1901 - i, 1, null, 0 from s; update orders set amount = 1000 where id = '1150'"
-  init 0 "$(is postgresql && echo --both-ways || echo --capture)" orders=trade.orders # not from a snapshot
+  init 0 --capture orders=trade.orders
   once 1
   out_satisfies '.done == 898 and .conflicts == 1 and .refused == 1'
   db_gives "$outcomes" '898|3' # the refused row divides the first window
@@ -131,43 +131,23 @@ a_load_merges_new_rows() {
   chain_gives 'select count(*), max(id) from trade.orders' '898|1899'
 }
 
-scenario a_load_from_a_snapshot_needs_the_outbox_only_for_refused_rows postgresql
-a_load_from_a_snapshot_needs_the_outbox_only_for_refused_rows() {
-  create_items
-  create_children parts cascade
-  fill_items 2010
-  db 'insert into parts values (1, 1), (2, 2005)'
-  put items '{"id":2005}'
-  delete items 2005
-  init 0 --capture parts=trade.parts --capture items=trade.items
+scenario a_waiting_update_lacks_long_values_that_it_does_not_change
+a_waiting_update_lacks_long_values_that_it_does_not_change() {
+  local long
+  long=$(printf 'long%04d' {1..200})
+  db "create table pages (id int primary key, views int, body text); insert into pages values (1, 0, '$long'), (2, 0, '$long'), (3, 0, '$long')"
+  expect 0 "$tally" sync adopt --db "$("${database}_target")" --contract app --as erp --capture triggers
+  change_contract propose app.lua
+  once
+  db 'update pages set views = 1'
+  db_gives "select count(*) from tally_outbox where status = 'pending' and length(arguments) + length(expect) < 100" 3
+  db "begin; update pages set views = 2 where id = 1; update pages set id = 11 where id = 1; update pages set views = 3 where id = 11; commit"
+  expect 0 "$tally" delete app.pages 2
+  db "update pages set body = 'short' where id = 3"
   once 1
-  out_satisfies '.done == 1 and .conflicts == 1 and .waiting == 1'
-  chain_gives 'select count(*) from trade.items' 2009
-  chain_gives 'select id from trade.parts' 1
-}
-
-scenario changes_follow_a_load_from_a_snapshot_that_was_interrupted postgresql
-changes_follow_a_load_from_a_snapshot_that_was_interrupted() {
-  create_orders
-  db "insert into orders $(series 1010) select 1000 + i, 1, null, 0 from s; insert into orders values ('bad', 1000, null, 0)"
-  init 0 --capture orders=trade.orders
-  on 0 check --sql
-  as_administrator "${database}_script" < "$scratch/out" > /dev/null
-  db "alter table tally_outbox add constraint interrupt check (action <> 'load')" # when the second set is refused
-  once 2
-  err_has 'violates check constraint "interrupt"'
-  chain_gives 'select count(*), max(id) from trade.orders' '1000|2000'
-  state_is '.pending == 1011' || fail 'the status does not count the load'
-  on 2 remove
-  db 'alter table tally_outbox drop constraint interrupt'
-  db "update orders set amount = 2 where id in ('1001', '2001'); delete from orders where id in ('1002', '2002')"
-  db "update orders set id = 'm' || id where id in ('1003', '2003'); insert into orders values ('1002', 5), ('new', 7)"
-  db "update orders set amount = amount + 10 where id in ('1001', '2001', 'new')"
-  db "delete from orders where id = 'bad'"
-  once 1
-  out_satisfies '.refused == 1 and .waiting == 1 and .conflicts == 0'
-  both_give 'select count(*), sum(amount) from orders' '1010|1052.00'
-  both_give "select id from orders where id like '%003' order by id" m1003 m2003
+  on 0 retry --all --overwrite
+  once
+  chain_gives 'select id, views, length(body) from app.pages' '2|1|1600' '3|1|5' '11|3|1600'
 }
 
 scenario new_rows_replace_stray_rows_of_a_mirror

@@ -74,6 +74,7 @@ void world::stop(database& db) {
   db.sender.reset();
   db.applier.reset();
   db.applying = {};
+  if (db.log) db.log->streamer.reset();
 }
 
 // --- The sender
@@ -358,6 +359,7 @@ static row_change change_of(const database& db, const version& event, bool is_er
                                        : is_erased ? change_action::erase
                                                    : change_action::remove};
   change.transaction = event.operation;
+  if (event.is_part) change.awaited = {event.operation};
   change.is_new = !event.before;
   if (event.other_key != 0 && db.sees(event.other_key)) {
     change.ends_rekey = event.after.has_value();
@@ -409,7 +411,9 @@ applying::batch_received world::next_batch(database& db) {
     change.identities = link_to(id_of(change.key));
     change.parents = db.parents_in(change.values);
   }
-  const auto retries = pick(10);
+  for (const auto& [name, height] : chain_.ends)
+    if (height > cursor && height <= db.batch.height) batch.ended.insert(name);
+  const auto retries = batch.ended.empty() ? pick(10) : 0;
   for (const auto& [number, change] : db.data.inbox)
     if (retries == 0 || (retries < 5 && change.status == inbox_status::waiting))
       batch.inbox_keys.insert(change.key);

@@ -133,6 +133,7 @@ sending::receipt chain_model::execute(const std::string& id, const std::vector<s
                                       bool hides) {
   using enum sending::receipt::outcome;
   auto& answer = receipts[id] = {.result = no_change, .height = ++height};
+  if (has_one_writer) return answer = {.result = refused, .height = height, .step = 1};
   if (steps.size() > max_id) return answer = {.result = too_large, .height = height};
   operation_run run{rows, hides};
   for (std::size_t i = 0; i < steps.size(); ++i)
@@ -154,6 +155,46 @@ sending::receipt chain_model::execute(const std::string& id, const std::vector<s
     answer.result = done;
   }
   return answer;
+}
+
+sending::receipt chain_model::execute(const ordered_request& request) {
+  using enum sending::receipt::outcome;
+  ++height;
+  std::size_t place = 1; // the first step moves the position
+  if (request.from != position) return {.result = conflict, .height = height, .step = place};
+  operation_run run{rows};
+  for (const auto& steps : request.transactions) {
+    const auto first = place, known = run.versions.size();
+    for (const auto& change : steps) {
+      const auto is_changed = [&](const version& other) { return other.row == row_of(change); };
+      const bool is_allowed =
+          std::ranges::any_of(run.versions, is_changed) || allows(change, run.rows);
+      const auto result = is_allowed ? run.execute(change, place + 1) : conflict;
+      ++place;
+      if (result == done || (result == not_found && change.action == entry_action::remove))
+        continue;
+      // A gateway refuses some values without saying which row is meant.
+      if (result == refused && height % 2 == 0) return {refused, "out_of_range"};
+      return {.result = result, .height = height, .step = place};
+    }
+    if (!run.moving.empty())
+      return {.result = conflict, .height = height, .step = run.moving.begin()->second.step};
+    for (std::size_t i = 0; i < steps.size(); ++i)
+      if (has_references && run.breaks_reference(steps[i]))
+        return {.result = needs_other_row, .height = height, .step = first + i + 1};
+    for (auto& change : std::span(run.versions).subspan(known)) {
+      change.height = height;
+      change.is_part = !request.part_of.empty();
+      change.operation = change.is_part ? request.part_of
+                                        : std::to_string(height) + "/" + std::to_string(first);
+    }
+  }
+  rows = std::move(run.rows);
+  position = request.to;
+  if (request.ends_part_of) ends[request.part_of] = height;
+  for (const auto& change : run.versions)
+    history[change.row].push_back(log.emplace_back(change));
+  return {.result = done, .height = height};
 }
 
 void chain_model::erase(row_id row) {

@@ -16,7 +16,7 @@ void world::run() {
   chain_.has_references = chance(30);
   hot_ids_ = chance(60) ? 2 + pick(4) : max_id;
   failure_percent_ = chance(25) ? 0 : 1 + pick(12);
-  if ((is_ledger_ = chance(15))) {
+  if ((is_ledger_ = chance(15) && !chain_.has_one_writer)) {
     hot_ids_ = 1 + pick(3);
     for (row_id row = 1; row <= hot_ids_; ++row)
       for (const auto key : {row, 100 + row})
@@ -33,7 +33,7 @@ void world::run() {
     step_once();
   settle();
   for (auto& db : databases_)
-    if (!db.is_copy) check_level(db);
+    if (!db.is_copy) db.log ? check_log_level(db) : check_level(db);
   for (auto& db : databases_)
     if (!db.is_copy) check_totals(db);
 }
@@ -52,12 +52,14 @@ void world::create_database(int number) {
   db.max_length = chance(50) ? 9 : 7 + pick(2);
   db.has_unique_code = chance(50);
   db.has_foreign_key = chance(50);
+  if (chain_.has_one_writer && number == 0) db.log.emplace();
   db.has_links = db.has_foreign_key || chain_.has_references;
   for (const int table : {0, 1}) {
     auto& added =
         db.tables[table] = {table_names[table], {"id"}, static_cast<conflict_rule>(pick(3)),
                             chance(85),         true,   chain_.has_references};
     added.counters = {"stock"};
+    if (chain_.has_one_writer) added.receives = !db.log;
     note(db.name, added.receives ? "shares both ways" : "captures", added.chain,
          "on_conflict:", name_of(added.on_conflict), "atomic:", db.options.is_atomic,
          "max_deletes:", db.options.max_deletes);
@@ -80,6 +82,12 @@ void world::step_once() {
   auto& db = databases_[pick(static_cast<int>(databases_.size()))];
   auto& session = db.sessions[pick(2)];
   const auto dice = pick(200);
+  if (db.log && dice < 100) return step_streamer(db);
+  if (db.log && dice < 150) {
+    application_writes(db, session, any_row(), false);
+    if (chance(50)) application_commits(db, session);
+    return;
+  }
   if (dice < 64) return step_sender(db);
   if (dice < 150) return step_applier(db);
   if (dice < 164) {
@@ -94,6 +102,7 @@ void world::step_once() {
   }
   if (dice < 176) return application_commits(db, session);
   if (dice < 182) return member_writes();
+  if (db.log && dice < 196) return decide_held_rows(db, false);
   if (dice < 190) return decide_entries(db, false);
   if (dice < 193) return decide_deletes(db, chance(80));
   if (dice < 196) return verify(db, chance(20));
@@ -106,6 +115,8 @@ void world::inject_fault(database& db) {
   if (dice < 5) {
     note(db.name, "crashes");
     stop(db);
+  } else if (db.log) {
+    if (dice < 12) lose_slot(db);
   } else if (dice < 8) {
     db.backup = db.data;
     note(db.name, "is backed up");
@@ -162,6 +173,13 @@ void world::settle() {
     if (std::exchange(db.lacks_role, false)) ++db.rights_version;
   }
   const auto is_busy = [&](const database& db) {
+    if (const auto& log = db.log)
+      return !log->streamer || log->needs_repair() || log->repaired
+             || log->streamer->expects_repair() || !log->streamer->is_drained()
+             || log->streamer->passed_lsn() < log->end_lsn
+             || std::ranges::any_of(log->held, [](auto& row) {
+                  return row.second.status != entry_status::discarded;
+                });
     return !db.is_copy
            && (db.data.cursor < chain_.height || db.data.rights_version != db.rights_version
                || std::ranges::any_of(
@@ -174,7 +192,11 @@ void world::settle() {
   for (int round = 0; round < 300 && (round < 4 || std::ranges::any_of(databases_, is_busy));
        ++round)
     for (auto& db : databases_) {
-      if (db.is_copy) continue;
+      if (db.log) {
+        decide_held_rows(db, round > 20);
+        step_streamer(db);
+      }
+      if (db.is_copy || db.log) continue;
       decide_entries(db, round > 3);
       if (round < 4) decide_deletes(db, true);
       do
@@ -239,6 +261,8 @@ void world::member_writes() {
     if (chain_.history[first].empty()
         || (chain_.has_references && has_children(chain_.rows, first)))
       return;
+    if (auto& log = databases_.front().log; log && chain_.rows.contains(first))
+      log->erased[log->writes.at(log->last_sent.at(first)).after->serial] = first;
     chain_.erase(first);
     return note("member", "erases", first, "at", chain_.height);
   } else if (dice < 4) {
@@ -308,6 +332,7 @@ void world::application_writes(database& db, transaction& session, row_id row,
     // With a deferred key, the row that has the new key makes room afterwards: a swap or a
     // shift.
     const auto displaced = lookup(rows, other);
+    if (displaced && db.log) return; // such a table keeps its triggers
     auto third = 100 * table_of(row) + 1 + pick(hot_ids_);
     if (rows.contains(third) || db.is_locked(third, session)) third = row;
     capture(db, session, entry_action::update, {0, row, other, old, old});
@@ -329,6 +354,7 @@ void world::application_commits(database& db, transaction& session) {
       || !db.violations(ended, db.applying).empty())
     return;
   commit_rows(ended, db.data.rows, db.data.notes);
+  if (db.log) return append_to_log(db, ended);
   for (const auto& row : ended.entries) {
     const auto& [serial, from, to, before, after, parent_entry] = row.write;
     (db.data.outbox[row.stored.number] = row).captured_at = chain_.height;

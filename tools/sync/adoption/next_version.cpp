@@ -267,7 +267,7 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
         table.way = direction::both;
         if (!is_new) changes.push_back(table.local + ": send the changes of the application");
       }
-      if (is_adopted && !file.reads_log() && has_other_writers(*declared, account.node)
+      if (is_adopted && !file.has_state_file() && has_other_writers(*declared, account.node)
           && std::exchange(table.way, direction::both) != direction::both && !is_new)
         changes.push_back(table.local + ": receive the changes of other nodes");
       TALLYMESH_CHECK(follower.follow_table(table, *declared, is_new));

@@ -127,6 +127,9 @@ struct first_options : file_options {
   consents allowed;
   name_option tables;
   schema_choices choices;
+  bool allows_unlimited_log = false;
+  std::string capture;        ///< empty: the log where it can be read
+  std::string why_triggers{}; ///< what a first attempt with the log has found
 
   void declare(command& to) {
     file.path = "sync.toml";
@@ -134,6 +137,10 @@ struct first_options : file_options {
     to.option("--file", file.path, "The file to write, or to add the tables to");
     to.option("--tables", tables.given, "Only these tables");
     allowed.declare(to);
+    to.option("--capture", capture,
+              "log or triggers (default: the log of PostgreSQL, if it can be read)");
+    to.flag("--allow-unlimited-log", allows_unlimited_log,
+            "Go on although the server has no max_slot_wal_keep_size");
   }
 
   result<examined> open(const std::string& contract) {
@@ -178,14 +185,76 @@ result<void> write_contract(const std::string& path, const std::string& source,
   return configs::replace_file(path, source);
 }
 
+// --- Log or triggers
+
+/// Sets `capture` in the file. `why_not`: what the caller knows against the log. `is_new`: no
+/// table of the file has been shared before.
+result<void> choose_capture(first_options& options, std::string why_not, bool is_new,
+                            bool receives, examined& both, findings& found) {
+  auto& file = options.file;
+  if (file.reads_log() && options.capture.empty())
+    options.capture = name_of(capture_method::log);
+  TALLYMESH_TRY(const auto chosen, options.capture.empty() ? capture_method::log
+                                                           : choice_in<capture_method>(
+                                                               "--capture", options.capture));
+  if (chosen == capture_method::log) {
+    TALLYMESH_TRY(const auto log,
+                  both.local.sql().describe_log(both.local.session(), slot_name(""), {}));
+    if (why_not.empty() && !is_new && !file.reads_log())
+      why_not = file.path + " has tables with triggers";
+    options.why_triggers =
+        why_not.empty() ? why_log_is_unusable(log, file.reads_log()) : why_not;
+  }
+  if (options.capture == name_of(capture_method::log) && !options.why_triggers.empty())
+    return make_error(errc::bad_config, "the log cannot be read: " + options.why_triggers);
+  if (chosen == capture_method::triggers || !options.why_triggers.empty()) {
+    if (file.reads_log())
+      return make_error(errc::conflict,
+                        file.path + " reads the log; name a new file with --file");
+    found.effects = both.local.sql().visible_effects();
+    if (!options.why_triggers.empty()
+        && both.local.session().kind() == database::product::postgresql)
+      found.notes.push_back(
+          "triggers will capture the changes. Reading the log costs the application less, but "
+          + options.why_triggers);
+    return {};
+  }
+  if (is_new) file.has_state_in_database = receives;
+  file.capture = capture_method::log;
+  file.allows_unlimited_log |= options.allows_unlimited_log;
+  found.notes.push_back(
+      "the changes will be read from the log. The database gets a slot and publications, and "
+      + (file.has_state_file() ? file.state_path().string() + " has all else"
+                               : "tables tally_* for what it receives"));
+  found.notes.emplace_back("a role with REPLICATION can read all tables through the log; if "
+                           "that is too much, use --capture triggers");
+  found.effects = {"PostgreSQL refuses updates and deletes of a published table while it has "
+                   "no primary key, as within some migrations"};
+  if (!file.has_state_file()) return {};
+  if (!receives) return both.local.keep_state_apart(file, false);
+  return make_error(errc::conflict, file.path + " only sends; name a new file with --file");
+}
+
+/// Whether the log was only tried, and would not work at once. Then `retry` gets the reason.
+bool needs_triggers(const first_options& tried, const plan& planned, first_options& retry) {
+  if (!tried.file.reads_log() || !tried.capture.empty()) return false;
+  const auto unusable =
+      std::ranges::find(planned.problems, problem::kind::log_unusable, &problem::type);
+  if (unusable == planned.problems.end() && !planned.log.needs_grants) return false;
+  retry.capture = name_of(capture_method::triggers);
+  retry.why_triggers =
+      unusable != planned.problems.end()
+          ? unusable->text()
+          : "an administrator would have to grant more; --capture log shows what";
+  return true;
+}
+
 // --- adopt
 
 struct adopt_options : first_options {
   std::string contract;
   name_option writers, readers;
-  bool allows_refused_rows = false, allows_unlimited_log = false;
-  std::string capture; ///< empty: the log where it can be read
-  std::string why_triggers{};
+  bool allows_refused_rows = false;
 };
 
 std::string contract_name_for(local_database& local) {
@@ -221,9 +290,9 @@ rights_draft rights_of(const adopt_options& options, const std::string& node) {
 class table_notes {
 public:
   table_notes(const catalog_view& catalog, const rights_draft& rights,
-              const column_choices& choices)
-      : catalog_(catalog), has_partners_(rights.writers.size() > 1),
-        reads_log_(!rights.only_account.empty()), choices_(choices) {}
+              const column_choices& choices, bool reads_log)
+      : catalog_(catalog), has_partners_(rights.writers.size() > 1), reads_log_(reads_log),
+        choices_(choices) {}
 
   void add(const local_table& present, const table_draft& table) {
     const auto& name = present.name;
@@ -353,7 +422,7 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   auto& local = both.local;
   const auto& choices = options.choices;
   auto rights = rights_of(options, both.chain.self.home);
-  if (file.reads_log()) rights.only_account = both.chain.self.account;
+  if (file.reads_log() && choices.owner.empty()) rights.only_account = both.chain.self.account;
   if (!rights.owners.empty() && choices.owner.empty())
     return make_error(errc::bad_config,
                       "--writers has values, so name their column with --owner");
@@ -361,7 +430,7 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   const catalog_view catalog{local.session().kind(), std::move(keys)};
   std::erase_if(file.local_tables, [&](const auto& name) { return options.tables.has(name); });
   TALLYMESH_TRY(const auto names, unlisted_tables(file, local));
-  table_notes notes(catalog, rights, choices);
+  table_notes notes(catalog, rights, choices, file.reads_log());
   std::vector<table_draft> tables;
   name_list taken;
   for (const auto& name : names) {
@@ -399,7 +468,7 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   found.notes.push_back(
       (rights.readers.empty() ? "every account of the mesh may read (see --readers)"
                               : "only these may read: " + joined(rights.readers))
-      + "; only " + (file.reads_log() ? rights.only_account : joined(rights.writers))
+      + "; only " + (rights.only_account.empty() ? joined(rights.writers) : rights.only_account)
       + " may write");
   notes.append_to(found.notes);
   contracts::serial_ranges ranges;
@@ -416,62 +485,13 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   return contract_text(options.contract, tables, rights, ranges);
 }
 
-/// Empty if nothing is known against it before the tables are planned.
-result<std::string> why_not_log(const adopt_options& options, examined& both) {
-  if (rights_of(options, both.chain.self.home).writers.size() > 1
-      || !options.choices.owner.empty())
-    return std::string("several organisations write these tables");
-  if (!options.file.tables.empty() && !options.file.reads_log())
-    return options.file.path + " has tables with triggers";
-  TALLYMESH_TRY(const auto log,
-                both.local.sql().describe_log(both.local.session(), slot_name(""), {}));
-  return why_log_is_unusable(log, options.file.reads_log());
-}
-
-/// Sets `capture` in the file.
-result<void> choose_capture(adopt_options& options, examined& both, findings& found) {
-  auto& file = options.file;
-  if (file.reads_log() && options.capture.empty())
-    options.capture = name_of(capture_method::log);
-  TALLYMESH_TRY(const auto chosen, options.capture.empty() ? capture_method::log
-                                                           : choice_in<capture_method>(
-                                                               "--capture", options.capture));
-  if (chosen == capture_method::log) {
-    TALLYMESH_TRY(options.why_triggers, why_not_log(options, both));
-  }
-  if (options.capture == name_of(capture_method::log) && !options.why_triggers.empty())
-    return make_error(errc::bad_config, "the log cannot be read: " + options.why_triggers);
-  if (chosen == capture_method::triggers || !options.why_triggers.empty()) {
-    if (file.reads_log())
-      return make_error(errc::conflict,
-                        file.path + " reads the log; name a new file with --file");
-    found.effects = both.local.sql().visible_effects();
-    if (!options.why_triggers.empty()
-        && both.local.session().kind() == database::product::postgresql)
-      found.notes.push_back(
-          "triggers will capture the changes. Reading the log costs the application less, but "
-          + options.why_triggers);
-    return {};
-  }
-  file.capture = capture_method::log;
-  file.allows_unlimited_log |= options.allows_unlimited_log;
-  found.notes.push_back(
-      "the changes will be read from the log. The database gets a slot and publications, and "
-      + file.state_path().string() + " has all else");
-  found.notes.emplace_back("a role with REPLICATION can read all tables through the log; if "
-                           "that is too much, use --capture triggers");
-  found.effects = {"PostgreSQL refuses updates and deletes of a published table while it has "
-                   "no primary key, as within some migrations"};
-  return both.local.keep_state_apart(file, false);
-}
-
-/// What keeps a plan with the log from working at once. Empty if nothing does.
-std::string log_obstacle(const plan& planned) {
-  const auto unusable =
-      std::ranges::find(planned.problems, problem::kind::log_unusable, &problem::type);
-  if (unusable != planned.problems.end()) return unusable->text();
-  if (planned.grants.empty()) return {};
-  return "an administrator would have to grant more; --capture log shows what";
+/// Empty if the writers allow the log.
+std::string why_writers_need_triggers(const adopt_options& options,
+                                      const rights_draft& rights) {
+  if (options.choices.owner.empty())
+    return rights.writers.size() > 1 ? "several organisations write each row; see --owner" : "";
+  if (rights.unlimited.empty()) return {};
+  return joined(rights.unlimited) + " may write all rows; give each of --writers a value";
 }
 
 outcome adopt(adopt_options options, const invocation& args) {
@@ -491,7 +511,9 @@ outcome adopt(adopt_options options, const invocation& args) {
             + " already; choose another name with --contract, or run `tally sync join "
             + options.contract + "`");
   findings found;
-  TALLYMESH_CHECK(choose_capture(options, both, found));
+  const auto rights = rights_of(options, both.chain.self.home);
+  TALLYMESH_CHECK(choose_capture(options, why_writers_need_triggers(options, rights),
+                                 file.tables.empty(), rights.writers.size() > 1, both, found));
   TALLYMESH_TRY(const auto source, draft_adoption(options, both, found));
   if (source.empty()) {
     print_findings({}, found, args);
@@ -507,11 +529,8 @@ outcome adopt(adopt_options options, const invocation& args) {
                             "the others with another --contract");
   both.chain.assume(std::make_shared<const contracts::contract>(std::move(*contract)));
   TALLYMESH_CHECK(options.allowed.plan_with(file, both, found));
-  if (file.reads_log() && options.capture.empty()
-      && !(with_triggers.why_triggers = log_obstacle(both.planned)).empty()) {
-    with_triggers.capture = name_of(capture_method::triggers);
+  if (needs_triggers(options, both.planned, with_triggers))
     return adopt(std::move(with_triggers), args);
-  }
   std::vector<std::string> misfits;
   for (const auto& binding : both.planned.tables)
     if (binding.contract->name == options.contract && binding.table.read_grant.empty()) {
@@ -593,7 +612,11 @@ result<void> check_table(const table_binding& binding, local_database& local, na
   TALLYMESH_TRY(const bool has_rows, binding.table.read_grant.empty() ? local.exists(
                                          "has_rows", binding.arguments(local.sql()))
                                                                       : false);
-  if (has_rows && binding.settings.sends()) filled.push_back(name);
+  if (has_rows && binding.settings.sends() && !binding.sends_by_log) filled.push_back(name);
+  if (has_rows && binding.sends_by_log)
+    found.notes.push_back(name
+                          + ": it has rows. Those of this node are sent, and `status` will "
+                            "name the others if they differ");
   if (has_rows && !binding.settings.sends())
     found.notes.push_back(name
                           + ": it has rows. `status` will name those that differ, and `verify "
@@ -601,7 +624,34 @@ result<void> check_table(const table_binding& binding, local_database& local, na
   return {};
 }
 
+/// Empty if the contract and its rows allow the log. That never brings this node's own rows
+/// into the database, and would delete them on the chain (L5, L9).
+result<std::string> why_contract_needs_triggers(std::span<const table_settings> tables,
+                                                chain_view& chain) {
+  for (const auto& table : tables) {
+    TALLYMESH_TRY(const auto* declared, chain.table(table.chain));
+    if (!table.sends() || declared == nullptr) continue;
+    const auto values = owned_values(*declared, chain.self.home);
+    if (values.empty()) return "several organisations write the rows of " + table.chain;
+    for (const auto& owner : values) {
+      bool has_rows = false;
+      TALLYMESH_CHECK(chain.node.each_row(
+          table.chain, {{declared->fields[declared->key.front()].name, owner}},
+          [&](const client::row&) {
+            has_rows = true;
+            return false;
+          }));
+      if (has_rows)
+        return table.chain
+               + " has rows of this node already, which only triggers can bring into this "
+                 "database";
+    }
+  }
+  return std::string();
+}
+
 outcome join_contract(join_options options, const invocation& args) {
+  auto with_triggers = options;
   auto& file = options.file;
   TALLYMESH_TRY(const auto rule,
                 choice_in<conflict_rule>("--on-conflict", options.on_conflict));
@@ -632,6 +682,12 @@ outcome join_contract(join_options options, const invocation& args) {
   for (auto& table : std::span(file.tables).subspan(earlier_tables))
     std::tie(table.on_conflict, table.zone) = std::tie(rule, options.column_zone);
   findings found;
+  const auto added = std::span(file.tables).subspan(earlier_tables);
+  if (file.reads_log() || std::ranges::any_of(added, &table_settings::sends)) {
+    TALLYMESH_TRY(auto why_not, why_contract_needs_triggers(added, both.chain));
+    TALLYMESH_CHECK(
+        choose_capture(options, std::move(why_not), earlier_tables == 0, true, both, found));
+  }
   if (file.range != earlier_range)
     found.notes.push_back("this database will generate only keys that are "
                           + std::to_string(file.range.offset) + " plus a multiple of "
@@ -640,8 +696,10 @@ outcome join_contract(join_options options, const invocation& args) {
                             "sequences");
   TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));
   const auto& planned = both.planned;
+  if (needs_triggers(options, planned, with_triggers))
+    return join_contract(std::move(with_triggers), args);
   check_widths(both.local.sql(), planned, found);
-  if (std::ranges::any_of(file.tables, &table_settings::sends))
+  if (!file.reads_log() && std::ranges::any_of(file.tables, &table_settings::sends))
     found.effects = both.local.sql().visible_effects();
   name_list filled, created;
   for (const auto& binding : planned.tables) {
@@ -862,7 +920,7 @@ void add_adoption(command& parent) {
        "tally sync adopt --db sqlite3://shop.db --tables orders,customers --readers sd,js "
        "--encrypt customers.phone",
        "tally sync adopt --db postgresql://tally@db/shop --owner province --writers "
-       "hq,sd=37,js=32",
+       "hq=0,sd=37,js=32",
        "tally sync adopt --db postgresql://tally@db/bank --writers sd --counters "
        "accounts.balance"});
   adopting->declare(adopt_command);
@@ -874,10 +932,7 @@ void add_adoption(command& parent) {
       "--writers", adopting->writers.given,
       "NODE, or NODE=VALUE of --owner: it may write too (default: only this node)");
   declare_columns(adopt_command, adopting->choices);
-  adopt_command.option("--capture", adopting->capture,
-                       "log or triggers (default: the log of PostgreSQL, if it can be read)");
-  adopt_command.flag("--allow-unlimited-log", adopting->allows_unlimited_log,
-                     "Go on although the server has no max_slot_wal_keep_size");
+
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");
   adopt_command.on_run(

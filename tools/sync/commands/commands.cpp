@@ -124,6 +124,8 @@ outcome init(init_options options, const invocation& args) {
     return make_error(errc::conflict, file.path + " exists; edit it, or remove it first");
   TALLYMESH_TRY(file.tables, tables_of(options));
   if (options.reads_log) file.capture = capture_method::log;
+  file.has_state_in_database =
+      options.reads_log && std::ranges::any_of(file.tables, &table_settings::receives);
   TALLYMESH_CHECK(options.complete());
   TALLYMESH_TRY(auto both,
                 examined::connect(file)); // before a password could get into the file
@@ -490,7 +492,7 @@ result<void> create_state_file(const settings& file, examined& both) {
 
 outcome promote(const settings& file, bool is_confirmed, const invocation& args) {
   TALLYMESH_TRY(auto both, examined::connect(file));
-  if (file.reads_log()) TALLYMESH_CHECK(create_state_file(file, both));
+  if (file.has_state_file()) TALLYMESH_CHECK(create_state_file(file, both));
   TALLYMESH_TRY(auto check, origin_check::open(file, both.local, both.chain.node));
   TALLYMESH_TRY(const auto now, read_status(both.local, nullptr, false));
   TALLYMESH_CHECK(require_confirmation(
@@ -541,7 +543,7 @@ result<void> confirm_removal(const settings& file, local_database& local,
   if (options.is_forced || !state.is_set_up()) return {};
   TALLYMESH_TRY(const bool has_changes, local.exists("has_unfinished_entries"));
   TALLYMESH_TRY(const auto copy_count, local.number("count_copies"));
-  if (has_changes || state.unread_rows() > 0u)
+  if (has_changes)
     return make_error(
         errc::refused,
         "the outbox has changes that are not on the chain; see `tally sync status " + file.path
@@ -587,9 +589,10 @@ outcome remove(const settings& file, const remove_options& options, const invoca
     state.instance = new_instance(file, self);
   }
   TALLYMESH_TRY(const auto catalog, survey_catalog(file, local, state));
-  const auto steps =
-      file.reads_log() ? plan_log_removal(local.sql(), state, catalog.log)
-                       : plan_removal(file, local.sql(), state, catalog, options.with_mirrors);
+  auto steps = file.reads_log() ? plan_log_removal(local.sql(), state, catalog.log)
+                                : std::vector<set_up_step>();
+  if (!file.has_state_file())
+    append(steps, plan_removal(file, local.sql(), state, catalog, options.with_mirrors));
   if (steps.empty() && !args.json())
     std::cout << "this database is not set up, so nothing was removed\n";
   json::array done;
@@ -601,7 +604,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   }
   std::error_code absent;
   for (const auto* suffix : {"", "-wal", "-shm"})
-    if (file.reads_log()) std::filesystem::remove(file.state_path() += suffix, absent);
+    if (file.has_state_file()) std::filesystem::remove(file.state_path() += suffix, absent);
   if (has_report) {
     std::ignore = node->remove_sync(file.name);
     chain_view chain(std::move(*node));

@@ -55,7 +55,7 @@ void log_line(const std::string& text) {
 
 result<local_database> open_watched(const settings& file) {
   TALLYMESH_TRY(auto local, local_database::open(file));
-  if (file.reads_log()) TALLYMESH_CHECK(local.keep_state_apart(file, true));
+  if (file.has_state_file()) TALLYMESH_CHECK(local.keep_state_apart(file, true));
   local.limit_idleness();
   return local;
 }
@@ -104,9 +104,7 @@ public:
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
     TALLYMESH_TRY(source_, file_.reads_log() ? open_log(file_, plan_, local_, chain_)
-                                             : open_outbox(file_, plan_, local_, chain_, [&] {
-                                                 return open_watched(file_);
-                                               }));
+                                             : open_outbox(file_, plan_, local_, chain_));
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
@@ -364,7 +362,7 @@ private:
     if (newest_plan_.version != plan_.version || !newest_plan_.set_up.empty())
       return make_error(errc::expired, "contracts, rights or tables have changed");
     TALLYMESH_CHECK(
-        local_.run_all(file_.reads_log() ? statements() : local_.sql().limit_readers()));
+        local_.run_all(file_.has_state_file() ? statements() : local_.sql().limit_readers()));
     return note_fingerprints(local_, newest_plan_);
   }
 
@@ -519,7 +517,8 @@ result<void> write_files(const settings& file, bool is_once, std::function<void(
 
 /// The lock of a process that has just ended can last a moment longer.
 result<void> lock_database(const settings& file, local_database& local) {
-  const auto scope = file.reads_log() ? "log " + file.name : local.sql().table("tally_state");
+  const auto scope =
+      file.has_state_file() ? "log " + file.name : local.sql().table("tally_state");
   result<bool> has_lock = false;
   poll_until(2s, 50ms, [&] {
     return !(has_lock = local.session().try_lock(scope)) || *has_lock || is_stopping;

@@ -94,7 +94,6 @@ result<status> read_status(local_database& local, const plan* planned, bool with
     now.missing_columns = planned->missing_columns;
   }
   TALLYMESH_CHECK(read_outbox(local.ours(), with_finished, now));
-  now.outbox[entry_status::loading] += state.unread_rows().value_or(0);
   TALLYMESH_CHECK(read_inbox(local.ours(), now));
   TALLYMESH_TRY(now.copies, with_finished ? local.ours().number("count_copies") : 0);
   if (planned == nullptr || !planned->reads_log()) return now;

@@ -52,6 +52,11 @@ struct local_column {
   std::string identity{};          ///< in PostgreSQL: it stays when the column is renamed
   bool is_always_numbered = false; ///< in PostgreSQL: an UPDATE cannot set it
   key_generator generator{};       ///< only read for a plan
+
+  bool can_be_long() const {
+    if (kind == column_kind::dynamic) return type.find("int") == type.npos;
+    return kind <= column_kind::padded_text || kind == column_kind::bytes;
+  }
 };
 
 struct local_index {
@@ -169,6 +174,7 @@ struct log_catalog {
   bool is_unlimited = false;         ///< a slot can keep any amount of it
   bool would_be_synchronous = false; ///< commits would wait for our connection
   bool has_room = false;             ///< for our slots
+  bool has_messages = false;         ///< pgoutput can send logical messages
   bool may_replicate = false, may_create = false;
   std::map<std::string, table> tables{};             ///< by SQL name
   std::map<std::string, publication> publications{}; ///< ours

@@ -17,10 +17,18 @@ struct capture {
   std::string target;                ///< "contract.table"
   std::vector<local_column> columns; ///< `is_key` refers to the key on the chain
   bool is_atomic = true;             ///< false: the transaction of a change need not be known
+  bool omits_long_values = false;    ///< R7.8
 
   /// Where foreign keys fire no trigger: all captured tables, and the keys among them.
   std::span<const capture> others{};
   std::span<const foreign_key> foreign_keys{};
+
+  /// The same with only the columns of the key.
+  capture key() const {
+    auto part = *this;
+    std::erase_if(part.columns, [](const auto& column) { return !column.is_key; });
+    return part;
+  }
 };
 
 /// What lets a serial column generate only the keys of a range.
@@ -43,7 +51,6 @@ struct database_traits {
   bool captures_cascades = true;    ///< the actions of foreign keys fire triggers
   bool passes_keys = true; ///< a serial column goes on after the greatest key that was inserted
   bool knows_transactions = true;      ///< triggers know which changes belong to one
-  bool loads_from_snapshot = false;    ///< R7.8
   bool loads_in_one_statement = false; ///< a load of several would lock its rows (R8.5)
   bool can_skip_foreign_keys = false;  ///< for single statements; some of them can be invisible
 };

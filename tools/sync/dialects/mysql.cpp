@@ -323,6 +323,8 @@ public:
       if (staging.empty()) arguments.emplace_back("release_staged", "");
       arguments.emplace_back("check_ignored_update",
                              action == "update" ? check_ignored_update(source) : "");
+      arguments.emplace_back("omit_long_values",
+                             action == "update" ? omit_long_values(source) : "");
       definitions.push_back({"after", action, fill("capture_body", arguments)});
     }
     const auto stem = trigger_name(source.table.name, join(definitions, &definition::body));
@@ -557,6 +559,18 @@ private:
     for (const auto& column : source.columns)
       if (column.is_key) names.push_back(identifier(column.name));
     return names;
+  }
+
+  std::string omit_long_values(const capture& source) const {
+    std::string all;
+    for (const auto& column : source.columns)
+      if (source.omits_long_values && !column.is_key && column.can_be_long())
+        all += fill("omit_long_value",
+                    {{"column", identifier(column.name)},
+                     {"path", quoted("$." + tallymesh::text::json_quoted(column.name))},
+                     {"new_key", row_json(source.key(), "new")},
+                     {"old_key", row_json(source.key(), "old")}});
+    return all;
   }
 
   std::string check_ignored_update(const capture& source) const {

@@ -61,9 +61,7 @@ foreign_key::action action_with_code(std::string_view code) {
 class postgresql_sql final : public dialect {
 public:
   postgresql_sql(std::vector<std::string> search_path, const std::string& user)
-      : dialect("postgresql", {.product = database::product::postgresql,
-                               .passes_keys = false,
-                               .loads_from_snapshot = true}),
+      : dialect("postgresql", {.product = database::product::postgresql, .passes_keys = false}),
         search_path_(std::move(search_path)), user_(identifier(user)) {
     for (const auto& name : service_tables)
       define(name, table(name));
@@ -280,6 +278,7 @@ public:
                     .is_unlimited = server.is_true("is_unlimited"),
                     .would_be_synchronous = server.is_true("would_be_synchronous"),
                     .has_room = server.is_true("has_room"),
+                    .has_messages = server.is_true("has_messages"),
                     .may_replicate = server.is_true("may_replicate"),
                     .may_create = server.is_true("may_create")};
     TALLYMESH_TRY(const auto parts, rows_of(session, fill("replica_identities", arguments)));
@@ -493,20 +492,21 @@ private:
   }
 
   std::string function_body(const capture& source) const {
-    auto key = source;
-    std::erase_if(key.columns, [](const auto& column) { return !column.is_key; });
+    const auto key = source.key();
     sql_arguments arguments{{"table_name", quoted(source.table.name)},
                             {"table_literal", quoted(source.table.sql_name)},
                             {"target", quoted(source.target)},
                             {"oid", "tg_relid"},
                             {"only", source.table.is_partitioned ? "" : "only "},
                             {"names", name_array(source)},
+                            {"key_names", name_array(key)},
                             {"row", row_json(source, "tally_row")},
                             {"new_json", row_json(source, "new")},
                             {"old_json", row_json(source, "old")},
                             {"new_key", row_json(key, "new")},
                             {"old_key", row_json(key, "old")}};
     arguments.emplace_back("capture_truncated", quoted(fill("capture_truncated", arguments)));
+    if (!source.omits_long_values) arguments.emplace_back("omit_long_values", "");
     if (!source.table.is_partitioned) arguments.emplace_back("check_partition", "");
     if (!source.table.is_partitioned)
       arguments.insert(arguments.end(), {{"pair_moves", ""}, {"note_move", ""}});

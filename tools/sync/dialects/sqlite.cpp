@@ -73,14 +73,7 @@ public:
   }
 
   std::string row_json(const capture& source, const std::string& row) const override {
-    const auto member = [&](const local_column& column) {
-      const auto value = row + "." + identifier(column.name);
-      return fill("json_member",
-                  {{"label", quoted(tallymesh::text::json_quoted(column.name) + ":")},
-                   {"value", value},
-                   {"text", column.type.empty() ? fill("marked_json_text", {{"value", value}})
-                                                : fill("json_text", {{"value", value}})}});
-    };
+    const auto member = [&](const local_column& column) { return json_member(column, row); };
     return "('{' || " + join(source.columns, member, "\n    || ',' || ") + " || '}')";
   }
 
@@ -259,6 +252,35 @@ private:
     std::string timing, action, body;
   };
 
+  std::string json_member(const local_column& column, const std::string& row) const {
+    const auto value = row + "." + identifier(column.name);
+    return fill("json_member",
+                {{"label", quoted(tallymesh::text::json_quoted(column.name) + ":")},
+                 {"value", value},
+                 {"text", column.type.empty() ? fill("marked_json_text", {{"value", value}})
+                                              : fill("json_text", {{"value", value}})}});
+  }
+
+  /// R7.8: the JSON of a row in the trigger of an update. The key comes first, and always
+  /// stays.
+  std::string updated_row_json(const capture& source, const std::string& row) const {
+    if (!source.omits_long_values) return row_json(source, row);
+    const auto is_same = [&](const local_column& column) {
+      return fill("is_same_value", {{"column", identifier(column.name)}});
+    };
+    const auto has_same_key = join(source.key().columns, is_same, " and ");
+    const auto member = [&](const local_column& column) {
+      const auto json =
+          (&column == source.columns.data() ? "" : "',' || ") + json_member(column, row);
+      return column.is_key || !column.can_be_long()
+                 ? json
+                 : fill("unless_long_and_unchanged", {{"column", identifier(column.name)},
+                                                      {"has_same_key", has_same_key},
+                                                      {"member", json}});
+    };
+    return "('{' || " + join(source.columns, member, "\n    || ") + " || '}')";
+  }
+
   std::vector<trigger_definition> triggers_with_key(const capture& source) const {
     std::vector<std::string> key, key_columns;
     for (const auto& column : source.columns)
@@ -285,10 +307,13 @@ private:
         {"conflicts", conflicts.empty()
                           ? "(" + in_row("tally_row", key) + ") = (" + in_row("new", key) + ")"
                           : join(conflicts, std::identity(), " or ")}};
+    sql_arguments of_update{{"new_json", updated_row_json(source, "new")},
+                            {"old_json", updated_row_json(source, "old")}};
+    append(of_update, arguments);
     return {{"before", "insert", fill("before_insert", arguments)},
             {"after", "insert", fill("after_insert", arguments)},
             {"before", "update", fill("before_update", arguments)},
-            {"after", "update", fill("after_update", arguments)},
+            {"after", "update", fill("after_update", of_update)},
             {"after", "delete", fill("after_delete", arguments)}};
   }
 

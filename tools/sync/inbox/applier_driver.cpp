@@ -38,7 +38,9 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   // A key of an earlier version may not fit any more.
   const auto key_parts = typed_key(declared, list_of(event.key.json));
   const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
-  if (!key || !binding.has_constants(*key_parts, true) || event.spares_row) return std::nullopt;
+  if (!key || !binding.has_constants(*key_parts, true) || event.spares_row
+      || binding.is_logged(*key))
+    return std::nullopt;
   if (binding.rules.is_keyless && (!before.is_null() || after.is_null())) return std::nullopt;
   row_change change{.key = *key,
                     .transaction = event.author + " " + event.operation,
@@ -379,7 +381,7 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
               for (const auto& [key, encoded] : part) {
                 TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
                 const row_key name{binding.settings.chain, to_hex(key)};
-                if (!binding.has_constants(row, false)
+                if (!binding.has_constants(row, false) || binding.is_logged(name)
                     || (binding.rules.is_keyless
                         && (local.open.contains(name) || local.counts.take(row))))
                   continue;
@@ -406,9 +408,9 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
 /// R1.5
 result<void> applier_driver::catch_up(const table_binding& binding,
                                       const progress_report& count) {
-  TALLYMESH_TRY(const auto compared,
-                compare(binding, plan_, local_, chain_,
-                        {.report = [&](std::uint64_t) { return count(0); }}));
+  TALLYMESH_TRY(const auto compared, compare(binding, plan_, local_, chain_,
+                                             {.report = [&](std::uint64_t) { return count(0); },
+                                              .with_logged = false}));
   if (compared.differences.empty() && compared.skipped.empty())
     return local_.change_table(binding.settings.local, table_events::caught_up{});
   std::vector<row_change> requests;
@@ -473,7 +475,7 @@ result<void> applier_driver::take(std::span<const chain_event> events, const fee
                           {state_key::height, std::to_string(mirror_height)},
                           {state_key::local_height, std::to_string(local_height)}}));
     TALLYMESH_CHECK(write_history(local_, plan_, events));
-    TALLYMESH_CHECK(suspect_keyless(events));
+    TALLYMESH_CHECK(suspect_unapplied(events));
     return write_mirrors(events, ended, mirror_height);
   };
   // Not for any end mark, because each member can send those.
@@ -513,18 +515,23 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
                      : result<void>();
 }
 
-/// R7.5: no local row can be found for such a change.
-result<void> applier_driver::suspect_keyless(std::span<const chain_event> events) {
-  std::set<const table_binding*> tables;
-  for (const auto& event : events)
-    if (const auto* binding = plan_.receiver_of(event.table);
-        is_local(binding) && binding->rules.is_keyless && !event.spares_row
-        && event.height() > local_height_
-        && (event.kind == "erase" || event.action == "delete" || !event.before.json.is_null()))
-      tables.insert(binding);
-  for (const auto* binding : tables) {
-    TALLYMESH_CHECK(local_.suspect(binding->settings.local,
-                                   "it has no key, and the chain has removed or changed rows"));
+/// For the changes that are left out: no local row can be found (R7.5), or only the application
+/// writes it (L9).
+result<void> applier_driver::suspect_unapplied(std::span<const chain_event> events) {
+  std::map<const table_binding*, const char*> causes;
+  for (const auto& event : events) {
+    const auto* binding = plan_.receiver_of(event.table);
+    if (!is_local(binding) || event.spares_row || event.height() <= local_height_) continue;
+    const bool is_erasure = event.kind == "erase";
+    if (binding->rules.is_keyless
+        && (is_erasure || event.action == "delete" || !event.before.json.is_null()))
+      causes[binding] = "it has no key, and the chain has removed or changed rows";
+    if (binding->sends_by_log && (is_erasure || event.author != chain_.self.account)
+        && binding->is_logged(key_of(*binding, event.key.json).value_or(row_key())))
+      causes[binding] = "rows that this database writes were changed or erased on the chain";
+  }
+  for (const auto& [binding, cause] : causes) {
+    TALLYMESH_CHECK(local_.suspect(binding->settings.local, cause));
   }
   return {};
 }
@@ -536,7 +543,8 @@ applier_driver::own_operations(std::span<const chain_event> events) {
   std::set<std::string> candidates;
   std::map<std::string, std::set<row_key>> found;
   for (const auto& event : events)
-    if (is_local(plan_.receiver_of(event.table)) && event.author == chain_.self.account)
+    if (!plan_.reads_log() && is_local(plan_.receiver_of(event.table))
+        && event.author == chain_.self.account)
       candidates.insert(event.operation);
   TALLYMESH_CHECK(in_parts(candidates, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
@@ -956,7 +964,7 @@ applier_driver::answer applier_driver::carry_out(const applying::write_rows& req
   for (const auto& write : request.writes)
     if (!write.copied.empty()) overwritten.insert(plan_.receiver_of(write.key.table));
   for (const auto* binding : overwritten) // R6.6
-    if (!binding->settings.sends()) {
+    if (!binding->settings.sends() || binding->sends_by_log) {
       TALLYMESH_CHECK(
           local_.suspect(binding->settings.local,
                          "the chain has overwritten local changes, which `undo` lists"));

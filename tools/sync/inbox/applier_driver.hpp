@@ -68,7 +68,7 @@ private:
   result<awaited_rows> incomplete_among(const std::set<row_key>& keys);
   result<mirrored_row> fetch_mirrored(const table_binding& binding, const row_key& key,
                                       std::uint64_t at);
-  result<void> suspect_keyless(std::span<const chain_event> events);
+  result<void> suspect_unapplied(std::span<const chain_event> events);
   result<std::vector<row_change>> held_parents(const std::set<row_key>& keys);
   row_change inbox_change_in(const text_row& row) const;
   result<void> take_back_side_effects();

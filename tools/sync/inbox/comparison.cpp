@@ -23,14 +23,17 @@ public:
         options_(options), out_{&binding} {}
 
   result<comparison> run() {
-    if (plan_.reads_log()) TALLYMESH_CHECK(backlog_.emplace(plan_, local_).open());
-    TALLYMESH_TRY(out_.height, head_height(chain_.node, true));
+    const bool with_logged = binding_.sends_by_log && options_.with_logged;
+    if (with_logged) TALLYMESH_CHECK(backlog_.emplace(plan_, local_).open());
+    TALLYMESH_TRY(head_, head_height(chain_.node, true));
+    out_.height = head_;
     if (binding_.rules.is_keyless) return count_rows();
     TALLYMESH_CHECK(local_.transaction([&] { return read_local(); }, "begin_snapshot"));
     if (backlog_) TALLYMESH_CHECK(skip_backlog());
-    TALLYMESH_CHECK(read_snapshot(chain_.node, binding_.settings.chain, out_.height,
-                                  std::bind_front(&table_comparer::compare_page, this),
-                                  !binding_.settings.is_mirror()));
+    // L9: the rows that are sent can be ahead of those that are applied.
+    if (with_logged) TALLYMESH_CHECK(read_chain(head_, true));
+    if (binding_.receives || !binding_.sends_by_log)
+      TALLYMESH_CHECK(read_chain(out_.height, false));
     TALLYMESH_CHECK(skip_retired());
     for (const auto& [hex, content] : digests_) {
       const row_key key{binding_.settings.chain, hex};
@@ -45,6 +48,14 @@ public:
   }
 
 private:
+  result<void> read_chain(std::uint64_t height, bool are_logged) {
+    TALLYMESH_CHECK(
+        read_snapshot(chain_.node, binding_.settings.chain, height,
+                      std::bind_front(&table_comparer::compare_page, this, are_logged),
+                      !binding_.settings.is_mirror()));
+    return {};
+  }
+
   /// R1.6, for the rows that only the database has. An erased one stays a difference.
   result<void> skip_retired() {
     const auto& declared = *binding_.declared;
@@ -74,7 +85,7 @@ private:
   result<void> each_unsent(const std::function<void(const pgoutput::begin&,
                                                     const streaming::logged_change&)>& visit) {
     bool is_unknown = false;
-    TALLYMESH_CHECK(backlog_->read(chain_, out_.height, std::nullopt,
+    TALLYMESH_CHECK(backlog_->read(chain_, head_, std::nullopt,
                                    [&](const log_backlog::unsent_change& unsent) {
                                      if (&unsent.binding != &binding_) return;
                                      is_unknown = is_unknown || !unsent.change;
@@ -162,7 +173,7 @@ private:
     if (binding_.receives)
       out_.height =
           binding_.settings.is_mirror() ? state.height : state.local_height.value_or(0);
-    if (binding_.settings.sends() && !backlog_) {
+    if (binding_.settings.sends() && !binding_.sends_by_log) {
       TALLYMESH_TRY(skipped_, all_unsent(local_, plan_, out_.height));
     }
     TALLYMESH_TRY(const auto waiting_rows,
@@ -188,7 +199,9 @@ private:
     if (image.key.empty())
       return void(
           out_.differences.push_back({difference::kind::unreadable, {}, image.problem}));
-    if (skipped_.contains(image.key)) return;
+    if (skipped_.contains(image.key)
+        || (!options_.with_logged && binding_.is_logged(image.key)))
+      return;
     const auto content = image.problem.empty()
                              ? digest_of(comparable(binding_, std::move(image.values)))
                              : digest();
@@ -199,12 +212,13 @@ private:
            "two rows have the key " + key_text(*binding_.declared, image.key)});
   }
 
-  result<void> compare_page(const table_page& page) {
+  result<void> compare_page(bool are_logged, const table_page& page) {
     using enum difference::kind;
     TALLYMESH_CHECK(report_progress(page.rows.size()));
     TALLYMESH_CHECK(local_.execute("keep_alive"));
     for (const auto& [encoded_key, encoded] : page.rows) {
       const row_key key{binding_.settings.chain, to_hex(encoded_key)};
+      if (binding_.is_logged(key) != are_logged) continue;
       TALLYMESH_TRY(const auto whole, decode<value_map>(encoded));
       if (skipped_.contains(key) || !binding_.has_constants(whole, false)) continue;
       auto row = comparable(binding_, binding_.project(whole));
@@ -232,7 +246,7 @@ private:
   chain_view& chain_;
   const comparison_options& options_;
   comparison out_;
-  std::uint64_t rows_ = 0;
+  std::uint64_t head_ = 0, rows_ = 0;
   std::optional<log_backlog> backlog_;
   std::set<row_key> skipped_;
   std::unordered_map<std::string, digest> digests_; ///< by key
@@ -307,7 +321,7 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
       marks_of(compared, is_suspected || before.differences > 0), ended.accepted);
   const auto record = [&]() -> result<void> {
     // L5: with one writer, the database is right.
-    if (planned.reads_log() && !binding.rules.is_keyless && ended.differences > 0
+    if (binding.sends_by_log && !binding.rules.is_keyless && ended.differences > 0
         && before.comparing == bypass_cause)
       TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
     return local.change_table(name, ended);
@@ -323,7 +337,7 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
   const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
   std::vector<const table_binding*> due;
   for (const auto& binding : planned.tables) {
-    if (planned.reads_log()
+    if (binding.sends_by_log
         && state.table(binding.settings.local).sending != sending_phase::live)
       continue;
     const auto& verified = state.table(binding.settings.local).verified;

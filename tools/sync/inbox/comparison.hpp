@@ -34,6 +34,7 @@ struct comparison_options {
   bool accepts = false;   ///< the differences that it finds are not reported any more
   /// Gets the number of rows so far. Returns false to stop, with the error expired.
   std::function<bool(std::uint64_t)> report{};
+  bool with_logged = true; ///< false leaves out the rows that are sent from the log
 };
 
 result<comparison> compare(const table_binding& binding, const plan& planned,

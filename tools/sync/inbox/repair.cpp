@@ -72,12 +72,14 @@ result<repair> plan_repair(const comparison& compared, side source, const plan& 
   if (source == side::chain ? !binding.receives : !binding.settings.sends()) return out;
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
   for (const auto& found : compared.differences) {
-    if (planned.reads_log()) {
+    const bool is_logged = binding.is_logged(found.key); // L9
+    if (is_logged && source == side::local) {
       out.logged[{binding.settings.chain, binding.rules.is_keyless ? "" : found.key.hex}] = {};
       out.deletes +=
           found.type == difference::kind::only_chain && !binding.rules.is_keyless ? 1 : 0;
     }
-    if (found.key.empty() || planned.reads_log()) continue;
+    if (found.key.empty() || is_logged || (binding.sends_by_log && source == side::local))
+      continue;
     TALLYMESH_CHECK(source == side::chain ? add_from_chain(out, binding, found, chain)
                                           : add_from_local(out, binding, found, planned, local,
                                                            chain, being_erased));

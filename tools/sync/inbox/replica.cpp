@@ -109,8 +109,10 @@ result<void> replica::begin() {
   fresh_tables_.clear();
   has_fresh_keys_ = false;
   skips_foreign_keys_ = plan_.acts_as_replica;
-  is_capturing_ = std::ranges::any_of(
-      plan_.tables, [](const table_binding& binding) { return binding.settings.sends(); });
+  is_capturing_ =
+      !plan_.reads_log() && std::ranges::any_of(plan_.tables, [](const table_binding& binding) {
+        return binding.settings.sends();
+      });
   if (!has_triggers_) {
     TALLYMESH_TRY(const auto switches,
                   local.sql().enable_triggers(local.session(), plan_.enabled_triggers));
@@ -119,6 +121,8 @@ result<void> replica::begin() {
   }
   TALLYMESH_CHECK(local.execute("begin"));
   TALLYMESH_CHECK(local.execute("begin_applying"));
+  if (const auto& mark = plan_.log.applier_mark; !mark.empty()) // L9
+    TALLYMESH_CHECK(local.execute("mark_as_applied", {{"mark", local.sql().text(mark)}}));
   if (plan_.acts_as_replica) {
     TALLYMESH_CHECK(local.execute("act_as_replica"));
   }

@@ -38,10 +38,16 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
   pgoutput::begin transaction;
   std::uint64_t counted = 0;
   const auto is_unsent = [&] {
-    return std::pair(transaction.commit.lsn, ++counted)
-           > std::pair(position->lsn, position->changes);
+    return !reader.is_applied()
+           && std::pair(transaction.commit.lsn, ++counted)
+                  > std::pair(position->lsn, position->changes);
   };
-  const overload take{[&](const pgoutput::begin& begun) { transaction = begun, counted = 0; },
+  const overload take{[&](const pgoutput::begin& begun) {
+                        transaction = begun;
+                        counted = 0;
+                        reader.learn(begun);
+                      },
+                      [&](const pgoutput::logical_message& emitted) { reader.learn(emitted); },
                       [&](const pgoutput::relation& described) { reader.learn(described); },
                       [&](const pgoutput::change& change) {
                         const auto* binding = reader.binding_of(change.oid);
@@ -59,6 +65,7 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
   TALLYMESH_CHECK(local_.each_row(
       "peek_at_slot",
       {{"copy", sql.quoted(copy_)},
+       {"options", plan_.log.applier_mark.empty() ? "" : sql.fill("peek_at_messages")},
        {"count", max_messages ? std::to_string(*max_messages) : "null"},
        {"publications", sql.quoted(join(plan_.log.publications, std::identity(), ","))}},
       [&](database::session::row row) {

@@ -98,12 +98,19 @@ void change_reader::learn(const pgoutput::relation& described) {
     const auto place = column == names.end() ? SIZE_MAX : column - names.begin();
     // Rows without a key cannot be repaired, so they go without a column that the log lacks.
     const bool is_needed = !shared.column.name.empty() && !binding->rules.is_keyless;
-    if (is_needed
-        && (place == SIZE_MAX || (shared.column.is_key && !described.is_in_identity[place])))
-      return;
+    if (is_needed && place == SIZE_MAX) return;
+    if (is_needed && shared.column.is_key && !described.is_in_identity[place]) {
+      if (&shared != binding->constant_owner() || binding->rules.key.size() == 1) return;
+      found.lacks_owner = true;
+    }
     found.columns.push_back(place);
   }
   relations_[described.oid] = std::move(found);
+}
+
+void change_reader::learn(const pgoutput::logical_message& emitted) {
+  const auto& mark = plan_.log.applier_mark;
+  is_applied_ = is_applied_ || (!mark.empty() && emitted.content == mark);
 }
 
 const table_binding* change_reader::binding_of(std::uint32_t oid) const {
@@ -115,8 +122,9 @@ std::optional<logged_change> change_reader::read(const pgoutput::change& change)
   using enum pgoutput::column_value::kind;
   const auto described = relations_.find(change.oid);
   if (described == relations_.end()) return std::nullopt;
-  const auto& [width, columns] = described->second;
+  const auto& [width, columns, lacks_owner] = described->second;
   const auto& binding = *binding_of(change.oid);
+  const auto* assumed = lacks_owner ? binding.constant_owner() : nullptr;
   const auto &old_row = change.old_row, &new_row = change.new_row;
   if ((!old_row.empty() && old_row.size() != width)
       || (!new_row.empty() && new_row.size() != width))
@@ -126,6 +134,8 @@ std::optional<logged_change> change_reader::read(const pgoutput::change& change)
       const auto place = places[field];
       if (place == SIZE_MAX || (is_old && !binding.fields[field].column.is_key))
         return std::nullopt;
+      if (is_old && &binding.fields[field] == assumed)
+        return std::optional<std::string_view>(binding.own_values.front());
       auto content = (is_old ? old_row : new_row)[place];
       if (content.type == unchanged && !old_row.empty() && old_row[place].type == text)
         content = old_row[place];
@@ -138,8 +148,11 @@ std::optional<logged_change> change_reader::read(const pgoutput::change& change)
   // A row whose key cannot be read has never reached the chain. Only a repair shows whether
   // there are more.
   if (!old_row.empty() && before.key.empty()) return std::nullopt;
-  if (change.action == pgoutput::change::kind::remove)
-    return delete_of(binding, before.key, before.values);
+  if (change.action == pgoutput::change::kind::remove) {
+    auto removal = delete_of(binding, before.key, before.values);
+    if (assumed != nullptr) removal.request.expect = "present"; // it can be another writer's
+    return removal;
+  }
   auto after = image_of(false);
   if (!old_row.empty() && before.key != after.key)
     return rekey_of(binding, std::move(after), before.key, before.values);

@@ -5,6 +5,7 @@
 #include "tools/sync/log/held_rows.hpp"
 #include "tools/sync/log/slot.hpp"
 #include "tools/sync/log/snapshot_repair.hpp"
+#include "tools/sync/outbox/maintenance.hpp"
 
 #include <thread>
 
@@ -41,12 +42,12 @@ public:
 
   result<void> open() {
     TALLYMESH_TRY(const auto start, examine_log(file_, plan_, local_, chain_));
+    TALLYMESH_CHECK(local_.ours().run_all(local_.ours().sql().record_numbering()));
 
     has_slot_ = start.slot_lsn.has_value();
     TALLYMESH_TRY(const auto state, local_.state());
     const auto note_start = [&]() -> result<void> {
-      for (const auto& binding : plan_.tables) { // L2
-        const auto& name = binding.settings.local;
+      for (const auto& [oid, name] : plan_.log.tables) { // L2
         if (start.position && !state.has_read_log)
           TALLYMESH_CHECK(local_.change_table(name, table_events::load_finished{}));
         if (!has_slot_ || !state.has_read_log)
@@ -72,7 +73,7 @@ public:
     unloaded_.clear();
     for (const auto& binding : plan_.tables) {
       const auto phase = state.table(binding.settings.local).sending;
-      if (phase != sending_phase::live) unloaded_.insert(&binding);
+      if (binding.sends_by_log && phase != sending_phase::live) unloaded_.insert(&binding);
       if (phase == sending_phase::repairing) machine().expect_repair();
     }
     if (has_held_to_repair_ && !machine().position().open_transaction.empty())
@@ -135,11 +136,11 @@ private:
 
   /// Also carries out discards, which need no snapshot.
   result<void> read_held() {
-
     TALLYMESH_TRY(const auto entries, read_held_rows(local_));
     streaming::held_rows held;
     std::vector<std::uint64_t> discarded, unshared;
     std::set<std::string> tables;
+    std::vector<row_change> restored;
     for (const auto& [key, row] : entries) {
       const auto* binding = plan_.sender_of(key.table);
       if (binding == nullptr) {
@@ -147,6 +148,8 @@ private:
       } else if (row.decision == decision::discard) {
         discarded.push_back(row.number);
         tables.insert(binding->settings.local);
+        if (!binding->is_logged(key)) // R1.4
+          restored.push_back({key, change_action::repair, binding->shared_fields()});
         held[key] = {.status = entry_status::discarded,
                      .origin = row.held.origin,
                      .is_blocking = !row.held.origin.empty(),
@@ -161,6 +164,7 @@ private:
       for (const auto& table : tables) {
         TALLYMESH_CHECK(local_.suspect(table, "changes of it were discarded"));
       }
+      TALLYMESH_CHECK(ours.append_to_inbox(restored));
       TALLYMESH_CHECK(in_parts(unshared, [&](const auto& part) {
         return ours.execute("delete_entries", {{"numbers", number_list(part)}});
       }));
@@ -255,6 +259,7 @@ private:
     const auto command = sql.fill(
         "start_stream",
         {{"name", plan_.log.slot},
+         {"options", plan_.log.applier_mark.empty() ? "" : sql.fill("stream_messages")},
          {"publications", sql.quoted(join(plan_.log.publications, std::identity(), ","))}});
     // The server notices the end of an earlier stream a moment later.
     result<std::vector<std::string>> started;
@@ -300,7 +305,12 @@ private:
     changes_.learn(described);
     return {};
   }
+  result<void> take(const pgoutput::logical_message& emitted) {
+    changes_.learn(emitted);
+    return {};
+  }
   result<void> take(const pgoutput::begin& begun) {
+    changes_.learn(begun);
     is_in_transaction_ = true;
     unconfirmed_xids_.push_back(begun.xid);
     if (behind_since_ms_ == 0 || machine().is_drained())
@@ -314,6 +324,7 @@ private:
     return {};
   }
   result<void> take(const pgoutput::change& change) {
+    if (changes_.is_applied()) return {};
     TALLYMESH_TRY(const bool is_new, machine().count_change());
     const auto* binding = changes_.binding_of(change.oid);
     const auto deleted = std::exchange(last_deleted_, {});
@@ -328,6 +339,7 @@ private:
     return {};
   }
   result<void> take(const pgoutput::truncate& truncated) {
+    if (changes_.is_applied()) return {};
     TALLYMESH_TRY(const bool is_new, machine().count_change());
     for (const auto oid : truncated.oids)
       if (const auto* binding = changes_.binding_of(oid); binding != nullptr && is_new) {
@@ -409,6 +421,10 @@ public:
   }
   backlog unsent() const override { return reader_ ? reader_->unsent() : backlog(); }
   result<void> maintain() override {
+    if (file_.has_state_in_database) {
+      TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
+      TALLYMESH_CHECK(remove_old_copies(local_, file_.keep_days));
+    }
     return plan_.can_send ? with_reader([&] { return reader_->look_for_repairs(); })
                           : result<void>();
   }

@@ -131,7 +131,8 @@ private:
     const auto note_page = [&](const table_page& page) -> result<void> {
       for (const auto& [key, encoded] : page.rows) {
         TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-        note_on_chain(to_hex(key), row, is_ours(find(row, changed_by_field)->to_text()));
+        if (auto hex = to_hex(key); is_in_scope({declared_.full_name, hex}))
+          note_on_chain(std::move(hex), row, is_ours(find(row, changed_by_field)->to_text()));
       }
       return writer_.report(scope_, rows += page.rows.size());
     };
@@ -157,10 +158,16 @@ private:
   /// Where others may write too, only this account's rows are deleted.
   bool is_ours(const std::string& author) const {
     return author == chain_.self.account
-           || binding_.settings.on_conflict != conflict_rule::local;
+           || (binding_.settings.on_conflict != conflict_rule::local
+               && binding_.own_values.empty());
   }
 
-  /// L7: the keys of absent rows whose last change is an erasure.
+  /// L9: the row of another writer is only looked at if the application has changed it.
+  bool is_in_scope(const row_key& key) const {
+    return (scope_.is_whole && binding_.is_logged(key)) || scope_.held.contains(key);
+  }
+
+  /// L7
   result<void> read_erasures() {
     std::map<std::string, std::uint64_t> orders; // by key, the height
     TALLYMESH_CHECK(chain_.node.each_row(
@@ -172,6 +179,7 @@ private:
         }));
     for (const auto& [hex, height] : orders) {
       const row_key key{declared_.full_name, hex};
+      if (!hex.empty()) ever_erased_.insert(hex);
       if (hex.empty() || on_chain_.contains(hex)
           || !(scope_.is_whole || scope_.held.contains(key)))
         continue;
@@ -210,7 +218,7 @@ private:
                                              {"order", load_order(sql, binding_)}})}}));
     for (auto earlier_rows = UINT64_MAX; std::exchange(earlier_rows, rows_) != rows_;) {
       TALLYMESH_CHECK(
-          reader_.each_row("fetch_many_from_cursor", {}, [&](database::session::row row) {
+          reader_.each_row("fetch_from_cursor", {}, [&](database::session::row row) {
             ++rows_;
             (this->*visit)(binding_.read_columns([&](std::size_t field) {
               return table_binding::column_text(row.values[field]);
@@ -228,17 +236,19 @@ private:
     if (held == scope_.held.end() || !row.problem.empty() || on_chain_.contains(row.key.hex))
       return;
     const auto& origin = held->second.held.origin;
-    if (origin.empty() || on_chain_.erase(origin.hex) == 0) return;
+    // Once the old key has been sent again or erased, the chain can have another row there.
+    if (!scope_.held.contains(origin) || ever_erased_.contains(origin.hex)
+        || erased_.contains(row.key.hex) || on_chain_.erase(origin.hex) == 0)
+      return;
     moved_.insert(row.key.hex);
     writer_.machine().add(
         rekey_of(binding_, std::move(row), origin, key_values(declared_, origin).value()));
   }
 
   void compare(row_image row) {
-    if (moved_.contains(row.key.hex)) return;
+    // The database can take two keys for equal.
+    if (moved_.contains(row.key.hex) || !is_in_scope(row.key)) return;
     const auto found = scope_.held.find(row.key);
-    if (!scope_.is_whole && found == scope_.held.end())
-      return; // the database takes two keys for equal
     const auto* held = found == scope_.held.end() ? nullptr : &found->second;
     const auto theirs = on_chain_.extract(row.key.hex);
     if (theirs && row.problem.empty() && row.opaque.empty()
@@ -252,9 +262,12 @@ private:
     const auto origin = held != nullptr                      ? held->held.origin
                         : scope_.discarded.contains(row.key) ? scope_.discarded.at(row.key)
                                                              : row_key();
-    if (!theirs && !is_new && (erased_.contains(row.key.hex) || erased_.contains(origin.hex)))
+    if (!is_new && (erased_.contains(row.key.hex) || ever_erased_.contains(origin.hex)))
       return writer_.machine().hold(row.key, streaming::erased_row(origin));
-    writer_.machine().add(store_of(binding_, std::move(row), is_new));
+    auto change = store_of(binding_, std::move(row), is_new);
+    // Only a row that the chain has can be erased meanwhile. The condition doubles its cost.
+    if (!theirs && origin.empty()) change.request.expect = {};
+    writer_.machine().add(std::move(change));
   }
 
   /// R7.5. A row that the chain lacks can also be one that was updated here, or erased there.
@@ -317,7 +330,8 @@ private:
   std::unordered_map<std::string, row_on_chain>
       on_chain_; ///< by key; without those that are matched
   row_counts counts_;
-  std::set<std::string> erased_, moved_;
+  std::set<std::string> erased_; ///< absent rows whose last change is an erasure
+  std::set<std::string> ever_erased_, moved_;
   std::string floor_;
   std::uint64_t rows_ = 0, missing_ = 0;
 };
@@ -329,7 +343,7 @@ result<std::vector<table_scope>> choose_scopes(const plan& planned, local_databa
   TALLYMESH_TRY(const auto entries, read_held_rows(local));
   std::vector<const table_binding*> tables;
   for (const auto& binding : planned.tables)
-    tables.push_back(&binding);
+    if (binding.sends_by_log) tables.push_back(&binding);
   std::vector<table_scope> scopes;
   streaming::held_rows remaining;
   for (const auto* binding : parents_first(tables)) {
@@ -376,9 +390,12 @@ result<void> record_end(local_database& local, const table_scope& scope) {
   TALLYMESH_CHECK(in_parts(numbers, [&](const auto& part) {
     return local.ours().execute("delete_entries", {{"numbers", number_list(part)}});
   }));
-  return scope.is_whole
-             ? local.change_table(scope.binding->settings.local, table_events::load_finished{})
-             : result<void>();
+  const auto& name = scope.binding->settings.local;
+  if (scope.binding->receives) // L9
+    TALLYMESH_CHECK(
+        local.suspect(name, "the application may have changed rows of other writers"));
+  return scope.is_whole ? local.change_table(name, table_events::load_finished{})
+                        : result<void>();
 }
 
 } // namespace

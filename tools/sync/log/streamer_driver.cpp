@@ -35,9 +35,11 @@ result<bool> streamer_driver::begin_round(bool moves_position) {
   if (lines_.empty()) {
     std::set<const captured_table*> empty_tables;
     for (const auto* table : machine_.tables_that_may_be_empty()) {
+      const auto& binding = *plan_.sender_of(table->chain);
       TALLYMESH_TRY(const bool has_rows,
-                    local_.exists("has_rows",
-                                  {{"table", plan_.sender_of(table->chain)->table.sql_name}}));
+                    local_.exists("has_matching_rows",
+                                  {{"table", binding.table.sql_name},
+                                   {"condition", binding.logged_condition(local_.sql())}}));
       if (!has_rows) empty_tables.insert(table);
     }
     const auto round = machine_.next_round(static_cast<std::uint64_t>(wall_clock_ms()),

@@ -395,12 +395,41 @@ bool has_overlapping_moves(const unit& entries) {
   return !doubled_keys(entries).empty();
 }
 
+void add_unchanged(entry& change, const value_map& values) {
+  if (!change.before || !change.after || !change.old_key.empty()) return;
+  const auto lacks = [](const row_image& image, const std::string& name) {
+    return find(image.values, name) == nullptr && !image.unreadable.contains(name);
+  };
+  for (const auto& [name, content] : values)
+    if (lacks(*change.before, name) && lacks(*change.after, name)) {
+      put(change.before->values, name, content);
+      put(change.after->values, name, content);
+    }
+}
+
+void add_unchanged(const unit& entries, std::size_t place) {
+  auto& change = *entries[place];
+  // Only updates in place lack values, so the first other entry ends the search.
+  const auto take = [&](const entry& other, const std::optional<row_image>& image) {
+    if (other.table != change.table || !image || image->key != change.key) return false;
+    add_unchanged(change, image->values);
+    return other.action != entry_action::update || !other.old_key.empty();
+  };
+  for (auto i = place; i-- > 0 && !take(*entries[i], entries[i]->after);) {
+  }
+  for (auto i = place + 1; i < entries.size() && !take(*entries[i], entries[i]->before); ++i) {
+  }
+}
+
 std::optional<unsendable> build_steps(const unit& entries,
                                       const std::map<row_key, chain_row>& on_chain) {
   for (const auto* change : entries)
     if (auto refusal = unreadable_part(*change)) return refusal;
   if (!entries.front()->is_captured) return std::nullopt;
   const auto moved = moved_keys(entries);
+  for (std::size_t i = 0; i < entries.size(); ++i)
+    if (moved.contains(entries[i]->key) && entries[i]->old_key.empty())
+      add_unchanged(entries, i);
   move_planner moves(on_chain);
   static const chain_row unknown;
   std::set<row_key> seen;

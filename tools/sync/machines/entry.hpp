@@ -145,6 +145,11 @@ std::set<row_key> moved_keys(const unit& entries);
 /// Whether a row gets a key that another one gives up later. Such a unit cannot be split.
 bool has_overlapping_moves(const unit& entries);
 
+/// R7.8: gives an update in place those of `values` that both of its images lack.
+void add_unchanged(entry& change, const value_map& values);
+/// The same from the entries of its row before and after it. `place`: its own.
+void add_unchanged(const unit& entries, std::size_t place);
+
 /// The entry for which no step can be built.
 struct unsendable {
   const entry* cause = nullptr;

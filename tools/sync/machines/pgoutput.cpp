@@ -108,6 +108,10 @@ private:
       return read_change(change::kind::remove);
     case 'T':
       return read_truncate();
+    case 'M':
+      take(1 + 8); // flags, and its position
+      name();      // its prefix
+      return logical_message{take(number<std::uint32_t>())};
     case 'Y':
     case 'O':
       rest_ = {};

@@ -59,8 +59,14 @@ struct truncate {
   std::vector<std::uint32_t> oids;
 };
 
+/// Of pg_logical_emit_message, which any user can call. Refers to the message.
+struct logical_message {
+  std::string_view content;
+};
+
 /// The first alternative is for types and origins, which we do not need.
-using message = std::variant<std::monostate, begin, commit, relation, change, truncate>;
+using message =
+    std::variant<std::monostate, begin, commit, relation, change, truncate, logical_message>;
 
 /// Errors: malformed.
 result<message> decode(std::string_view encoded);

@@ -94,6 +94,11 @@ void streamer::begin_repair(repair_kind kind, std::uint64_t snapshot_lsn) {
   passed_lsn_ = snapshot_lsn;
   awaits_last_commit_ = expects_repair_ = false;
   reading_ = {};
+  // R6.3: on the chain, a row whose new key was refused still has its old one.
+  for (const auto& [key, row] : held_rows(held_))
+    if (row.status == entry_status::refused && row.reason != erased_reason
+        && !row.origin.empty() && !held_.contains(row.origin))
+      hold(row.origin, {.status = entry_status::waiting, .is_blocking = true, .lsn = row.lsn});
 }
 
 void streamer::end_repair() {
@@ -134,9 +139,9 @@ void streamer::drop(const transaction& whole, logged_change& change, held_row ro
     if (const auto known = held_.find(key); known != held_.end()) {
       const auto& earlier = known->second;
       next.is_blocking |= earlier.is_blocking;
-      next.is_inserted |= earlier.is_inserted;
-      if (next.origin.empty() && key == change.key && !change.is_insert)
-        next.origin = earlier.origin;
+      // A row that arrives at this key is another one than was held there.
+      if (key == change.key && !change.is_insert && change.old_key.empty())
+        std::tie(next.is_inserted, next.origin) = std::tie(earlier.is_inserted, earlier.origin);
       // The cause of one transaction stays a cause in the next.
       if (earlier.status == entry_status::refused && next.status == entry_status::waiting)
         std::tie(next.status, next.reason, next.detail) =
@@ -174,6 +179,13 @@ void streamer::refuse(transaction& whole, logged_change& cause, const std::strin
 
 /// Leaves the change out if it could be wrong without those that are held.
 void streamer::follow_held_row(const transaction& whole, logged_change& change) {
+  if (whole.repair) {
+    if (const auto found = held_.find(change.key);
+        found != held_.end() && found->second.is_blocking
+        && found->second.status == entry_status::waiting)
+      drop(whole, change, {entry_status::waiting});
+    return;
+  }
   if (const auto left = held_.find(change.follows_delete_of);
       left != held_.end() && left->second.is_blocking && left->second.lsn == whole.commit.lsn) {
     change.old_key = left->first;
@@ -231,7 +243,7 @@ void streamer::screen(transaction& whole, std::span<logged_change> changes,
     changes = changes.subspan(1);
   for (auto& change : changes) {
     change.is_screened = true;
-    if (!change.is_dropped && !held_.empty() && !whole.repair) follow_held_row(whole, change);
+    if (!change.is_dropped && !held_.empty()) follow_held_row(whole, change);
     if (!change.is_dropped && change.awaits_repair && !change.old_key.empty())
       drop(whole, change, {entry_status::pending});
     change.is_dropped |= change.awaits_repair;
@@ -452,8 +464,8 @@ result<std::string> streamer::judge(const extent& sent, const sending::receipt& 
   // Later changes of its rows were judged without knowing this.
   for (auto& later : queue_)
     for (auto& change : later.changes)
-      if (change.is_screened && !change.is_dropped && !later.repair
-          && later.commit.lsn >= whole->commit.lsn && (&later != whole || &change > cause))
+      if (change.is_screened && !change.is_dropped && later.commit.lsn >= whole->commit.lsn
+          && (&later != whole || &change > cause))
         follow_held_row(later, change);
   return std::string();
 }
@@ -465,7 +477,9 @@ void streamer::explain(transaction& whole, logged_change& cause,
   const bool lacks_row = receipt.result == outcome::conflict
                          || receipt.result == outcome::not_found
                          || (receipt.reason == "missing_field" && !cause.old_key.empty());
-  if (whole.repair && needs_order && !cause.is_postponed && postponed_.size() < max_postponed) {
+  // A rekey cannot be postponed, because another row may take its old key.
+  if (whole.repair && needs_order && !cause.is_postponed && cause.old_key.empty()
+      && postponed_.size() < max_postponed) {
     auto again = cause;
     again.is_postponed = cause.is_dropped = true;
     whole.end_lsn == 0 ? postponed_.push_back(std::move(again)) : add(std::move(again));

@@ -438,6 +438,9 @@ capture table_binding::capture() const {
   sync::capture source{table, settings.chain, {}};
   for (const auto* binding : columns())
     source.columns.push_back(binding->column);
+  source.omits_long_values = !rules.is_keyless && !source.key().columns.empty()
+                             && !rules.has_deferred_key
+                             && rules.on_conflict != conflict_rule::local;
   return source;
 }
 
@@ -469,6 +472,30 @@ std::string table_binding::key_condition(const dialect& sql, const value_map& ke
       all += (all.empty() ? "" : " and ") + identifier(binding.column.name) + " "
              + binding.column.equals + " " + sql.parameter(cell_for(binding, key));
   return all.empty() ? "true" : all;
+}
+
+bool table_binding::is_logged(const row_key& key) const {
+  if (!sends_by_log || !receives) return sends_by_log;
+  const auto values = key_values(*declared, key);
+  return !values || may_store(*declared, account.actor(), *values);
+}
+
+std::string table_binding::logged_condition(const dialect& sql) const {
+  const auto* owner = receives ? column_of(rules.key.front()) : nullptr;
+  if (owner == nullptr) return "true";
+  const auto has_value = [&](const std::string& text) {
+    const auto typed = typed_value(*owner->field, text);
+    const value_map row{{owner->field->name, typed ? *typed : value()}};
+    return identifier(owner->column.name) + " " + owner->column.equals + " "
+           + sql.parameter(cell_for(*owner, row));
+  };
+  return sql.with_literals(join(own_values, has_value, " or "));
+}
+
+const field_binding* table_binding::constant_owner() const {
+  if (own_values.size() != 1 || !settings.map.empty()) return nullptr;
+  const auto* owner = column_of(declared->fields[declared->key.front()].name);
+  return owner != nullptr && owner->field->kind != field_kind::boolean ? owner : nullptr;
 }
 
 result<value> typed_value(const contracts::field& field, std::string_view text) {

@@ -45,6 +45,16 @@ struct table_binding {
   std::optional<serial_range> range{}; ///< none: we may not move its sequences
   std::string instance{};              ///< of this database
   std::string load_version{};          ///< changes whenever the table must be loaded again
+  bool sends_by_log = false;
+  std::vector<std::string> own_values{}; ///< with the log, see owned_values
+
+  /// L9: whether the row is sent from the log, and so is never written by the applier.
+  bool is_logged(const row_key& key) const;
+  /// L9: a condition that selects the rows that are sent.
+  std::string logged_condition(const dialect& sql) const;
+  /// The column that may be missing in the replica identity, because all rows that are sent
+  /// have one value there. Null if there is none.
+  const field_binding* constant_owner() const;
 
   /// Derives all else of a captured change from its number, its time and its images.
   void complete(entry& change) const;

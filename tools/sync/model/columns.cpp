@@ -65,6 +65,20 @@ bool has_other_writers(const contracts::table& declared, const std::string& node
   });
 }
 
+std::vector<std::string> owned_values(const contracts::table& declared,
+                                      const std::string& node) {
+  if (declared.storers.size() != 1) return {};
+  const auto& writer = declared.storers.front();
+  if (writer.type != contracts::grantee::kind::node_in
+      || writer.name != declared.fields[declared.key.front()].name)
+    return {};
+  if (!writer.nodes) return {node};
+  std::vector<std::string> values;
+  for (const auto& [content, owner] : *writer.nodes)
+    if (owner == node) values.push_back(content);
+  return values;
+}
+
 std::vector<const contracts::field*> receivable_fields(const contracts::table& declared,
                                                        const contracts::principal& account) {
   auto fields = in_declared_order(declared.fields);

@@ -29,6 +29,10 @@ bool is_never_decrypted(const contracts::table& declared, const contracts::field
                         const contracts::principal& account);
 /// Whether accounts of another node may store in it.
 bool has_other_writers(const contracts::table& declared, const std::string& node);
+/// If the first field of the key gives each row one writer: its values that stand for this
+/// node. Otherwise none.
+std::vector<std::string> owned_values(const contracts::table& declared,
+                                      const std::string& node);
 
 /// The fields that a table of this account can have as columns, in declared order.
 std::vector<const contracts::field*> receivable_fields(const contracts::table& declared,

@@ -38,8 +38,7 @@ void read_mesh(section entries, settings& out) {
   out.mesh.consistency = "bounded";
 }
 
-table_settings read_table(section& entries, const std::vector<table_settings>& earlier,
-                          bool reads_log) {
+table_settings read_table(section& entries, const settings& file) {
   table_settings out;
   entries.text("chain", out.chain, presence::required);
   entries.text("local", out.local, presence::required, 128);
@@ -71,14 +70,14 @@ table_settings read_table(section& entries, const std::vector<table_settings>& e
     entries.fail("on_conflict", "the chain can win only with direction = \"both\"");
   if (out.keeps_history && !out.receives())
     entries.fail("history", "needs the direction \"mirror\", \"receive\" or \"both\"");
-  if (reads_log && out.way != direction::capture)
-    entries.fail("direction", "with capture = \"log\", tables only send; give those that "
-                              "receive a file of their own");
-  for (const auto& other : earlier) {
+  if (file.has_state_file() && out.receives())
+    entries.fail("direction", "with capture = \"log\", a table can receive only if [database] "
+                              "has state_in_database = true; or give it a file of its own");
+  for (const auto& other : file.tables) {
     if (other.local == out.local) entries.fail("local", out.local + " is named twice");
     if (other.chain == out.chain
         && ((other.receives() && out.receives()) || other.way == direction::both
-            || out.way == direction::both || reads_log))
+            || out.way == direction::both || file.reads_log()))
       entries.fail("chain", out.chain + " already goes into a table, or both ways");
   }
   return out;
@@ -163,14 +162,15 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
     if (state.failure) return *state.failure;
     return out;
   }
-  auto database =
-      root.table("database", {"connection", "password_file", "capture", "state_file",
-                              "unlimited_log", "atomic", "max_deletes", "keep_days",
-                              "verify_hours", "serial_step", "serial_offset", "local_tables"});
+  auto database = root.table("database", {"connection", "password_file", "capture",
+                                          "state_file", "state_in_database", "unlimited_log",
+                                          "atomic", "max_deletes", "keep_days", "verify_hours",
+                                          "serial_step", "serial_offset", "local_tables"});
   database.text("connection", out.connection, presence::required, 4096);
   database.path("password_file", out.password_file, presence::optional);
   database.choice("capture", out.capture, presence::optional, choices<capture_method>());
   database.path("state_file", out.state_file, presence::optional);
+  database.flag("state_in_database", out.has_state_in_database);
   database.flag("unlimited_log", out.allows_unlimited_log);
   database.flag("atomic", out.is_atomic);
   database.number("max_deletes", out.max_deletes, 0, 1'000'000'000);
@@ -183,7 +183,7 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
        root.tables("table", max_synced_tables,
                    {"chain", "local", "direction", "on_conflict", "history", "map", "zone",
                     "columns", "local_columns", "triggers", "functions"}))
-    out.tables.push_back(read_table(table, out.tables, out.reads_log()));
+    out.tables.push_back(read_table(table, out));
   if (state.failure) return *state.failure;
   if (out.connection.starts_with("sqlite")) { // like other paths, from the folder of the file
     const auto start = std::min(out.connection.find("://"), out.connection.size() - 3) + 3;
@@ -230,6 +230,8 @@ std::string to_toml(const settings& file) {
           + toml_line("password_file", file.password_file.string())
           + toml_line("capture", file.reads_log() ? name_of(file.capture) : "", "or triggers")
           + toml_line("state_file", file.state_file.string())
+          + (file.has_state_in_database ? "state_in_database = true # since it also receives\n"
+                                        : "")
           + (file.allows_unlimited_log ? "unlimited_log = true\n" : "")
           + "max_deletes = " + std::to_string(file.max_deletes)
           + " # more within ten minutes wait for a person\nkeep_days = "

@@ -54,6 +54,7 @@ struct settings {
   std::string connection;
   capture_method capture = capture_method::triggers;
   std::filesystem::path state_file{}; ///< with the log; empty for the default
+  bool has_state_in_database = false; ///< with the log; tables that receive need it (E4)
   bool allows_unlimited_log = false;
   bool is_atomic = true;           ///< false: each change of a row is an operation of its own
   std::uint64_t max_deletes = 500; ///< see delete_meter
@@ -68,6 +69,7 @@ struct settings {
   std::string text;                    ///< as it was read
 
   bool reads_log() const { return capture == capture_method::log; }
+  bool has_state_file() const { return reads_log() && !has_state_in_database; }
   /// Beside the file. The service of the Debian package cannot write there.
   std::filesystem::path state_path() const;
 };

@@ -22,9 +22,6 @@ void each_table_member(auto& state, const auto& visit) {
   visit("sql_name", state.sql_name);
   visit("is_created", state.is_created);
   visit("sending", state.sending);
-  visit("reserved_rows", state.reserved.rows);
-  visit("first_reserved", state.reserved.first);
-  visit("last_reserved", state.reserved.last);
   visit("receiving", state.receiving);
   visit("load_version", state.load_version);
   visit("receives_from", state.receives_from);
@@ -127,13 +124,6 @@ std::vector<std::string> sync_state::tables_with(table_role role) const {
   return names;
 }
 
-std::optional<std::uint64_t> sync_state::unread_rows() const {
-  std::optional<std::uint64_t> rows;
-  for (const auto& [name, state] : tables)
-    if (state.sending == sending_phase::snapshot) rows = rows.value_or(0) + state.reserved.rows;
-  return rows;
-}
-
 std::string meter_text(const delete_meter& deletes) {
   return std::to_string(deletes.interval) + " " + std::to_string(deletes.current) + " "
          + std::to_string(deletes.previous);
@@ -149,6 +139,7 @@ sync_state state_in(const std::vector<text_row>& rows) {
                    .format = number_in(values[format]),
                    .is_copy = values.contains(is_copy),
                    .has_read_log = values.contains(has_read_log),
+                   .applier_mark = values[applier_mark],
                    .diverged_at = values[diverged_at],
                    .promoted_at = values[promoted_at],
                    .recoveries = number_in(values[recoveries]),

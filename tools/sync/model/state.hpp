@@ -16,6 +16,7 @@ struct sync_state {
   bool is_copy = false;                        ///< it has been seen beside its original
 
   bool has_read_log = false;
+  std::string applier_mark{}; ///< a secret (L9)
   /// L3: positions on the chain at which the log was found to be another one, and at which a
   /// person has promoted it.
   std::string diverged_at{}, promoted_at{};
@@ -36,9 +37,6 @@ struct sync_state {
   /// The initial state if nothing is known about it.
   const table_state& table(const std::string& name) const;
   std::vector<std::string> tables_with(table_role role) const;
-  /// R7.8: the rows that are neither on the chain nor in the outbox yet; none if no table is in
-  /// that phase.
-  std::optional<std::uint64_t> unread_rows() const;
 };
 
 /// The rows of tally_state, named like the members above.
@@ -51,6 +49,7 @@ enum class state_key {
   identity_location,
   is_copy,
   has_read_log,
+  applier_mark,
   diverged_at,
   promoted_at,
   recoveries,
@@ -66,11 +65,11 @@ enum class state_key {
 constexpr auto names_of(state_key) {
   return std::array{"chain",          "instance",         "format",
                     "identity_name",  "identity_lineage", "identity_location",
-                    "is_copy",        "has_read_log",     "diverged_at",
-                    "promoted_at",    "recoveries",       "erased_through",
-                    "loaded_for",     "history_for",      "position",
-                    "height",         "local_height",     "deletes_sent",
-                    "deletes_applied"};
+                    "is_copy",        "has_read_log",     "applier_mark",
+                    "diverged_at",    "promoted_at",      "recoveries",
+                    "erased_through", "loaded_for",       "history_for",
+                    "position",       "height",           "local_height",
+                    "deletes_sent",   "deletes_applied"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

@@ -58,7 +58,6 @@ void handle(table_state& state, const events::capture_began&) {
 void handle(table_state& state, const events::load_queued& event) {
   state.chain = event.chain;
   state.sending = event.next;
-  state.reserved = {};
 }
 
 void handle(table_state& state, const events::sending_ended&) {
@@ -74,7 +73,6 @@ void handle(table_state& state, const events::load_finished&) {
   if (state.sending == sending_phase::repairing && state.verified.differences > 0)
     state.verified.suspicion = "it was repaired";
   state.sending = sending_phase::live;
-  state.reserved = {};
 }
 
 void handle(table_state& state, const events::receiving_began& event) {

@@ -19,7 +19,7 @@ constexpr auto names_of(table_role) { return std::array{"", "mirror", "applicati
 enum class sending_phase {
   none,
   capturing, ///< it may have triggers, but the initial load has not begun
-  snapshot,  ///< its rows are still to be read from a snapshot (R7.8, L5)
+  snapshot,  ///< its rows are still to be read from a snapshot (L5)
   matching,  ///< the load can have rows that the chain has already (R7.5)
   repairing, ///< the log may lack changes of it (L5)
   live,      ///< each row is on the chain or in the outbox
@@ -57,13 +57,6 @@ struct column_state {
   bool operator==(const column_state&) const = default;
 };
 
-/// Numbers of the outbox, which the database sets. Other entries can be among them.
-struct reserved_entries {
-  std::uint64_t rows = 0, first = 0, last = 0;
-
-  bool operator==(const reserved_entries&) const = default;
-};
-
 /// R8.3: a row that a TRUNCATE would remove.
 struct witness {
   std::string key{};       ///< row_key::hex; empty if the table had no rows
@@ -94,7 +87,6 @@ struct table_state {
   bool is_created = false; ///< by us, for the application
 
   sending_phase sending = sending_phase::none;
-  reserved_entries reserved{};
 
   receiving_phase receiving = receiving_phase::none;
   std::string load_version{};                   ///< see table_binding; empty in the phase none

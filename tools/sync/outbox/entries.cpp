@@ -234,7 +234,7 @@ result<unsent_rows> unsent_among(local_database& local, const plan& planned, std
     std::set<std::string> tables;
     for (const auto& key : part)
       if (const auto* binding = planned.receiver_of(key.table);
-          binding->settings.sends() && !binding->rules.is_keyless)
+          binding->settings.sends() && !binding->sends_by_log && !binding->rules.is_keyless)
         tables.insert(binding->settings.local);
     if (tables.empty()) return {};
     const sql_arguments arguments{{"height", at},

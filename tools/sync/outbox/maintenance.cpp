@@ -119,6 +119,19 @@ result<void> rewind(local_database& local, std::uint64_t height, std::size_t rec
   return local.set_state(values);
 }
 
+constexpr std::size_t rows_at_once = 20'000;
+
+result<void> remove_old(local_database& local, std::uint64_t days, const char* table,
+                        const char* find, const char* remove, sql_arguments arguments) {
+  arguments.insert(arguments.end(), {{"table", local.sql().table(table)},
+                                     {"keep_ms", days * day_ms},
+                                     {"count", rows_at_once}});
+  TALLYMESH_TRY(const bool has_old_rows, local.exists("is_first_row_old", arguments));
+  TALLYMESH_TRY(const auto last, has_old_rows ? local.number(find, arguments) : 0);
+  arguments.emplace_back("last", last);
+  return last == 0 ? result<void>() : local.execute(remove, arguments);
+}
+
 } // namespace
 
 result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned) {
@@ -144,9 +157,10 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
     TALLYMESH_CHECK(read_history(local, chain, planned, order));
   }
   // These get their outcome later, so the erasures must be applied again then.
-  TALLYMESH_TRY(const bool is_incomplete, local.exists("has_open_outcomes"));
+  TALLYMESH_TRY(const bool is_incomplete,
+                planned.reads_log() ? false : local.exists("has_open_outcomes"));
   TALLYMESH_CHECK(local.execute("forget_trigger_values"));
-  const auto purge = [&](const auto& part) -> result<void> {
+  const auto purge_entries = [&](const auto& part) -> result<void> {
     const auto is_entry = [&](const erasure& order) {
       return sql.fill(order.has_other_row ? "is_of_earlier_row" : "is_of_erased_row",
                       {{"key", sql.text(order.key.to_text())},
@@ -157,10 +171,13 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
     std::set<std::string> operations;
     for (const auto& order : part)
       operations.insert(order.operations.begin(), order.operations.end());
-    TALLYMESH_CHECK(in_parts(operations, [&](const auto& ids) {
+    return in_parts(operations, [&](const auto& ids) {
       return give_up_and_purge(local, planned,
                                sql.fill("is_call_among", {{"operations", sql.text_list(ids)}}));
-    }));
+    });
+  };
+  const auto purge = [&](const auto& part) -> result<void> {
+    if (!planned.reads_log()) TALLYMESH_CHECK(purge_entries(part)); // L4: no values
     const auto is_copy = [&](const erasure& order) {
       return sql.fill("is_copy_of_erased_row", {{"key", sql.text(order.key.to_text())},
                                                 {"first", order.first},
@@ -242,17 +259,7 @@ result<void> note_fingerprints(local_database& local, const plan& planned) {
 
 result<void> remove_old_entries(local_database& local, const plan& planned, std::uint64_t days,
                                 std::uint64_t settled_height) {
-  constexpr std::size_t rows_at_once = 20'000;
-  const auto remove_old = [&](const char* table, const char* find, const char* remove,
-                              sql_arguments arguments) -> result<void> {
-    arguments.insert(arguments.end(), {{"table", local.sql().table(table)},
-                                       {"keep_ms", days * day_ms},
-                                       {"count", rows_at_once}});
-    TALLYMESH_TRY(const bool has_old_rows, local.exists("is_first_row_old", arguments));
-    TALLYMESH_TRY(const auto last, has_old_rows ? local.number(find, arguments) : 0);
-    arguments.emplace_back("last", last);
-    return last == 0 ? result<void>() : local.execute(remove, arguments);
-  };
+
   TALLYMESH_TRY(const auto state, local.state());
   const std::uint64_t applied = std::ranges::any_of(planned.tables, &table_binding::receives)
                                     ? state.local_height.value_or(0)
@@ -264,10 +271,15 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
   TALLYMESH_CHECK(
       local.execute("delete_finished_entries", {{"height", last == 0 ? height : last + 1}}));
   for (const auto status : {entry_status::done, entry_status::discarded}) {
-    TALLYMESH_CHECK(remove_old("tally_outbox", "last_old_entry", "delete_old_entries",
+    TALLYMESH_CHECK(remove_old(local, days, "tally_outbox", "last_old_entry",
+                               "delete_old_entries",
                                {{"status", constant(status)}, {"height", applied}}));
   }
-  return remove_old("tally_undo", "last_old_copy", "delete_old_copies", {});
+  return remove_old_copies(local, days);
+}
+
+result<void> remove_old_copies(local_database& local, std::uint64_t days) {
+  return remove_old(local, days, "tally_undo", "last_old_copy", "delete_old_copies", {});
 }
 
 } // namespace tallymesh::tally::sync

@@ -25,5 +25,7 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
                                 std::uint64_t settled_height);
 
 inline const std::string bypass_cause = "its triggers, columns or storage have changed";
+/// Only the copies for undo.
+result<void> remove_old_copies(local_database& local, std::uint64_t days);
 
 } // namespace tallymesh::tally::sync

@@ -2,7 +2,6 @@
 
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/outbox/sender_driver.hpp"
-#include "tools/sync/outbox/snapshot_load.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -11,14 +10,12 @@ namespace {
 class outbox_source final : public source {
 public:
   outbox_source(const settings& file, const plan& planned, local_database& local,
-                chain_view& chain, std::function<result<local_database>()> connect,
-                const sync_state& state, std::uint64_t newest_height)
-      : file_(file), plan_(planned), local_(local), chain_(chain), connect_(std::move(connect)),
+                chain_view& chain, const sync_state& state, std::uint64_t newest_height)
+      : file_(file), plan_(planned), local_(local), chain_(chain),
         sender_(file, planned, local, chain, state), newest_height_(newest_height) {}
 
   result<void> load(const load_progress& progress) override {
     if (!plan_.can_send) return {};
-    TALLYMESH_CHECK(local_.while_idle([&] { return send_snapshots(progress); }));
     TALLYMESH_TRY(const auto total, local_.number("count_loading_entries"));
     for (bool has_more = total > 0; has_more && sender_.machine().is_loading();) {
       TALLYMESH_TRY(const auto round, sender_.round());
@@ -48,32 +45,10 @@ public:
   }
 
 private:
-  /// R7.8
-  result<void> send_snapshots(const load_progress& progress) {
-    TALLYMESH_TRY(const auto state, local_.state());
-    if (!state.unread_rows()) return {};
-    std::vector<const table_binding*> tables;
-    for (const auto& binding : plan_.tables)
-      if (state.table(binding.settings.local).sending == sending_phase::snapshot)
-        tables.push_back(&binding);
-    TALLYMESH_TRY(auto reader, connect_());
-    for (const auto* binding : parents_first(tables)) {
-      const auto& name = binding->settings.local;
-      const auto report = [&](std::uint64_t rows) {
-        return progress.report(name, rows, state.table(name).reserved.rows);
-      };
-      TALLYMESH_TRY(const auto stored,
-                    load_from_snapshot(file_, plan_, *binding, reader, report));
-      progress.on_loaded(name, stored);
-    }
-    return {};
-  }
-
   const settings& file_;
   const plan& plan_;
   local_database& local_;
   chain_view& chain_;
-  const std::function<result<local_database>()> connect_;
   sender_driver sender_;
   std::uint64_t newest_height_, settled_height_ = 0; ///< of the outbox, at the last two looks
   std::chrono::steady_clock::time_point next_settling_;
@@ -82,15 +57,14 @@ private:
 } // namespace
 
 result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& planned,
-                                            local_database& local, chain_view& chain,
-                                            std::function<result<local_database>()> connect) {
+                                            local_database& local, chain_view& chain) {
   TALLYMESH_CHECK(local.run_all(local.sql().record_numbering()));
   TALLYMESH_CHECK(notice_restore(local, chain, planned, file.keep_days));
   TALLYMESH_CHECK(local.execute("release_waiting"));
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto newest_height, local.number("newest_height"));
-  return std::unique_ptr<source>(std::make_unique<outbox_source>(
-      file, planned, local, chain, std::move(connect), state, newest_height));
+  return std::unique_ptr<source>(
+      std::make_unique<outbox_source>(file, planned, local, chain, state, newest_height));
 }
 
 } // namespace tallymesh::tally::sync

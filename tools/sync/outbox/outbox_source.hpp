@@ -8,10 +8,8 @@
 namespace tallymesh::tally::sync {
 
 /// Also finds out whether the database was restored. The references must outlive the source.
-/// `connect` opens another session of the database. Errors: those of the database and the
-/// gateway.
+/// Errors: those of the database and the gateway.
 result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& planned,
-                                            local_database& local, chain_view& chain,
-                                            std::function<result<local_database>()> connect);
+                                            local_database& local, chain_view& chain);
 
 } // namespace tallymesh::tally::sync

@@ -3,6 +3,7 @@
 #include "contracts/builtin/mesh/checkpoints.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
+#include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/outbox/entries.hpp"
 
 #include <algorithm>
@@ -107,11 +108,33 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
     TALLYMESH_CHECK(local_.transaction([&] { return fold(replaced); }));
     return std::nullopt;
   }
+  TALLYMESH_CHECK(complete_overwrites(window));
   TALLYMESH_CHECK(find_blockers(window));
   TALLYMESH_CHECK(look_behind(window, request.status));
   TALLYMESH_CHECK(look_at_deletes(window));
   TALLYMESH_CHECK(find_stuck_links(window));
   return window;
+}
+
+/// R7.8: these send whole rows. What no other entry shows has not changed since.
+result<void> sender_driver::complete_overwrites(sending::window_read& window) {
+  unit entries;
+  for (auto& change : window.entries)
+    entries.push_back(&change);
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    auto& change = *entries[i];
+    if (change.table == nullptr || change.action != entry_action::update || !change.after
+        || !change.overwrites() || !change.operation.empty())
+      continue;
+    const auto& binding = *std::ranges::find(
+        plan_.tables, change.table, [](const table_binding& table) { return &table.rules; });
+    const auto is_whole = [&] { return change.after->values.size() == binding.fields.size(); };
+    if (!is_whole()) add_unchanged(entries, i);
+    if (is_whole() || !change.after->problem.empty()) continue;
+    TALLYMESH_TRY(const auto row, read_local_row(local_, binding, change.key, ""));
+    add_unchanged(change, row.values);
+  }
+  return {};
 }
 
 result<void> sender_driver::look_behind(sending::window_read& window, entry_status status) {

@@ -31,6 +31,7 @@ private:
   answer carry_out(const sending::submit& request);
   answer carry_out(const sending::end_round& end);
 
+  result<void> complete_overwrites(sending::window_read& window);
   result<void> look_behind(sending::window_read& window, entry_status status);
   result<void> look_at_deletes(sending::window_read& window);
   result<void> find_blockers(sending::window_read& window);

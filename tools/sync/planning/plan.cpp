@@ -33,10 +33,11 @@ const table_binding* plan::sender_of(std::string_view chain) const {
 bool plan::is_loaded(const sync_state& state) const {
   const auto is_loading = [](const auto& table) {
     return table.second.receiving == receiving_phase::loading
+           || table.second.sending == sending_phase::snapshot
            || table.second.sending == sending_phase::repairing;
   };
   return set_up.empty() && std::ranges::none_of(state.tables, is_loading)
-         && !state.unread_rows()
+
          && (std::ranges::none_of(tables, &table_binding::receives)
              || state.loaded_for == load_version);
 }
@@ -55,11 +56,6 @@ bool refers_to(const table_binding& child, const table_binding& parent) {
   return std::ranges::any_of(child.parents, [&](const link& reference) {
     return std::ranges::count(parent.identities, reference.target, &link::target) > 0;
   });
-}
-
-bool can_load_from_snapshot(const table_binding& binding) {
-  return !binding.settings.receives() && binding.rules.may_read && !binding.rules.is_keyless
-         && binding.rules.on_conflict != conflict_rule::local && !refers_to(binding, binding);
 }
 
 std::string load_order(const dialect& sql, const table_binding& binding) {
@@ -102,7 +98,7 @@ result<std::string> script_of(const dialect& sql, const plan& planned) {
   auto script = sql.fill("script_start") + "\n";
   const auto add = [&](const set_up_step& step) {
     if (step.action == set_up_step::kind::read_rows
-        || (planned.reads_log() && step.is_for_our_tables()))
+        || (planned.log.has_state_file && step.is_for_our_tables()))
       return;
     if (!step.description.empty()) script += "\n-- " + printable(step.description) + "\n";
     for (const auto* part : {&step.grants, &step.sql})

@@ -63,6 +63,9 @@ struct log_plan {
   std::vector<std::string> publications;
   std::string version;                         ///< changes when one of them is created
   std::map<std::uint32_t, std::string> tables; ///< by oid, the name in the file
+  bool has_state_file = false;
+  std::string applier_mark;  ///< L9; empty with a file of the state
+  bool needs_grants = false; ///< some of `grants` are only for the log
 };
 
 struct plan {
@@ -110,9 +113,6 @@ struct plan {
 };
 
 bool refers_to(const table_binding& child, const table_binding& parent);
-
-/// Whether the rows need no entries once the chain has them, and no order among themselves.
-bool can_load_from_snapshot(const table_binding& binding);
 
 /// The end of a SELECT from tally_row. Nodes store ascending keys faster. A table that refers
 /// to itself keeps its order, in which parents usually come first.

@@ -16,7 +16,7 @@ using step_kind = set_up_step::kind;
 // --- Our own tables
 
 result<void> plan_service_tables(plan_builder& builder) {
-  const auto& [catalog, chain, state, mappings, now_ms] = builder.input;
+  const auto& [catalog, chain, state, mappings, now_ms, new_secret] = builder.input;
   const auto& sql = builder.state_sql;
 
   TALLYMESH_TRY(auto tables, create_service_tables(sql, catalog.own_tables));
@@ -31,8 +31,8 @@ result<void> plan_service_tables(plan_builder& builder) {
   builder.out.set_up.push_back(
       {step_kind::our_tables,
        "create "
-           + (builder.file.reads_log() ? builder.file.state_path().string()
-                                       : joined(service_tables)),
+           + (builder.file.has_state_file() ? builder.file.state_path().string()
+                                            : joined(service_tables)),
        all});
   return {};
 }
@@ -226,11 +226,7 @@ void plan_all_triggers(plan_builder& builder) {
     binding.table.fingerprint += triggers_of_parents[binding.settings.local];
 }
 
-bool reserves_entries(const dialect& sql, const table_binding& binding) {
-  return sql.traits.loads_from_snapshot && can_load_from_snapshot(binding);
-}
-
-/// Each row gets an entry in the outbox, or only reserves one (R7.8).
+/// Each row gets an entry in the outbox.
 statements queue_rows(const dialect& sql, const std::vector<const table_binding*>& tables) {
   if (sql.traits.loads_in_one_statement) {
     const auto rows = [&](const auto* binding) {
@@ -246,8 +242,7 @@ statements queue_rows(const dialect& sql, const std::vector<const table_binding*
   statements all;
   for (const auto* binding : tables) {
     const auto arguments = binding->arguments(sql, {{"order", load_order(sql, *binding)}});
-    all.push_back(reserves_entries(sql, *binding) ? sql.fill("reserve_entries", arguments)
-                                                  : sql.fill("load_into_outbox", arguments));
+    all.push_back(sql.fill("load_into_outbox", arguments));
     all.push_back(sql.fill("drop_loaded_changes", arguments));
   }
   return all;
@@ -262,9 +257,7 @@ void plan_initial_load(plan_builder& builder) {
   if (tables.empty()) return;
   auto all = sql.traits.loads_in_one_statement ? sql.script("begin") : sql.script("begin_load");
   for (const auto* binding : tables) {
-    const auto next = reserves_entries(sql, *binding) ? sending_phase::snapshot
-                      : binding->rules.is_keyless     ? sending_phase::matching
-                                                      : sending_phase::live;
+    const auto next = binding->rules.is_keyless ? sending_phase::matching : sending_phase::live;
     append(all, builder.change_table(binding->settings.local,
                                      table_events::load_queued{binding->settings.chain, next}));
   }
@@ -373,13 +366,14 @@ std::string readable_part(const contracts::table& declared) {
 void set_versions(plan& planned, const std::string& account) {
   auto loaded = account + joined(planned.emptied);
   auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "");
-  all += planned.log.version + join(planned.log.tables, [](const auto& table) {
-           return std::to_string(table.first);
-         });
+  all +=
+      planned.log.version + planned.log.applier_mark
+      + join(planned.log.tables, [](const auto& table) { return std::to_string(table.first); });
   all += join(planned.enabled_triggers, &application_trigger::definition);
   for (auto& binding : planned.tables) {
     auto described = account + readable_part(*binding.declared) + binding.settings.chain
-                     + binding.settings.local + (binding.settings.keeps_history ? "+" : "");
+                     + binding.settings.local + (binding.settings.keeps_history ? "+" : "")
+                     + joined(binding.own_values);
     for (const auto& [field, rule, column, former] : binding.fields)
       described += joined({field->name, column.name, column.type, rule.constant, rule.zone});
     binding.load_version = derived_name(described);
@@ -425,10 +419,11 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
                           + file.path + ", or start again with `tally sync remove " + file.path
                           + " --mirrors`");
   static const auto file_sql = sqlite_dialect();
-  plan_builder builder{file, sql, file.reads_log() ? *file_sql : sql, input,
+  plan_builder builder{file, sql, file.has_state_file() ? *file_sql : sql, input,
                        client::principal_of(input.chain.self)};
   auto& planned = builder.out;
   planned.height = input.chain.height;
+  planned.log.has_state_file = file.has_state_file();
   planned.foreign_keys = input.catalog.foreign_keys;
   planned.acts_as_replica = input.catalog.rights.may_act_as_replica;
   if (!state.is_set_up()) {
@@ -469,7 +464,7 @@ std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,
                      sql.script("drop_table", {{"table", sql_name}})});
   };
   for (const auto& name : state.tables_with(table_role::application))
-    if (state.table(name).sending != sending_phase::none)
+    if (state.table(name).sending != sending_phase::none && !file.reads_log())
       steps.push_back(remove_triggers(file, sql, catalog, name));
   for (const auto& [name, table] : state.tables)
     if (table.is_created)

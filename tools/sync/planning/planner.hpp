@@ -34,6 +34,7 @@ struct plan_input {
   /// By local table, the rules of its `map`, or why that cannot be read.
   std::map<std::string, result<std::vector<configs::field_rule>>> mappings{};
   std::uint64_t now_ms = 0;
+  std::string new_secret{};
 };
 
 /// Errors: bad_config, if the database belongs to another mesh, or a name of ours is taken.

@@ -13,6 +13,48 @@ void publish(plan_builder& builder, bool is_allowed, std::string description, st
         {set_up_step::kind::publish, std::move(description), std::move(all)});
   else
     builder.out.grants.insert(join(all, std::identity(), "; "));
+  builder.out.log.needs_grants |= !is_allowed;
+}
+
+/// A table that `run` creates is published by the next plan.
+bool is_publishable(const plan_builder& builder, const table_binding& binding) {
+  return binding.sends_by_log
+         && builder.input.catalog.log.tables.contains(binding.table.sql_name);
+}
+
+/// L9
+first_problem check_writers(const table_binding& binding) {
+  using enum problem::kind;
+  if (!binding.own_values.empty()) {
+    if (binding.settings.on_conflict == conflict_rule::wait) return {};
+    return problem{log_unusable,
+                   "each row has one writer, so there are no conflicts; remove on_conflict"};
+  }
+  if (binding.receives)
+    return problem{log_unusable,
+                   "it sends and receives, so the contract must give each row one writer, as "
+                   "`adopt --owner` does if every writer has a value"};
+  if (has_other_writers(*binding.declared, binding.account.node)
+      && binding.settings.on_conflict != conflict_rule::local)
+    return problem{log_unusable,
+                   "other nodes may write its rows, and the log has no old values to find "
+                   "conflicts with. To overwrite their changes, ",
+                   "on_conflict = \"local\""};
+  return {};
+}
+
+/// L9
+void plan_applier_mark(plan_builder& builder) {
+  auto& planned = builder.out;
+  if (!builder.input.catalog.log.has_messages)
+    planned.problems.push_back(
+        {problem::kind::log_unusable, "a database that also receives needs PostgreSQL 14"});
+  planned.log.applier_mark = builder.state.applier_mark;
+  if (planned.log.applier_mark.empty())
+    planned.set_up.push_back(
+        {set_up_step::kind::record,
+         {},
+         store_state(builder.sql, {{state_key::applier_mark, builder.input.new_secret}})});
 }
 
 /// `is_for_inserts`: PostgreSQL would refuse the updates of a published table without a replica
@@ -26,7 +68,8 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
   auto dropped = is_usable ? present->tables : decltype(present->tables)();
   bool is_allowed = (present == nullptr || present->may_alter) && (is_usable || log.may_create);
   for (auto& binding : builder.out.tables) {
-    if (binding.rules.is_keyless != is_for_inserts) continue;
+    if (!is_publishable(builder, binding) || binding.rules.is_keyless != is_for_inserts)
+      continue;
     const auto& table = binding.table.sql_name;
     if (const auto member = dropped.extract(table)) {
       binding.table.fingerprint += " published " + member.mapped(); // R6.1
@@ -80,7 +123,8 @@ std::string why_log_is_unusable(const log_catalog& log, bool is_set_up) {
 first_problem check_for_log(plan_builder& builder, const table_binding& binding) {
   using enum problem::kind;
   const auto& log = builder.input.catalog.log;
-  if (!log.tables.contains(binding.table.sql_name)) return {}; // plan_log names the cause
+  if (auto found = check_writers(binding)) return found;
+  if (!log.tables.contains(binding.table.sql_name)) return {}; // it is still to be created
   const auto& table = log.tables.at(binding.table.sql_name);
   if (!binding.table.all_triggers.empty())
     return problem{log_unusable, "it still has triggers of `tally sync`; run `tally sync "
@@ -92,12 +136,6 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
     return problem{missing_right, builder.input.chain.self.account + " may not read "
                                       + binding.settings.chain
                                       + ", so no gap in the log could be repaired"};
-  if (has_other_writers(*binding.declared, builder.account.node)
-      && binding.settings.on_conflict != conflict_rule::local)
-    return problem{log_unusable,
-                   "other nodes may write its rows, and the log has no old values to find "
-                   "conflicts with. To overwrite their changes, ",
-                   "on_conflict = \"local\""};
   for (const auto* shared : binding.columns())
     if (shared->column.is_generated)
       return problem{log_unusable, "the log lacks its generated column " + shared->column.name
@@ -106,7 +144,9 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
   if (binding.table.is_partitioned && binding.table.key.empty())
     return problem{log_unusable, "it has no primary key, so a new partition would have no "
                                  "replica identity, and refuse updates"};
-  const auto columns = key_columns(binding);
+  auto columns = key_columns(binding);
+  if (const auto* owner = binding.constant_owner(); owner != nullptr && columns.size() > 1)
+    std::erase(columns, owner->column.name);
   const auto has_key = [&](const auto& identity) {
     return std::ranges::all_of(columns, std::bind_front(is_listed, identity));
   };
@@ -131,8 +171,12 @@ void plan_log(plan_builder& builder) {
          "that, such as with: alter system set max_slot_wal_keep_size = '20GB'; select "
          "pg_reload_conf(). Or accept it: unlimited_log = true in [database]"});
   if (!log.may_replicate) planned.grants.insert(builder.sql.fill("grant_replication"));
+  planned.log.needs_grants =
+      !log.may_replicate || (!log.may_create && log.publications.empty());
+  if (builder.file.has_state_in_database) plan_applier_mark(builder);
   planned.log.slot = slot_name(builder.state.instance);
   for (const auto& binding : planned.tables) {
+    if (!is_publishable(builder, binding)) continue;
     const auto& name = binding.settings.local;
     planned.log.tables[log.tables.at(binding.table.sql_name).oid] = name;
     if (!builder.is_loaded(binding))

@@ -19,6 +19,9 @@ public:
         (table.is_mirror() ? catalog_.own_tables : catalog_.application_tables).at(name_);
     binding_.receives = table.receives() && binding_.declared != nullptr
                         && may_see_some(binding_.declared->readers, builder.account);
+    binding_.sends_by_log = table.sends() && builder.file.reads_log();
+    if (binding_.sends_by_log && binding_.declared != nullptr)
+      binding_.own_values = owned_values(*binding_.declared, builder.account.node);
   }
 
   void run() {
@@ -150,6 +153,10 @@ private:
     binding_.fires_triggers = !firing.empty();
     if (!silent.empty())
       note("these triggers do not fire for changes of the chain: " + names(silent));
+    if (builder_.file.reads_log() && !firing.empty() && (unlisted.empty() || !can_be_silenced))
+      return problem{log_unusable, "these triggers would fire for changes of the chain, and "
+                                   "the log cannot take back what they do to shared rows: "
+                                       + names(firing)};
     if (unlisted.empty()) {
       if (!firing.empty())
         note("these triggers fire for changes of the chain: " + names(firing));
@@ -263,8 +270,9 @@ private:
       return found;
     if (auto found = bind_columns(builder_, binding_, exists)) return found;
     if (auto found = binding_.receives ? check_triggers() : std::nullopt) return found;
-    if (auto found =
-            builder_.file.reads_log() ? check_for_log(builder_, binding_) : plan_serials())
+    if (auto found = binding_.sends_by_log ? check_for_log(builder_, binding_) : std::nullopt)
+      return found;
+    if (auto found = builder_.file.has_state_file() ? std::nullopt : plan_serials())
       return found;
     if (state().is_created) plan_indexes(sql_, binding_, out_);
     const bool was_loaded_before = was_loaded();
@@ -426,7 +434,7 @@ private:
     builder_.require_load();
     builder_.record(name_, table_events::receiving_began{out_.height, is_loaded});
     // Without an initial load, only a comparison finds the rows that the chain lacks.
-    if (!binding_.settings.sends())
+    if (!binding_.settings.sends() || binding_.sends_by_log)
       builder_.record(name_,
                       table_events::suspected{"it may have had rows before it was shared"});
   }

@@ -328,4 +328,9 @@ delete from {tally_outbox} where row_key in {keys}
 
 -- name: keep_discarded_rows
 -- A row that has left the key of an erased one stays held.
-update {tally_outbox} set status = 'discarded', decision = null, action = 'update', is_in_doubt = old_key is not null where number in {numbers}
+update {tally_outbox} set status = 'discarded', decision = null, action = 'update', is_in_doubt = case when old_key is null then 0 else 1 end
+where number in {numbers}
+
+-- name: long_value_bytes
+-- R7.8: an update leaves out longer values, unless it changes them.
+256

@@ -9,8 +9,7 @@
 {create_service_table} {tally_tables} (
   local_table {name_text} primary key, role varchar(16), chain_table varchar(200), sql_name {long_text},
   is_created smallint,
-  sending varchar(16), reserved_rows bigint, first_reserved bigint, last_reserved bigint,
-  receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
+  sending varchar(16), receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
   suspicion {long_text}, comparing {long_text}, skipped {long_text}, differences bigint, accepted {long_text},
   compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32), witness {long_text}, witness_entry bigint){table_options};
 

@@ -44,12 +44,19 @@ capture: begin
   set old_row = {old_json};
   if not (new_row <=> old_row) then
     {check_ignored_update}
+    {omit_long_values}
     {set_transaction}
     insert into tally_outbox ({captured_columns})
     values ({table_name}, {target}, {action}, new_row, old_row, {transaction_id}, @tally_split);
   end if;
   {release_staged}
 end
+
+-- name: omit_long_value
+-- R7.8
+if length(new.{column}) > {long_value_bytes} and binary new.{column} = binary old.{column} and binary {new_key} = binary {old_key} then
+      set new_row = coalesce(json_remove(new_row, {path}), new_row), old_row = coalesce(json_remove(old_row, {path}), old_row);
+    end if;
 
 -- name: is_too_long
 -- No operation can hold it, and its JSON could be longer than max_allowed_packet.

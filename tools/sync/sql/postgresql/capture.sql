@@ -86,11 +86,22 @@ begin
   end;
   {pair_moves}
   if new_row is distinct from old_row then
+    {omit_long_values}
     insert into {tally_outbox} ({captured_columns})
     select {table_name}, {target}, lower(tg_op), new_row, old_row, txid_current(), 0{note_move};
   end if;
   return null;
 end
+
+-- name: omit_long_values
+-- R7.8. Short rows are not worth the query.
+if tg_op = 'UPDATE' and octet_length(new_row) > 1024 then
+      select coalesce(min(now_json), new_row), coalesce(min(was_json), old_row) into new_row, old_row from (
+        select json_object(array_agg(label), array_agg(now))::text as now_json, json_object(array_agg(label), array_agg(was))::text as was_json
+        from rows from (json_each_text(new_row::json), json_each_text(old_row::json)) pair (label, now, same_label, was)
+        where (label <> all({key_names}) and now = was and octet_length(now) > {long_value_bytes}) is not true
+        having bool_and(label <> all({key_names}) or now = was)) short;
+    end if;
 
 -- name: capture_truncated
 -- The function appends the table or the partition.

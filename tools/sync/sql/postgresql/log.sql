@@ -8,6 +8,7 @@ select current_setting('wal_level') as wal_level, current_setting('server_encodi
   current_setting('synchronous_standby_names') ~* {matches_us} as would_be_synchronous,
   least(current_setting('max_wal_senders')::int, current_setting('max_replication_slots')::int
     - (select count(*) from pg_replication_slots where not starts_with(slot_name, {slot}))) >= 2 as has_room,
+  current_setting('server_version_num')::int >= 140000 as has_messages,
   exists (select from pg_roles where rolname = current_user and (rolsuper or rolreplication)
     or rolname = 'rds_replication' and pg_has_role(oid, 'usage')) as may_replicate,
   has_database_privilege(current_database(), 'create') as may_create
@@ -80,7 +81,12 @@ select pg_current_snapshot()::text as snapshot
 select slot_name from pg_copy_logical_replication_slot({slot}, {slot} || '_' || pg_backend_pid(), true)
 -- name: peek_at_slot
 select encode(data, 'hex') as message from pg_logical_slot_peek_binary_changes({copy}, null, {count},
-  'proto_version', '1', 'publication_names', {publications})
+  'proto_version', '1', 'publication_names', {publications}{options})
+-- name: peek_at_messages
+, 'messages', 'true'
+
+-- name: mark_as_applied
+select pg_logical_emit_message(true, 'tally', {mark}::text)
 
 -- On a replication connection
 
@@ -91,7 +97,9 @@ TIMELINE_HISTORY {timeline}
 -- name: create_slot
 CREATE_REPLICATION_SLOT {name} {lifetime} LOGICAL pgoutput EXPORT_SNAPSHOT
 -- name: start_stream
-START_REPLICATION SLOT {name} LOGICAL 0/0 (proto_version '1', publication_names {publications})
+START_REPLICATION SLOT {name} LOGICAL 0/0 (proto_version '1', publication_names {publications}{options})
+-- name: stream_messages
+, messages 'true'
 
 -- A repair
 
@@ -105,5 +113,3 @@ select 1 from pg_class where oid in {parts} and relkind = 'r' and relfilenode is
 
 -- name: read_columns
 select {columns} from {table} tally_row where {condition} {order}
--- name: fetch_many_from_cursor
-fetch 4000 from tally_rows

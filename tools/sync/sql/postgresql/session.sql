@@ -151,37 +151,16 @@ from (
   where seqrelid = {sequence_literal}::regclass and seqincrement > 0 and {key} >= last_value and {key} <= seqmax - seqmax / 16
 ) gap where steps > 0
 
--- The initial load from a snapshot (R7.8)
-
--- name: reserve_entries
-update {tally_tables} set (reserved_rows, first_reserved, last_reserved) = (
-  select count(*), min(number), max(number) from (
-    select {next_entry_number} as number from {table}) reserved)
-where local_table = {table_name}
+-- Reading a snapshot
 
 -- name: lock_for_load
 -- Before the snapshot, which would see no rows after a TRUNCATE or a rewrite of the table.
 lock table {table} in access share mode
 
--- name: entries_between
-select number from {tally_outbox} where number between {first} and {last}
-
--- name: has_waiting_parents
-select 1 from {tally_outbox} where status in ('loading', 'waiting', 'refused', 'conflict') and local_table = {table_name} limit 1
-
--- name: changes_since_reservation
-select {readable}(expect) as expect, {readable}(arguments) as arguments from {tally_outbox}
-where status = 'pending' and operation_id is null and decision is null and action not in ('load', 'backfill')
-  and local_table = {table_name} and target = {target}
-order by number
-
--- name: read_rows_in_order
-{read_rows} {order}
-
 -- name: open_cursor
 declare tally_rows no scroll cursor for {query}
 -- name: fetch_from_cursor
-fetch 250 from tally_rows
+fetch 4000 from tally_rows
 -- name: close_cursor
 close tally_rows
 

@@ -13,6 +13,13 @@ drop trigger {trigger}
 {label} || case typeof({value}) when 'text' then {text} when 'integer' then {value}
     when 'real' then '{"float":"' || quote({value}) || '"}' when 'blob' then '{"hex":"' || hex({value}) || '"}' else 'null' end
 
+-- name: unless_long_and_unchanged
+-- R7.8
+case when length(cast(new.{column} as blob)) > {long_value_bytes} and {is_same_value} and {has_same_key} then '' else {member} end
+
+-- name: is_same_value
+typeof(new.{column}) = typeof(old.{column}) and new.{column} is old.{column} collate binary
+
 -- name: json_text
 json_quote({value} || '')
 
