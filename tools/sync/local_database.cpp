@@ -73,7 +73,7 @@ result<void> local_database::execute(std::string_view section, const sql_argumen
 
 result<void> local_database::write_rows(std::string_view section,
                                         const sql_arguments& arguments) {
-  return session_->execute_all(sql().for_application(sql().fill(section, arguments)));
+  return session_->execute_all(sql().for_application({sql().fill(section, arguments)}));
 }
 
 result<std::vector<text_row>> local_database::select(std::string_view section,

@@ -142,12 +142,15 @@ a_waiting_update_lacks_long_values_that_it_does_not_change() {
   db 'update pages set views = 1'
   db_gives "select count(*) from tally_outbox where status = 'pending' and length(arguments) + length(expect) < 100" 3
   db "begin; update pages set views = 2 where id = 1; update pages set id = 11 where id = 1; update pages set views = 3 where id = 11; commit"
-  expect 0 "$tally" delete app.pages 2
   db "update pages set body = 'short' where id = 3"
+  once
+  expect 0 "$tally" delete app.pages 2
+  db 'update pages set views = 4 where id = 2'
   once 1
+  once 1 # it removes finished entries, which must not look like a restore
   on 0 retry --all --overwrite
   once
-  chain_gives 'select id, views, length(body) from app.pages' '2|1|1600' '3|1|5' '11|3|1600'
+  chain_gives 'select id, views, length(body) from app.pages' '2|4|1600' '3|1|5' '11|3|1600'
 }
 
 scenario new_rows_replace_stray_rows_of_a_mirror

@@ -126,7 +126,7 @@ result<void> organisation::start() {
   }
   BOOST_TEST_REQUIRE(planned.why_incomplete("") == "");
   TALLYMESH_CHECK(note_fingerprints(local, planned));
-  TALLYMESH_TRY(process_->outbox, open_outbox(file_, planned, local, process_->chain, {}));
+  TALLYMESH_TRY(process_->outbox, open_outbox(file_, planned, local, process_->chain));
   TALLYMESH_CHECK(process_->outbox->load({[](auto&&...) { return true; }, {}}));
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(auto second, open_session(true));

@@ -19,7 +19,8 @@ namespace {
 struct options : settings {
   std::vector<std::string> workloads;
   std::string against, rates = "max", svg, cases;
-  bool skips_pgbench = false, uses_triggers = false, skips_history = false;
+  sync_options sync;
+  bool skips_history = false;
   std::string tasks = all_large_tasks, indexed_field = "province";
   std::uint64_t runs = 1, years = 10;
 };
@@ -81,8 +82,7 @@ comparison compare(const options& parameters, const workload& workload, const st
 comparison compare_sync(const options& parameters) {
   comparison out{"sync", "", {{"tallymesh"}, {"postgres"}}};
   for (std::uint64_t run = 0; run < parameters.runs; ++run) {
-    auto [own, theirs] =
-        measure_sync(parameters, !parameters.skips_pgbench, parameters.uses_triggers);
+    auto [own, theirs] = measure_sync(parameters, parameters.sync);
     out.systems[0].runs.push_back(std::move(own));
     out.systems[1].runs.push_back(std::move(theirs));
   }
@@ -490,9 +490,11 @@ void tallymesh::tally::add_bench(command& program) {
                "Rows in a bulk request; 0: by system", 0, 10'000);
   added.option("--delay-ms", parameters->delay_ms,
                "One-way delay between nodes; 0: 20 with network, otherwise none", 0, 300);
-  added.flag("--triggers", parameters->uses_triggers,
+  added.flag("--own-table", parameters->sync.has_own_table,
+             "sync: into a table of the application, as after `join`, instead of a mirror");
+  added.flag("--triggers", parameters->sync.uses_triggers,
              "For sync: capture with triggers, instead of reading the log");
-  added.flag("--no-pgbench", parameters->skips_pgbench,
+  added.flag("--no-pgbench", parameters->sync.skips_pgbench,
              "With sync: leave out its longest part");
   added.flag("--no-history", parameters->skips_history,
              "With join: do not wait for the history");

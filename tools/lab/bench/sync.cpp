@@ -279,8 +279,8 @@ std::vector<pid_t> share_bank(workspace& space, const bank& sides, const std::st
 
 } // namespace
 
-std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_pgbench,
-                                         bool uses_triggers) {
+std::pair<figures, figures> measure_sync(const settings& parameters,
+                                         const sync_options& options) {
   const auto rows = parameters.table_rows > 0 ? parameters.table_rows : 1'000'000;
   const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
   workspace servers(SIGQUIT, true), capturing, mirroring;
@@ -306,7 +306,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   synced.insert(rows);
   auto start = now_s();
   std::vector<std::string> capture{"--capture", "through_mesh=bench.calls"};
-  if (!uses_triggers) capture.insert(capture.end(), {"--log", "--on-conflict", "local"});
+  if (!options.uses_triggers)
+    capture.insert(capture.end(), {"--log", "--on-conflict", "local"});
   const auto sender = start_sync(capturing, from, 0, capture);
   wait_until(
       "the first load",
@@ -319,13 +320,17 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   first_value(source.get(), "vacuum analyze"); // not during the next measurements
   first_value(source.get(), "checkpoint");
   theirs["load_s"] = seconds_of_copy(source.get(), target.get());
+  if (options.has_own_table) create_calls(target.get(), "through_mesh");
   start = now_s();
-  const auto mirror =
-      start_sync(mirroring, to, parameters.nodes - 1, {"--mirror", "bench.calls=through_mesh"});
+  const auto mirror = start_sync(
+      mirroring, to, parameters.nodes - 1,
+      options.has_own_table ? std::vector<std::string>{"--receive", "through_mesh=bench.calls"}
+                            : std::vector<std::string>{"--mirror", "bench.calls=through_mesh"});
   wait_until(
       "the mirror",
       [&] {
         std::this_thread::sleep_for(std::chrono::milliseconds(10)); // polling interval
+        if (options.has_own_table) return synced.arrived() == rows;
         return first_value(
                    target.get(),
                    "select count(*) from pg_index where indrelid = to_regclass('through_mesh')")
@@ -363,7 +368,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   replicated.measure(parameters, theirs);
   first_value(target.get(), "drop subscription calls");
   replicated.measure_insert(theirs);
-  if (!runs_pgbench) return {ours, theirs};
+  if (options.skips_pgbench) return {ours, theirs};
 
   std::cerr << "measuring pgbench\n";
   mirroring.stop(mirror);
@@ -377,7 +382,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_p
   bank single(servers, {from, to}, "single", rows);
   const auto running =
       share_bank(capturing, single, "single", tally, mesh->directory(), parameters.nodes,
-                 {"--capture", uses_triggers ? "triggers" : "log"});
+                 {"--capture", options.uses_triggers ? "triggers" : "log"});
   ours["pgbench_per_s"] = single.transactions_per_s(parameters.seconds, 1);
   ours["pgbench_server_us"] = single.server_us_per_transaction();
   if (parameters.nodes == 1) return {ours, theirs};

@@ -41,9 +41,13 @@ figures measure(const std::string& system, const workload& workload, const setti
 figures measure_network(const std::string& system, const network_case& tested,
                         const settings& parameters);
 
+struct sync_options {
+  bool skips_pgbench = false, uses_triggers = false, has_own_table = false;
+};
+
 /// `tally sync` between two PostgreSQL servers. Returns its figures, and those of PostgreSQL's
 /// own means: logical replication, COPY, and a table without triggers.
-std::pair<figures, figures> measure_sync(const settings& parameters, bool runs_pgbench,
-                                         bool uses_triggers);
+std::pair<figures, figures> measure_sync(const settings& parameters,
+                                         const sync_options& options);
 
 } // namespace tallymesh::tally::bench

@@ -206,11 +206,15 @@ draft_changes(const settings& file, const contracts::contract& contract,
   const version_drafter drafter{
       account, choices, std::move(state), {local.session().kind(), std::move(keys)}};
   std::vector<table_draft> tables;
-  name_list taken;
+  name_list taken, owners; // the columns that say who writes a row
+  if (!choices.owner.empty()) owners.push_back(choices.owner);
   TALLYMESH_TRY(auto new_tables, unlisted_tables(file, local));
   for (const auto& declared : contract.tables) {
     taken.push_back(declared.name);
     if (declared.is_dropped) continue;
+    for (const auto& writer : declared.storers)
+      if (writer.type == contracts::grantee::kind::node_in)
+        owners.push_back(column_name_of(declared, *declared.find_field(writer.name)));
     const auto listed =
         std::ranges::find(file.tables, declared.full_name, &table_settings::chain);
     const bool is_listed = listed != file.tables.end();
@@ -228,7 +232,15 @@ draft_changes(const settings& file, const contracts::contract& contract,
   for (const auto& name : new_tables) {
     if (choices.except.has(name) || !takes_new_tables) continue;
     TALLYMESH_TRY(const auto present, local.describe(name));
-    auto table = draft_table(present, taken, drafter.catalog, choices);
+    const auto owner = std::ranges::find_if(
+        owners, [&](const auto& column) { return present.find(column) != nullptr; });
+    auto table = draft_table(present, taken, drafter.catalog, choices,
+                             owner == owners.end() ? "" : *owner);
+    if (table && !table->has_owner && !owners.empty() && file.reads_log())
+      table = make_error(
+          errc::bad_config,
+          "with the log, each row needs one writer, so it needs a key and the column "
+              + owners.back() + ", or another one with --owner");
     if (!table)
       return make_error(errc::bad_config, name + " cannot be shared: " + table.error().context
                                               + ". To keep it local, add --except " + name);

@@ -106,7 +106,7 @@ public:
                 const column_choices& choices)
       : present_(present), catalog_(catalog), choices_(choices) {}
 
-  result<table_draft> run(const name_list& taken) {
+  result<table_draft> run(const name_list& taken, const std::string& owner) {
     if (!present_.failed_precondition.empty()) return unsupported(present_.failed_precondition);
     const auto name = lower_name_for(present_.name);
     table_.name =
@@ -133,7 +133,7 @@ public:
     if (table_.fields.size() > contracts::max_fields)
       return unsupported(
           "it has more than 256 columns; keep some local with --except TABLE.COLUMN");
-    if (!key.empty()) set_key(key);
+    if (!key.empty()) set_key(key, owner);
     add_indexes();
     return std::move(table_);
   }
@@ -171,11 +171,11 @@ private:
   }
 
   /// node_in needs the owner at the start. The local key stays unique among all owners.
-  void set_key(const name_list& columns) {
+  void set_key(const name_list& columns, const std::string& owner_column) {
     table_.key = fields_of(columns);
-    table_.has_owner = fields_.contains(choices_.owner);
+    table_.has_owner = fields_.contains(owner_column);
     if (table_.has_owner) {
-      const auto& owner = fields_.at(choices_.owner);
+      const auto& owner = fields_.at(owner_column);
       const auto local = table_.key;
       const bool was_in_key = std::erase(table_.key, owner) > 0;
       table_.key.insert(table_.key.begin(), owner);
@@ -357,8 +357,9 @@ void name_column(table_draft& table, const std::string& field, const std::string
 }
 
 result<table_draft> draft_table(const local_table& present, const name_list& taken,
-                                const catalog_view& catalog, const column_choices& choices) {
-  return table_drafter(present, catalog, choices).run(taken);
+                                const catalog_view& catalog, const column_choices& choices,
+                                const std::string& owner) {
+  return table_drafter(present, catalog, choices).run(taken, owner);
 }
 
 std::string local_content_of(const local_table& table) {

@@ -61,9 +61,11 @@ result<field_draft*> add_field(table_draft& table, const local_table& present,
 /// Makes sql.columns name this column for the field.
 void name_column(table_draft& table, const std::string& field, const std::string& column);
 
-/// `taken`: names of other tables. Errors: unsupported, with the reason.
+/// `taken`: names of other tables. `owner`: see column_choices. Errors: unsupported, with the
+/// reason.
 result<table_draft> draft_table(const local_table& present, const name_list& taken,
-                                const catalog_view& catalog, const column_choices& choices);
+                                const catalog_view& catalog, const column_choices& choices,
+                                const std::string& owner);
 
 /// What the name of a table suggests, if it should rather stay local. Empty for most.
 std::string local_content_of(const local_table& table);

@@ -315,6 +315,14 @@ public:
       lists_["a default computes the keys of these, and serial_keys has no effect on it; make "
              "sure that two writers never get the same"]
           .push_back(name);
+    if (has_partners_ && table.has_owner
+        && std::ranges::any_of(catalog_.foreign_keys, [&](const auto& key) {
+             return key.child_table == present.sql_name && key.acts()
+                    && std::ranges::count(key.parts, choices_.owner, &foreign_key::part::child)
+                           == 0;
+           }))
+      lists_["a cascade is refused if it reaches a row of another writer in these"].push_back(
+          name);
     if (has_partners_ && !table.has_owner)
       lists_["each writer may change every row here, which can conflict; --owner gives each "
              "row one writer"]
@@ -438,7 +446,7 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
     if (choices.except.has(name) || !(options.tables.given.empty() || options.tables.has(name)))
       continue;
     TALLYMESH_TRY(const auto present, local.describe(name));
-    auto table = draft_table(present, taken, catalog, choices);
+    auto table = draft_table(present, taken, catalog, choices, choices.owner);
     if (!table) {
       found.decisions.push_back(name + ": " + table.error().context
                                 + ". To keep it local, add --except " + name);

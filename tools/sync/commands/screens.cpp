@@ -349,7 +349,8 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
     std::cout << "\n`tally sync run` will repair " << grouped(repairs) << " of "
               << counted(differences, "row", "rows")
               << (repairs < differences ? ". A repair removes no row that the other side never "
-                                          "had, and none of another account\n"
+                                          "had, and none of another account. With the log, it "
+                                          "changes none of your own rows in the database\n"
                                         : "\n");
   } else {
     print_commands(file, "name the side that is right:",

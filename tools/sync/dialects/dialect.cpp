@@ -85,9 +85,9 @@ bool dialect::is_safe_in_script(std::string_view name) const {
   return std::ranges::none_of(name, [](unsigned char byte) { return byte < 0x20; });
 }
 
-statements dialect::for_application(const std::string& statement) const {
+statements dialect::for_application(const statements& work) const {
   auto all = script("enter_application");
-  all.push_back(statement);
+  append(all, work);
   append(all, script("leave_application"));
   return all;
 }

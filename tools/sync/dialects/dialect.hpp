@@ -128,7 +128,7 @@ public:
                                       std::span<const cell_row> rows) const;
   /// Lets the application's triggers, defaults and checks find what they name. The statement
   /// itself must name only qualified tables and operators.
-  statements for_application(const std::string& statement) const;
+  statements for_application(const statements& work) const;
 
   /// Where definitions can be rolled back, puts these statements into a transaction.
   statements atomically(const statements& work) const;

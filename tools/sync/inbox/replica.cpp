@@ -11,6 +11,9 @@ namespace {
 
 using database::cell_type;
 
+/// So a statement has fewer parameters than any database allows.
+constexpr std::size_t max_collected_bytes = 64 * 1024;
+
 /// See dialect::tagged_value.
 database::cell untagged(std::optional<std::string_view> tagged) {
   if (!tagged || tagged->empty()) return {};
@@ -209,6 +212,30 @@ result<std::vector<exact_row>> replica::read(const local_table& table,
   return rows;
 }
 
+result<void> replica::collect_writes(bool is_on) {
+  if (is_on && !collected_) collected_ = collected_writes();
+  return is_on || !collected_ ? result<void>() : send_collected();
+}
+
+result<void> replica::send_collected() {
+  const auto all = std::exchange(collected_, {})->all;
+  return all.empty() ? result<void>()
+                     : local.session().execute_all(local.sql().for_application(all));
+}
+
+result<void> replica::write(std::string statement) {
+  if (!collected_)
+    return local.session().execute_all(local.sql().for_application({std::move(statement)}));
+  if (collected_->size_bytes + statement.size() > max_collected_bytes) {
+    TALLYMESH_CHECK(send_collected());
+    collected_ = collected_writes();
+  }
+  collected_->size_bytes += statement.size();
+  collected_->inserts_into.clear();
+  collected_->all.push_back(std::move(statement));
+  return {};
+}
+
 result<void> replica::insert(const local_table& table, const exact_row& row) {
   const auto& sql = local.sql();
   std::vector<std::string> names, values;
@@ -217,10 +244,19 @@ result<void> replica::insert(const local_table& table, const exact_row& row) {
       names.push_back(identifier(column.name));
       values.push_back(sql.parameter(found->second));
     }
-  return local.write_rows("insert_row", {{"conflict_clause", table.conflict_clause},
-                                         {"table", table.sql_name},
-                                         {"columns", joined(names)},
-                                         {"values", joined(values)}});
+  const auto columns = joined(names), row_text = joined(values);
+  if (collected_ && collected_->inserts_into == table.sql_name + columns
+      && collected_->size_bytes + row_text.size() <= max_collected_bytes) {
+    collected_->size_bytes += row_text.size() + 4;
+    collected_->all.back() += ", (" + row_text + ")";
+    return {};
+  }
+  TALLYMESH_CHECK(write(sql.fill("insert_row", {{"conflict_clause", table.conflict_clause},
+                                                {"table", table.sql_name},
+                                                {"columns", columns},
+                                                {"values", row_text}})));
+  if (collected_) collected_->inserts_into = table.sql_name + columns;
+  return {};
 }
 
 result<void> replica::update(const local_table& table, const exact_row& values,
@@ -237,10 +273,10 @@ result<void> replica::update(const local_table& table, const exact_row& values,
   }
   if (assignments.empty()) return {};
   append(assignments, unchanged);
-  return local.write_rows("update_rows", {{"conflict_clause", table.conflict_clause},
-                                          {"table", table.sql_name},
-                                          {"assignments", joined(assignments)},
-                                          {"condition", condition}});
+  return write(sql.fill("update_rows", {{"conflict_clause", table.conflict_clause},
+                                        {"table", table.sql_name},
+                                        {"assignments", joined(assignments)},
+                                        {"condition", condition}}));
 }
 
 result<void> replica::remove(const local_table& table, const std::string& condition) {

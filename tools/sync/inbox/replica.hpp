@@ -62,6 +62,10 @@ public:
 
   /// All columns. It locks the rows. Errors: also refused, if a value is too large.
   result<std::vector<exact_row>> read(const local_table& table, const std::string& condition);
+  /// While this is on, `insert` and `update` share statements and round trips. They take effect
+  /// at the latest when it is switched off, and their errors name no row. An error switches it
+  /// off.
+  result<void> collect_writes(bool is_on);
   /// Each leaves out generated columns.
   result<void> insert(const local_table& table, const exact_row& row);
   result<void> update(const local_table& table, const exact_row& values,
@@ -99,12 +103,20 @@ public:
   result<std::vector<entry>> take_captured();
 
 private:
+  result<void> write(std::string statement);
+  result<void> send_collected();
   std::string parent_lock() const;
   result<void> read_others(std::string_view section, const sql_arguments& arguments,
                            const database::session::row_visitor& visit);
 
   const plan& plan_;
   bool skips_foreign_keys_ = false, is_capturing_ = false, has_triggers_ = false;
+  struct collected_writes {
+    statements all;
+    std::size_t size_bytes = 0;
+    std::string inserts_into; ///< table and columns, if the last one is an insert
+  };
+  std::optional<collected_writes> collected_;
   std::uint64_t last_entry_ = 0; ///< before this transaction
   std::map<std::string, local_table> fresh_tables_;
   std::vector<foreign_key> keys_ = plan_.foreign_keys;

@@ -458,9 +458,12 @@ private:
       const auto before = goals_;
       TALLYMESH_TRY(const auto reason, local_.attempt([&]() -> result<void> {
         for (const auto i : left) {
-          TALLYMESH_CHECK(write(goals_[i]));
+          auto& row = goals_[i];
+          TALLYMESH_CHECK(replica_.collect_writes(row.values && row.referrers.empty()
+                                                  && row.followers.empty()));
+          TALLYMESH_CHECK(write(row));
         }
-        return {};
+        return replica_.collect_writes(false);
       }));
       if (!reason) return {};
       goals_ = before;
@@ -574,9 +577,12 @@ private:
     return std::string();
   }
 
-  static std::string dependents_text(const foreign_key& key, std::uint64_t count) {
+  std::string dependents_text(const foreign_key& key, std::uint64_t count) const {
     return grouped(count) + (count == 1 ? " row of " : " rows of ") + key.child
-           + (count == 1 ? " refers" : " refer") + " to it";
+           + (count == 1 ? " refers" : " refer") + " to it"
+           + (is_shared(key.child_table) ? ". That table is shared, so no retry helps; their "
+                                           "writer must delete or change them"
+                                         : "");
   }
 
   /// Returns whether the column has taken one.
@@ -887,17 +893,19 @@ private:
   std::map<row_key, violation> violations_;
 };
 
-/// Locks many rows with one query, where that finds exactly the same: by keys of integers, and
-/// in PostgreSQL, which locks no rows on the way. Leaves out the other keys.
+/// Locks many rows with one query, where that finds exactly the same: by keys of integers and
+/// plain texts, and in PostgreSQL, which locks no rows on the way. Leaves out the other keys.
 result<std::map<row_key, local_row>> lock_together(local_database& local, const plan& planned,
                                                    const applying::lock_rows& request) {
   constexpr std::size_t keys_at_once = 100;
   std::map<row_key, local_row> rows;
   if (local.session().kind() != database::product::postgresql) return rows;
   const auto is_exact = [](const field_binding& shared) {
-    return !shared.column.is_key
-           || (shared.field->kind == contracts::field_kind::int64
-               && shared.column.kind == column_kind::number);
+    using enum contracts::field_kind;
+    const auto& [field, rule, column, former] = shared;
+    return !column.is_key || (field->kind == int64 && column.kind == column_kind::number)
+           || (field->kind == text && column.kind == column_kind::text)
+           || (field->kind == uuid && column.base_type == "uuid");
   };
   std::map<const table_binding*, std::vector<std::string>> conditions;
   for (const auto& key : request.keys) {

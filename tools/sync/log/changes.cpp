@@ -28,8 +28,16 @@ value_list key_list_of(const table_binding& binding, const value_map& row) {
 }
 
 error forbidden_row(const table_binding& binding) {
+  const auto* owner =
+      binding.own_values.empty() ? nullptr : binding.column_of(binding.rules.key.front());
   return {errc::forbidden,
-          "the contract does not let this account change this row of " + binding.settings.chain,
+          owner == nullptr ? "the contract does not let this account change this row of "
+                                 + binding.settings.chain
+                           : "this database writes only rows whose " + owner->column.name
+                                 + " is " + join(binding.own_values, std::identity(), " or ")
+                                 + ". If you have changed " + owner->column.name
+                                 + ", set it back. If you or a cascade have changed the row of "
+                                   "another writer, `discard` restores it",
           "forbidden"};
 }
 

@@ -100,8 +100,10 @@ public:
 
   void wait(std::chrono::milliseconds pause) {
     // The stream is the event. But each commit of other tables causes a keepalive, so after one
-    // it pauses; and a pending snapshot is polled.
-    if (link_ && !std::exchange(has_keepalive_, false) && !needs_repair())
+    // it pauses.
+    if (snapshot_ && snapshot_->link)
+      snapshot_->link->wait(link_ ? pause : 500ms);
+    else if (link_ && !std::exchange(has_keepalive_, false) && !needs_repair())
       link_->wait(500ms);
     else
       std::this_thread::sleep_for(pause);

@@ -392,8 +392,7 @@ result<void> record_end(local_database& local, const table_scope& scope) {
   }));
   const auto& name = scope.binding->settings.local;
   if (scope.binding->receives) // L9
-    TALLYMESH_CHECK(
-        local.suspect(name, "the application may have changed rows of other writers"));
+    TALLYMESH_CHECK(local.suspect(name, "it was repaired"));
   return scope.is_whole ? local.change_table(name, table_events::load_finished{})
                         : result<void>();
 }

@@ -39,7 +39,7 @@ public:
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {
       next_settling_ = now + std::chrono::seconds(30);
       settled_height_ = newest_height_;
-      TALLYMESH_TRY(newest_height_, local_.number("newest_height"));
+      TALLYMESH_TRY(newest_height_, local_.number("newest_finished_height"));
     }
     return remove_old_entries(local_, plan_, file_.keep_days, settled_height_);
   }
@@ -62,7 +62,7 @@ result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& pl
   TALLYMESH_CHECK(notice_restore(local, chain, planned, file.keep_days));
   TALLYMESH_CHECK(local.execute("release_waiting"));
   TALLYMESH_TRY(const auto state, local.state());
-  TALLYMESH_TRY(const auto newest_height, local.number("newest_height"));
+  TALLYMESH_TRY(const auto newest_height, local.number("newest_finished_height"));
   return std::unique_ptr<source>(
       std::make_unique<outbox_source>(file, planned, local, chain, state, newest_height));
 }

@@ -153,10 +153,16 @@ private:
     binding_.fires_triggers = !firing.empty();
     if (!silent.empty())
       note("these triggers do not fire for changes of the chain: " + names(silent));
-    if (builder_.file.reads_log() && !firing.empty() && (unlisted.empty() || !can_be_silenced))
-      return problem{log_unusable, "these triggers would fire for changes of the chain, and "
-                                   "the log cannot take back what they do to shared rows: "
-                                       + names(firing)};
+    if (builder_.file.reads_log() && !firing.empty()) // L9
+      return problem{log_unusable,
+                     "these triggers would fire for changes of the chain, and the log cannot "
+                     "take back what they do: "
+                         + names(firing)
+                         + (rights.may_act_as_replica || rights.replica_grant.empty()
+                                ? ". Enable them without ALWAYS or REPLICA, or use triggers "
+                                  "for the capture"
+                                : ". An administrator can switch them off for us: "
+                                      + rights.replica_grant)};
     if (unlisted.empty()) {
       if (!firing.empty())
         note("these triggers fire for changes of the chain: " + names(firing));
@@ -179,8 +185,8 @@ private:
 
   /// R1.3
   void empty_mirror() {
-    append(out_.emptied, sql_.for_application(sql_.fill("delete_all_rows",
-                                                        {{"table", binding_.table.sql_name}})));
+    append(out_.emptied, sql_.for_application(sql_.script(
+                             "delete_all_rows", {{"table", binding_.table.sql_name}})));
   }
 
   void bind_all_fields() {

@@ -157,6 +157,10 @@ where status = 'pending' and number between {first} and {last} and transaction_i
 -- name: newest_height
 select max(height) from {tally_outbox}
 
+-- name: newest_finished_height
+-- Not that of a conflict, which a decision takes away.
+select height from {tally_outbox} where height > 0 and status = 'done' order by height desc limit 1
+
 -- name: doubt_entries
 update {tally_outbox} set is_in_doubt = 1 where {is_unfinished} and local_table is not null and action not in ('load', 'backfill')
 
