@@ -83,6 +83,11 @@ comparison compare_sync(const options& parameters) {
   comparison out{"sync", "", {{"tallymesh"}, {"postgres"}}};
   for (std::uint64_t run = 0; run < parameters.runs; ++run) {
     auto [own, theirs] = measure_sync(parameters, parameters.sync);
+    settings load = parameters;
+    load.operations = std::exchange(load.table_rows, 0) > 0 ? parameters.table_rows : sync_rows;
+    const auto& bulk = *std::ranges::find(workloads, "bulk", &workload::name);
+    own["bulk_load_s"] =
+        load.operations / measure("tallymesh", bulk, load, 0)["operations_per_s"];
     out.systems[0].runs.push_back(std::move(own));
     out.systems[1].runs.push_back(std::move(theirs));
   }
@@ -118,7 +123,8 @@ void print(const comparison& measured) {
       {"pgbench_two_per_s", "  with two writers and triggers"},
       {"insert_us", "an insert of the application, µs"},
       {"capture_load_s", "first load to the chain, or first copy, s"},
-      {"load_s", "first load of the mirror, or COPY, s"},
+      {"bulk_load_s", "  as many rows by `bulk`, s"},
+      {"load_s", "first load of the target, or COPY, s"},
       {"load_memory_mib", "  peak memory, MiB"}};
   std::vector<column> columns{
       {measured.workload + (measured.rate.empty() ? "" : ", rate " + measured.rate)}};

@@ -281,7 +281,7 @@ std::vector<pid_t> share_bank(workspace& space, const bank& sides, const std::st
 
 std::pair<figures, figures> measure_sync(const settings& parameters,
                                          const sync_options& options) {
-  const auto rows = parameters.table_rows > 0 ? parameters.table_rows : 1'000'000;
+  const auto rows = parameters.table_rows > 0 ? parameters.table_rows : sync_rows;
   const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
   workspace servers(SIGQUIT, true), capturing, mirroring;
   create_cluster(servers, "source", "wal_level = logical\nmax_slot_wal_keep_size = 100GB\n");

@@ -41,6 +41,7 @@ figures measure(const std::string& system, const workload& workload, const setti
 figures measure_network(const std::string& system, const network_case& tested,
                         const settings& parameters);
 
+constexpr std::uint64_t sync_rows = 1'000'000; ///< by default
 struct sync_options {
   bool skips_pgbench = false, uses_triggers = false, has_own_table = false;
 };

@@ -1,5 +1,6 @@
 // MariaDB 10.5 and MySQL 8.0.17, and later versions.
 #include "messages/base/ascii.hpp"
+#include "messages/text/json_fields.hpp"
 #include "tools/sync/dialects/cascades.hpp"
 
 #include <algorithm>

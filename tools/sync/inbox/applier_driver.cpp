@@ -1001,7 +1001,7 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
     TALLYMESH_CHECK(
         local_.set_state({{state_key::deletes_applied, meter_text(*request.deletes)}}));
   }
-  TALLYMESH_CHECK(local_.run("commit"));
+  TALLYMESH_CHECK(local_.execute("commit_batch"));
   batch_.written = request.written;
   untried_.insert(untried_.end(), request.untried.begin(), request.untried.end());
   // What others have waited for may have come.

@@ -49,6 +49,71 @@ std::vector<database::cell> placeholders(const local_column& column, std::size_t
   return all;
 }
 
+/// Whether PostgreSQL compares the column as the chain does, or it is not in the key. Types of
+/// extensions, such as citext, have their own operators.
+bool is_exact_key(const field_binding& shared) {
+  using enum contracts::field_kind;
+  if (!shared.column.is_key) return true;
+  if (!shared.column.equals.starts_with("operator(pg_catalog.")) return false;
+  const auto kind = shared.field->kind;
+  return kind == int64
+             ? shared.column.kind == column_kind::number
+             : (kind == text || kind == uuid) && shared.column.kind == column_kind::text;
+}
+
+/// Selects the rows with these keys. PostgreSQL plans a list much faster than alternatives.
+std::string has_any_key(const dialect& sql, const table_binding& binding, const auto& keys) {
+  if (binding.rules.key.size() > 1)
+    return join(
+        keys, [&](const value_map& key) { return binding.key_condition(sql, key); }, " or ");
+  const auto& shared = *binding.columns().front();
+  return identifier(shared.column.name) + " in ("
+         + join(keys,
+                [&](const value_map& key) { return sql.parameter(cell_for(shared, key)); })
+         + ")";
+}
+
+/// Reads many rows with one query, where that finds exactly the same: by keys of integers and
+/// plain texts, and in PostgreSQL, which locks no rows on the way. Leaves out the other keys.
+result<std::map<row_key, local_row>> read_together(local_database& local, const plan& planned,
+                                                   const std::vector<row_key>& keys,
+                                                   const std::string& lock) {
+  constexpr std::size_t keys_at_once = 100;
+  std::map<row_key, local_row> rows;
+  if (local.session().kind() != database::product::postgresql) return rows;
+
+  std::map<const table_binding*, std::vector<value_map>> by_table;
+  for (const auto& key : keys) {
+    const auto* binding = planned.receiver_of(key.table);
+    auto values = key_values(*binding->declared, key);
+    if (!values || !binding->settings.map.empty()
+        || !std::ranges::all_of(binding->fields, is_exact_key))
+      continue;
+    rows[key] = {};
+    if (!binding->rules.is_keyless) by_table[binding].push_back(std::move(*values));
+  }
+  for (const auto& [table, all] : by_table) {
+    const auto read_part = [&, binding = table](const auto& part) -> result<void> {
+      TALLYMESH_TRY(const auto found,
+                    local.select("read_matching_rows",
+                                 binding->arguments(
+                                     local.sql(),
+                                     {{"condition", has_any_key(local.sql(), *binding, part)},
+                                      {"lock", lock}})));
+      for (const auto& text : found) {
+        auto image = binding->read(text["row_json"]);
+        const auto row = rows.find(image.key);
+        if (row == rows.end() || row->second.state != local_row::presence::absent)
+          return rejected("a key is ambiguous");
+        row->second = {local_row::presence::present, std::move(image.values)};
+      }
+      return {};
+    };
+    TALLYMESH_CHECK(in_parts(all, read_part, keys_at_once));
+  }
+  return rows;
+}
+
 class row_writer {
 public:
   row_writer(replica& transaction, const plan& planned, std::uint64_t height)
@@ -64,8 +129,9 @@ public:
     }
     TALLYMESH_CHECK(replica_.read_catalog(deleting));
     for (const auto stage :
-         {&row_writer::prepare_all, &row_writer::write_all, &row_writer::correct_all,
-          &row_writer::check_all, &row_writer::check_appended, &row_writer::pass_keys})
+         {&row_writer::prepare_all, &row_writer::write_all, &row_writer::read_written_rows,
+          &row_writer::correct_all, &row_writer::check_all, &row_writer::check_appended,
+          &row_writer::pass_keys})
       if (violations_.empty()) {
         TALLYMESH_CHECK((this->*stage)());
       }
@@ -749,7 +815,9 @@ private:
   result<std::string> deviation(goal& row) {
     if (row.binding->rules.is_keyless) return std::string(); // see check_appended
     const auto& table = row.binding->settings.local;
-    TALLYMESH_TRY(const auto now, read_local_row(local_, *row.binding, row.key, ""));
+    auto known = written_rows_.extract(row.key);
+    TALLYMESH_TRY(const auto now, known ? std::move(known.mapped())
+                                        : read_local_row(local_, *row.binding, row.key, ""));
     const bool exists = now.state == local_row::presence::present;
     if (!row.values) return exists ? "the database keeps a row of " + table : std::string();
     if (!exists) return std::string("the database changes the key of the row");
@@ -763,6 +831,19 @@ private:
     return "the column " + column.name + " (" + column.type + ") of " + table
            + " would have another value than the chain"
            + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns" : "");
+  }
+
+  /// Without triggers, one look at each row is enough.
+  result<void> read_written_rows() {
+    if (fires_triggers_ || goals_.size() < 2) return {};
+    std::vector<row_key> keys;
+    for (const auto& row : goals_)
+      keys.push_back(row.key);
+    TALLYMESH_CHECK(local_.attempt([&]() -> result<void> {
+      TALLYMESH_TRY(written_rows_, read_together(local_, plan_, keys, ""));
+      return {};
+    }));
+    return {};
   }
 
   result<void> correct_all() {
@@ -885,6 +966,7 @@ private:
   std::deque<goal> goals_;
   std::map<std::pair<const captured_table*, row_key>, std::size_t> places_; ///< in `goals_`
   std::set<row_key> deleted_, cleared_;
+  std::map<row_key, local_row> written_rows_;
   std::map<std::string, followed_table> followed_; ///< by name
   std::size_t placeholder_serial_ = 0, cascaded_ = 0;
   std::map<row_key, std::string> not_cleared_;
@@ -892,52 +974,6 @@ private:
       appended_; ///< captured, of tables without a key
   std::map<row_key, violation> violations_;
 };
-
-/// Locks many rows with one query, where that finds exactly the same: by keys of integers and
-/// plain texts, and in PostgreSQL, which locks no rows on the way. Leaves out the other keys.
-result<std::map<row_key, local_row>> lock_together(local_database& local, const plan& planned,
-                                                   const applying::lock_rows& request) {
-  constexpr std::size_t keys_at_once = 100;
-  std::map<row_key, local_row> rows;
-  if (local.session().kind() != database::product::postgresql) return rows;
-  const auto is_exact = [](const field_binding& shared) {
-    using enum contracts::field_kind;
-    const auto& [field, rule, column, former] = shared;
-    return !column.is_key || (field->kind == int64 && column.kind == column_kind::number)
-           || (field->kind == text && column.kind == column_kind::text)
-           || (field->kind == uuid && column.base_type == "uuid");
-  };
-  std::map<const table_binding*, std::vector<std::string>> conditions;
-  for (const auto& key : request.keys) {
-    const auto* binding = planned.receiver_of(key.table);
-    const auto values = key_values(*binding->declared, key);
-    if (!values || request.deleted.contains(key) || !binding->settings.map.empty()
-        || !std::ranges::all_of(binding->fields, is_exact))
-      continue;
-    rows[key] = {};
-    if (!binding->rules.is_keyless)
-      conditions[binding].push_back(binding->key_condition(local.sql(), *values));
-  }
-  for (const auto& [table, all] : conditions) {
-    const auto lock_part = [&, binding = table](const auto& part) -> result<void> {
-      TALLYMESH_TRY(
-          const auto found,
-          local.select("lock_matching_rows",
-                       binding->arguments(
-                           local.sql(), {{"condition", join(part, std::identity(), " or ")}})));
-      for (const auto& text : found) {
-        auto image = binding->read(text["row_json"]);
-        const auto row = rows.find(image.key);
-        if (row == rows.end() || row->second.state != local_row::presence::absent)
-          return rejected("a key is ambiguous");
-        row->second = {local_row::presence::present, std::move(image.values)};
-      }
-      return {};
-    };
-    TALLYMESH_CHECK(in_parts(all, lock_part, keys_at_once));
-  }
-  return rows;
-}
 
 } // namespace
 
@@ -980,7 +1016,9 @@ result<std::map<row_key, local_row>> lock_local_rows(local_database& local, cons
     return fatal.value_or(not_locked(row.error()));
   };
   TALLYMESH_TRY(const auto failure, local.attempt([&]() -> result<void> {
-    if (auto found = lock_together(local, planned, request))
+    std::vector<row_key> kept;
+    std::ranges::set_difference(request.keys, request.deleted, std::back_inserter(kept));
+    if (auto found = read_together(local, planned, kept, for_update))
       rows = std::move(*found);
     else
       return not_locked(found.error());

@@ -101,7 +101,7 @@ public:
   void wait(std::chrono::milliseconds pause) {
     // The stream is the event. But each commit of other tables causes a keepalive, so after one
     // it pauses.
-    if (snapshot_ && snapshot_->link)
+    if (snapshot_ && snapshot_->link && needs_repair())
       snapshot_->link->wait(link_ ? pause : 500ms);
     else if (link_ && !std::exchange(has_keepalive_, false) && !needs_repair())
       link_->wait(500ms);

@@ -6,8 +6,8 @@ select {readable}({row}) as row_json from {table} tally_row
 -- name: read_first_row
 {read_rows} limit 1
 
--- name: lock_matching_rows
-{read_rows} where {condition} {lock_for_update}
+-- name: read_matching_rows
+{read_rows} where {condition} {lock}
 
 -- name: read_row
 -- The database can take two keys of the chain for equal.
@@ -64,6 +64,8 @@ select count(*) as row_count, {values} from (
 
 -- name: begin
 begin
+-- name: commit_batch
+commit
 -- name: begin_applying
 -- name: act_as_replica
 -- name: skip_foreign_keys

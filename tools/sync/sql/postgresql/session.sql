@@ -70,6 +70,9 @@ create function pg_temp.tally_readable(content text) returns text language plpgs
 begin isolation level repeatable read read only
 -- name: begin_load
 begin isolation level repeatable read
+-- name: commit_batch
+-- As logical replication does. A crash can lose the last batches, but only with their cursor (E4), so they come again.
+set local synchronous_commit = off; commit
 -- name: begin_applying
 set constraints all deferred
 -- name: act_as_replica
