@@ -211,6 +211,18 @@ an_erased_row_does_not_return_under_another_key() {
   app_gives 'select month, id, name from calls' '2|3|stays!'
 }
 
+scenario an_erased_row_does_not_replace_one_whose_delete_waits postgresql
+an_erased_row_does_not_replace_one_whose_delete_waits() {
+  db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'b', 2, 0)"
+  share_log
+  limit_deletes 0
+  expect 0 "$tally" erase app.items 1 --reason asked
+  db 'delete from items where id = 2; update items set id = 2'
+  once 1
+  out_satisfies '.entries | map(.reason) == ["erased"]'
+  app_gives 'select id, name from items' '2|b'
+}
+
 scenario changes_that_bypass_the_log_are_found postgresql
 changes_that_bypass_the_log_are_found() {
   local publication

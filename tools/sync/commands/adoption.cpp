@@ -940,7 +940,6 @@ void add_adoption(command& parent) {
       "--writers", adopting->writers.given,
       "NODE, or NODE=VALUE of --owner: it may write too (default: only this node)");
   declare_columns(adopt_command, adopting->choices);
-
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");
   adopt_command.on_run(

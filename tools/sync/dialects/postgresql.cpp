@@ -112,10 +112,13 @@ public:
     return fill("row_as_json", {{"names", name_array(source)},
                                 {"values", join(source.columns, value_of, ",\n      ")}});
   }
-  /// Not every type has an order, but its text has.
+  /// Not every type has an order, but its text has. The column itself can come from an index.
   std::string sort_key(const local_column& column, const std::string& row) const override {
     const auto value = row + "." + identifier(column.name);
-    return column.kind == column_kind::number ? value : "concat(" + value + ") collate \"C\"";
+    const auto& type = column.base_type;
+    if (column.kind == column_kind::number || type == "uuid") return value;
+    const bool is_text = type == "text" || type.starts_with("character varying");
+    return (is_text ? value : "concat(" + value + ")") + " collate \"C\"";
   }
   std::string tagged_value(const local_column& column) const override {
     const bool is_integer =

@@ -403,16 +403,19 @@ std::vector<operation> streamer::next_round(std::uint64_t now_ms,
 result<std::string> streamer::finish_round(std::span<const sending::receipt> receipts) {
   const auto sent = std::exchange(sent_, {});
   TALLYMESH_INVARIANT(receipts.size() == sent.size());
-  for (std::size_t i = 0; i < sent.size(); ++i) {
-    // L1: the later ones have failed their condition.
-    if (receipts[i].result != outcome::done) return judge(sent[i], receipts[i]);
-    remove_sent(sent[i]);
+  std::size_t done = 0;
+  for (; done < sent.size() && receipts[done].result == outcome::done; ++done)
     max_changes_ = std::min(options_.max_changes, max_changes_ + max_changes_ / 4 + 1);
-  }
-  return std::string();
+  remove_sent(std::span(sent).first(done));
+  // L1: the later ones have failed their condition.
+  return done == sent.size() ? std::string() : judge(sent[done], receipts[done]);
 }
 
-void streamer::remove_sent(const extent& sent) {
+void streamer::remove_sent(std::span<const extent> operations) {
+  extent sent{position_};
+  for (const auto& next : operations)
+    sent = {next.to, sent.transactions + next.transactions,
+            next.changes + (next.transactions == 0 ? sent.changes : 0)};
   const auto forget = [&](const transaction& whole, std::span<const logged_change> changes) {
     queued_changes_ -= changes.size();
     queued_bytes_ -= size_of(changes);

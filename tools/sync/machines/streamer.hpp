@@ -154,7 +154,7 @@ private:
               const std::string& detail);
   result<std::string> judge(const extent& sent, const sending::receipt& receipt);
   void explain(transaction& whole, logged_change& cause, const sending::receipt& receipt);
-  void remove_sent(const extent& sent);
+  void remove_sent(std::span<const extent> operations);
 
   const options options_;
   log_position position_;

@@ -148,10 +148,16 @@ result<value> read_field(const field_binding& binding, const database::cell& loc
       && local.text != "1")
     return make_error(errc::malformed,
                       "it has a text, expected 0 or 1; `values` in a mapping can translate it");
+  const auto& rule = binding.rule;
+  // Most values need no rule.
+  if (local.type == cell_type::text && !rule.column.empty()
+      && rule.as <= configs::reading_as::text && !rule.values && !rule.trim
+      && rule.blank != configs::blank_as::missing)
+    return typed_value(*binding.field, local.text);
   text::text_row row;
   row.cells = {local.text};
   row.types = {local.type};
-  TALLYMESH_TRY(const auto text, read_cell({binding.rule, 0}, binding.field->kind, row));
+  TALLYMESH_TRY(const auto text, read_cell({rule, 0}, binding.field->kind, row));
   return text ? typed_value(*binding.field, *text) : value();
 }
 
