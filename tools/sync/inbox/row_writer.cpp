@@ -977,22 +977,6 @@ private:
 
 } // namespace
 
-result<local_row> read_local_row(local_database& local, const table_binding& binding,
-                                 const row_key& key, const std::string& lock) {
-  const auto values = key_values(*binding.declared, key);
-  if (!values) return rejected(values.error().context);
-  TALLYMESH_TRY(
-      const auto found,
-      local.select("read_row",
-                   binding.arguments(
-                       local.sql(), {{"condition", binding.key_condition(local.sql(), *values)},
-                                     {"lock", lock}})));
-  if (found.empty()) return local_row();
-  auto image = binding.read(found.front()["row_json"]);
-  if (found.size() > 1 || image.key != key) return local_row{local_row::presence::ambiguous};
-  return local_row{local_row::presence::present, std::move(image.values)};
-}
-
 result<std::map<row_key, local_row>> lock_local_rows(local_database& local, const plan& planned,
                                                      const applying::lock_rows& request) {
   const auto for_update = local.sql().fill("lock_for_update"),

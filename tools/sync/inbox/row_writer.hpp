@@ -6,11 +6,6 @@
 
 namespace tallymesh::tally::sync {
 
-/// Sets `state` and `values`. `lock`: the end of a SELECT, or empty. Errors: also refused, if
-/// the key does not fit its columns; overloaded, if the row is locked.
-result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,
-                                           const row_key& key, const std::string& lock);
-
 /// The same for all rows of the request, without these errors.
 result<std::map<row_key, applying::local_row>>
 lock_local_rows(local_database& local, const plan& planned, const applying::lock_rows& request);

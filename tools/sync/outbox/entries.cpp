@@ -219,6 +219,23 @@ result<void> each_captured(local_database& local, const plan& planned,
   return each_entry(local, planned, "captured_keys", {{"condition", condition}}, visit);
 }
 
+result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,
+                                           const row_key& key, const std::string& lock) {
+  using applying::local_row;
+  const auto values = key_values(*binding.declared, key);
+  if (!values) return make_error(errc::refused, values.error().context);
+  TALLYMESH_TRY(
+      const auto found,
+      local.select("read_row",
+                   binding.arguments(
+                       local.sql(), {{"condition", binding.key_condition(local.sql(), *values)},
+                                     {"lock", lock}})));
+  if (found.empty()) return local_row();
+  auto image = binding.read(found.front()["row_json"]);
+  if (found.size() > 1 || image.key != key) return local_row{local_row::presence::ambiguous};
+  return local_row{local_row::presence::present, std::move(image.values)};
+}
+
 result<bool> knows_operation(local_database& local, const std::string& id,
                              std::uint64_t height) {
   return local.exists("knows_operation",

@@ -50,4 +50,9 @@ result<void> each_unsent_insert(local_database& local, const table_binding& bind
 result<std::set<row_key>> all_unsent(local_database& local, const plan& planned,
                                      std::uint64_t at);
 
+/// Sets `state` and `values`. `lock`: the end of a SELECT, or empty. Errors: also refused, if
+/// the key does not fit its columns; overloaded, if the row is locked.
+result<applying::local_row> read_local_row(local_database& local, const table_binding& binding,
+                                           const row_key& key, const std::string& lock);
+
 } // namespace tallymesh::tally::sync

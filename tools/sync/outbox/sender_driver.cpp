@@ -3,7 +3,6 @@
 #include "contracts/builtin/mesh/checkpoints.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
-#include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/outbox/entries.hpp"
 
 #include <algorithm>
