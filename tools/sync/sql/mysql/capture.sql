@@ -55,7 +55,10 @@ end
 -- name: omit_long_value
 -- R7.8
 if length(new.{column}) > {long_value_bytes} and binary new.{column} = binary old.{column} and binary {new_key} = binary {old_key} then
-      set new_row = coalesce(json_remove(new_row, {path}), new_row), old_row = coalesce(json_remove(old_row, {path}), old_row);
+      -- MariaDB gives NULL for what it cannot parse.
+      if json_remove(new_row, {path}) is not null and json_remove(old_row, {path}) is not null then
+        set new_row = json_remove(new_row, {path}), old_row = json_remove(old_row, {path});
+      end if;
     end if;
 
 -- name: is_too_long
