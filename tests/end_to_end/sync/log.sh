@@ -157,6 +157,24 @@ a_refused_row_does_not_stop_the_log() {
   out_satisfies '.refused == 0 and (.unverified | has("items"))'
 }
 
+# One parent is refused in the load, and one later. A partner would reject their children.
+scenario a_logged_child_waits_for_its_refused_parent postgresql
+a_logged_child_waits_for_its_refused_parent() {
+  db "$log_items; create table parts (id int primary key, item int references items);
+    insert into items values (1, 'a', 'NaN', 0), (2, 'b', 2, 0); insert into parts values (1, 1), (2, 2)"
+  expect 0 "$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp --capture log --allow-refused-rows
+  change_contract propose app.lua
+  once 1
+  db "insert into items values (3, 'c', 'NaN', 0)"
+  db 'insert into parts values (3, 3), (4, 2)'
+  db 'insert into parts values (5, 2)'
+  once 1
+  app_gives 'select id from parts' 2 5
+  db 'update items set quantity = 1'
+  once
+  app_gives 'select id from parts' 1 2 3 4 5
+}
+
 scenario long_values_that_the_log_lacks_stay postgresql
 long_values_that_the_log_lacks_stay() {
   local long="(select string_agg(md5(i::text), '') from generate_series(1, 1000) i)"

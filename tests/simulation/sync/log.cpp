@@ -71,12 +71,18 @@ void world::lose_slot(database& db) {
 
 void world::start_streamer(database& db) {
   auto& log = *db.log;
-  log.streamer.emplace(streaming::options{.source = {"d", 1, "p"},
-                                          .max_deletes = db.options.max_deletes,
-                                          .max_changes = 4,
-                                          .max_operations = 3},
-                       chain_.position, log.has_gap ? UINT64_MAX : log.slot_lsn, log.held,
-                       db.data.sent_deletes);
+  log.streamer.emplace(
+      streaming::options{
+          .source = {"d", 1, "p"},
+          .max_deletes = db.options.max_deletes,
+          .max_changes = 4,
+          .max_operations = 3,
+          .identities_of = [](const row_key& key) { return link_to(id_of(key)); },
+          .parents_of =
+              [&db](const logged_change& change) {
+                return db.parents_in(*change.request.arguments.as<value_map>());
+              }},
+      chain_.position, log.has_gap ? UINT64_MAX : log.slot_lsn, log.held, db.data.sent_deletes);
   if (log.has_gap ? log.is_loaded
                   : log.needs_repair() && !chain_.position.open_transaction.empty())
     log.streamer->expect_repair();

@@ -58,7 +58,7 @@ public:
     TALLYMESH_CHECK(local_.ours().transaction(note_start));
     TALLYMESH_TRY(auto node, connect_gateway(file_));
     sender_.emplace(plan_, local_, std::move(node),
-                    streaming::streamer({start.identity, file_.max_deletes},
+                    streaming::streamer(streamer_options(start.identity),
                                         start.position.value_or(log_position()),
                                         start.slot_lsn.value_or(UINT64_MAX), {},
                                         state.deletes_sent));
@@ -133,6 +133,22 @@ public:
 
 private:
   streaming::streamer& machine() { return sender_->machine(); }
+
+  streaming::options streamer_options(log_identity identity) const {
+    const auto identities_of = [&planned = plan_](const row_key& key) {
+      const auto& binding = *planned.sender_of(key.table);
+      const auto values = key_values(*binding.declared, key);
+      return values ? ids_of(binding.identities, *values) : link_ids();
+    };
+    const auto parents_of = [&planned = plan_](const streaming::logged_change& change) {
+      return ids_of(planned.sender_of(change.key.table)->parents,
+                    *change.request.arguments.as<value_map>());
+    };
+    return {.source = std::move(identity),
+            .max_deletes = file_.max_deletes,
+            .identities_of = identities_of,
+            .parents_of = parents_of};
+  }
 
   // --- Repairs
 

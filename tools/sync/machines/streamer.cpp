@@ -118,12 +118,22 @@ bool streamer::has_enough(std::size_t rounds) const {
 void streamer::set_held(held_rows held) {
   held_ = std::move(held);
   paused_tables_.clear();
-  for (const auto& [key, row] : held_)
+  held_links_.clear();
+  for (const auto& [key, row] : held_) {
     if (row.status == entry_status::paused) paused_tables_.insert(key.table);
+    note_links(key, row);
+  }
+}
+
+void streamer::note_links(const row_key& key, const held_row& row) {
+  if (!row.is_blocking || !options_.identities_of) return;
+  for (const auto& link : options_.identities_of(key))
+    held_links_[link] = key;
 }
 
 void streamer::hold(const row_key& key, held_row row) {
   if (const auto known = held_.find(key); known != held_.end() && known->second == row) return;
+  note_links(key, row);
   unsaved_.rows[key] = held_[key] = std::move(row);
 }
 
@@ -151,7 +161,11 @@ void streamer::drop(const transaction& whole, logged_change& change, held_row ro
   };
   auto moved = row;
   moved.is_inserted = change.is_insert;
-  moved.is_blocking |= change.is_insert && !change.key.hex.empty();
+  // A store without a condition is of a row that the chain lacks.
+  moved.is_blocking |=
+      !change.key.hex.empty()
+      && (change.is_insert
+          || (whole.repair && !change.is_delete() && change.request.expect.is_null()));
   if (!change.old_key.empty()) { // R6.3
     const auto left = held_.find(change.old_key);
     const bool is_held = left != held_.end();
@@ -167,14 +181,11 @@ void streamer::drop(const transaction& whole, logged_change& change, held_row ro
 }
 
 /// The rest of its transaction waits with it, unless that has begun to go in parts.
-void streamer::refuse(transaction& whole, logged_change& cause, const std::string& reason,
-                      const std::string& detail) {
+void streamer::hold_transaction(transaction& whole, logged_change& cause, const held_row& row) {
   const bool holds_all = !whole.repair && !whole.is_split;
   for (auto& change : holds_all ? std::span(whole.changes) : std::span(&cause, 1))
     if (!change.is_dropped)
-      drop(whole, change,
-           &change == &cause ? held_row{entry_status::refused, reason, detail}
-                             : held_row{entry_status::waiting});
+      drop(whole, change, &change == &cause ? row : held_row{entry_status::waiting});
 }
 
 /// Leaves the change out if it could be wrong without those that are held.
@@ -208,6 +219,19 @@ void streamer::follow_held_row(const transaction& whole, logged_change& change) 
          cause->status == entry_status::waiting
              ? held_row{entry_status::waiting}
              : held_row{entry_status::pending, cause->reason});
+}
+
+/// R7.2: a partner would reject a row whose parent the chain lacks.
+void streamer::follow_held_parent(transaction& whole, logged_change& change) {
+  if (held_links_.empty() || change.is_dropped || change.is_delete()) return;
+  for (const auto& link : options_.parents_of(change)) {
+    const auto key = held_links_.find(link);
+    if (key == held_links_.end()) continue;
+    const auto& parent = held_.at(key->second);
+    if (parent.is_blocking && parent.reason != erased_reason
+        && (parent.status == entry_status::refused || parent.status == entry_status::waiting))
+      return hold_transaction(whole, change, {entry_status::waiting});
+  }
 }
 
 /// R4.3: all unconfirmed deletes of the transaction pause together.
@@ -248,7 +272,10 @@ void streamer::screen(transaction& whole, std::span<logged_change> changes,
       drop(whole, change, {entry_status::pending});
     change.is_dropped |= change.awaits_repair;
     if (!change.is_dropped && change.problem)
-      refuse(whole, change, std::string(change.problem->name()), change.problem->context);
+      hold_transaction(whole, change,
+                       {entry_status::refused, std::string(change.problem->name()),
+                        change.problem->context});
+    follow_held_parent(whole, change);
   }
   pause_deletes(whole, changes, now_ms, empty_tables);
 }
@@ -468,8 +495,10 @@ result<std::string> streamer::judge(const extent& sent, const sending::receipt& 
   for (auto& later : queue_)
     for (auto& change : later.changes)
       if (change.is_screened && !change.is_dropped && later.commit.lsn >= whole->commit.lsn
-          && (&later != whole || &change > cause))
+          && (&later != whole || &change > cause)) {
         follow_held_row(later, change);
+        follow_held_parent(later, change);
+      }
   return std::string();
 }
 
@@ -493,7 +522,7 @@ void streamer::explain(transaction& whole, logged_change& cause,
     drop(whole, cause,
          {.status = entry_status::pending, .is_blocking = true}); // only a repair knows why
   } else {
-    refuse(whole, cause, receipt.reason, receipt.detail);
+    hold_transaction(whole, cause, {entry_status::refused, receipt.reason, receipt.detail});
   }
 }
 

@@ -8,6 +8,7 @@
 #include "tools/sync/machines/sender.hpp"
 
 #include <deque>
+#include <functional>
 
 namespace tallymesh::tally::sync::streaming {
 
@@ -68,6 +69,9 @@ struct options {
   std::uint64_t max_deletes = 0;
   /// An operation has room for them beside its position and an end mark.
   std::size_t max_changes = 998, max_bytes = 200 * 1024, max_operations = 16;
+  /// R7.2. Both or none; they are only asked while rows are held.
+  std::function<link_ids(const row_key&)> identities_of{};
+  std::function<link_ids(const logged_change&)> parents_of{};
 };
 
 enum class repair_kind {
@@ -149,9 +153,10 @@ private:
   void pause_deletes(const transaction& whole, std::span<logged_change> changes,
                      std::uint64_t now_ms, const std::set<const captured_table*>& empty_tables);
   void follow_held_row(const transaction& whole, logged_change& change);
+  void follow_held_parent(transaction& whole, logged_change& change);
+  void note_links(const row_key& key, const held_row& row);
   void drop(const transaction& whole, logged_change& change, held_row row);
-  void refuse(transaction& whole, logged_change& cause, const std::string& reason,
-              const std::string& detail);
+  void hold_transaction(transaction& whole, logged_change& cause, const held_row& row);
   result<std::string> judge(const extent& sent, const sending::receipt& receipt);
   void explain(transaction& whole, logged_change& cause, const sending::receipt& receipt);
   void remove_sent(std::span<const extent> operations);
@@ -168,7 +173,8 @@ private:
   std::size_t max_changes_ = options_.max_changes; ///< less while a refusal is searched for
   std::vector<logged_change> postponed_;           ///< to the end of the repair
   held_rows held_;
-  std::set<std::string> paused_tables_; ///< of `held_`
+  std::set<std::string> paused_tables_;   ///< of `held_`
+  std::map<link_id, row_key> held_links_; ///< the same
   delete_meter deletes_;
   notes unsaved_;
 };
