@@ -41,7 +41,8 @@ edit_some_page() { wiki hq edit --user Admin "Page $((RANDOM % 20))" <<< "[[Page
 mediawiki_fails_over() {
   install_mediawiki
   at hq db 'alter table mediawiki.searchindex replica identity using index si_page' # as adopt asks
-  other_load=edit_some_page fail_over --cleaned mediawiki.job,mediawiki.objectcache
+  # Each edit deletes rows of these, so a fast machine would exceed max_deletes.
+  other_load=edit_some_page fail_over --cleaned mediawiki.job,mediawiki.objectcache,mediawiki.pagelinks,mediawiki.searchindex
   at coop db_is 'select count(*) > 10 from mediawiki.revision' t || fail "MediaWiki has done too little: $(tail load.log)"
 }
 
