@@ -84,7 +84,8 @@ comparison compare_sync(const options& parameters) {
   for (std::uint64_t run = 0; run < parameters.runs; ++run) {
     auto [own, theirs] = measure_sync(parameters, parameters.sync);
     settings load = parameters;
-    load.operations = std::exchange(load.table_rows, 0) > 0 ? parameters.table_rows : sync_rows;
+    load.operations = parameters.table_rows > 0 ? parameters.table_rows : sync_rows;
+    load.table_rows = 0;
     const auto& bulk = *std::ranges::find(workloads, "bulk", &workload::name);
     own["bulk_load_s"] =
         load.operations / measure("tallymesh", bulk, load, 0)["operations_per_s"];

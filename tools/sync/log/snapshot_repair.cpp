@@ -265,7 +265,7 @@ private:
     if (!is_new && (erased_.contains(row.key.hex) || ever_erased_.contains(origin.hex)))
       return writer_.machine().hold(row.key, streaming::erased_row(origin));
     auto change = store_of(binding_, std::move(row), is_new);
-    // Only a row that the chain has can be erased meanwhile. The condition doubles its cost.
+    // Only a row that the chain has can be erased meanwhile, so the others need no condition.
     if (!theirs && origin.empty()) change.request.expect = {};
     writer_.machine().add(std::move(change));
   }
