@@ -75,7 +75,7 @@ a_table_is_captured() {
   on 0 check
   ! grep 'create' "$scratch/out" || fail 'the script has left more than the initial load to the process'
   once 1
-  out_satisfies ".done == $(is postgresql && echo 1 || echo 4) and .conflicts == 2" '.entries | map(.chain_row.amount) | sort == [null, "2.00"]'
+  out_satisfies '.done == 4 and .conflicts == 2' '.entries | map(.chain_row.amount) | sort == [null, "2.00"]'
   on 0 discard --all
   once 1
   on 0 verify --accept
