@@ -43,6 +43,9 @@ oidc_config read_oidc(section entries) {
   entries.path("client_secret_file", oidc.client_secret_file, presence::optional);
   entries.path("ca_file", oidc.ca_file, presence::optional);
   entries.text("scope", oidc.scope, presence::optional);
+  entries.flag("require_auth_time", oidc.requires_auth_time);
+  entries.flag("trust_email", oidc.trusts_email);
+  entries.flag("user_info", oidc.asks_user_info);
   if (!is_safe_issuer(oidc.issuer))
     entries.fail("issuer", "is " + in_quotes(oidc.issuer) + ", expected a URL with https://");
   if ((" " + oidc.scope + " ").find(" openid ") == std::string::npos)
@@ -72,8 +75,9 @@ login_config read_login(const section& root) {
   entries.number("lifetime_ms", login.lifetime, 1000, max_ms);
   entries.flag("accept_tokens", login.accepts_tokens);
   if (entries.has("oidc"))
-    login.oidc = read_oidc(entries.table(
-        "oidc", {"issuer", "client_id", "client_secret_file", "ca_file", "scope", "rule"}));
+    login.oidc = read_oidc(
+        entries.table("oidc", {"issuer", "client_id", "client_secret_file", "ca_file", "scope",
+                               "require_auth_time", "trust_email", "user_info", "rule"}));
   return login;
 }
 

@@ -22,6 +22,8 @@ struct oidc_config {
   std::filesystem::path client_secret_file, ca_file; ///< both optional
   std::string scope = "openid profile email";
   std::vector<claim_rule> rules;
+  // For providers that lack something.
+  bool requires_auth_time = true, trusts_email = false, asks_user_info = true;
 };
 
 struct login_config {

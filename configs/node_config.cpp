@@ -467,6 +467,9 @@ std::vector<config_value> values_of(const node_config& config) {
   add("login.oidc.client_secret_file", config.login.oidc.client_secret_file.string());
   add("login.oidc.ca_file", config.login.oidc.ca_file.string());
   add("login.oidc.scope", config.login.oidc.scope);
+  add("login.oidc.require_auth_time", config.login.oidc.requires_auth_time ? "true" : "false");
+  add("login.oidc.trust_email", config.login.oidc.trusts_email ? "true" : "false");
+  add("login.oidc.user_info", config.login.oidc.asks_user_info ? "true" : "false");
   add("mempool.queue_bytes", number(config.mempool.queue_bytes));
   add("mempool.queue_operations", number(config.mempool.queue_operations));
   add("consensus.delta_ms", number(config.consensus.delta.count()));

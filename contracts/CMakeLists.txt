@@ -10,7 +10,7 @@ configure_file(builtin/sources.cpp.in builtin/sources.cpp @ONLY)
 add_library(tallymesh_contracts STATIC
   model/contract.cpp
   model/contract_set.cpp
-  model/mesh_facts.cpp
+  model/mesh_facts.cpp model/scopes.cpp
   model/table_change.cpp
   rows/canonical.cpp
   rows/dates.cpp

@@ -206,7 +206,9 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
         errc::forbidden,
         sender.full_name() + " is no auditor of " + node.name
             + "; an administrator adds one with `tally account add NAME --role auditor`");
-  return {};
+  if (!found || !found->access.needs) return {};
+  return sender.require(*found->access.needs,
+                        found->access.open_to == audience::auditors ? "audit" : "");
 }
 
 screened dispatcher::refuse_unknown(const route_match& match, const request& head) {

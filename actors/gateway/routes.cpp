@@ -34,13 +34,21 @@ constexpr access_rule reading(access_rule rule) {
   rule.is_read = true;
   return rule;
 }
+constexpr access_rule for_monitors(access_rule rule) {
+  rule.needs = contracts::permission::metrics;
+  return rule;
+}
+constexpr access_rule without_scope(access_rule rule) {
+  rule.needs = std::nullopt;
+  return rule;
+}
 
 constexpr audit_rule as_read{"read"}, as_search{"search"}, as_export{"export"},
     as_comparison{"comparison"}, as_subscription{"subscription"}, as_login{"login"},
     as_administration{"administration"};
 constexpr audit_rule monitoring{"read", "it concerns the state of nodes, and programs poll it"};
 constexpr audit_rule metadata{"read", "it shows no rows, but what all accounts may know"};
-constexpr audit_rule on_chain{"read", "the chain records operations"};
+constexpr audit_rule submitting{"read", "its operations get entries of the kind write"};
 constexpr audit_rule beside_login{"login", "it starts no session"};
 constexpr audit_rule polling{"subscription", "a poll without rows shows nothing"};
 
@@ -68,11 +76,11 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "isAlive", "Check whether the process responds"},
       {"GET", "/readyz", {}, probes, monitoring, quick, is_ready,
        "isReady", "Check whether the node accepts operations"},
-      {"GET", "/metrics", {}, diagnostic(readers), monitoring, quick, get_metrics,
+      {"GET", "/metrics", {}, for_monitors(diagnostic(readers)), monitoring, quick, get_metrics,
        "getMetrics", "Metrics in Prometheus format"},
-      {"GET", "/v1/status", {}, diagnostic(readers), monitoring, quick, get_status,
+      {"GET", "/v1/status", {}, for_monitors(diagnostic(readers)), monitoring, quick, get_status,
        "getStatus", "Status of the node"},
-      {"GET", "/v1/usage", {}, readers, monitoring, page, get_usage,
+      {"GET", "/v1/usage", {}, for_monitors(readers), monitoring, page, get_usage,
        "getUsage", "Which nodes and accounts use the mesh"},
       {"GET", "/v1/openapi.json", {"contract"}, readers, metadata, page,
        bind_front(&openapi_description::get, description),
@@ -80,10 +88,10 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"POST", "/v1/operations",
        {"wait", "timeout_ms", "blank", "unchanged", "dry_run", "prepare", "consistency", "min_height"},
-       writers, on_chain, submission_workload,
+       writers, submitting, submission_workload,
        taking<api::operation>(returning<api::operation_status>(submit_operations)),
        "submitOperation", "Submit one operation, or several as NDJSON"},
-      {"POST", "/v1/import", {"blank"}, programs, on_chain, bulk,
+      {"POST", "/v1/import", {"blank"}, programs, submitting, bulk,
        returning<api::import_report>(import_operations),
        "importOperations", "Execute any number of operations in order, while they arrive",
        {.takes_parts = true}},
@@ -142,11 +150,11 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/contracts/{contract}", {}, readers, metadata, page, get_contract,
        "getContract", "A contract in force and its source"},
 
-      {"GET", "/v1/session", {}, diagnostic(readers), metadata, quick, get_session,
+      {"GET", "/v1/session", {}, without_scope(diagnostic(readers)), metadata, quick, get_session,
        "getSession", "The account of this token, and what it takes to sign an operation"},
       {"GET", "/v1/accounts", {"node"}, readers, metadata, page, get_accounts,
        "listAccounts", "The accounts of a node"},
-      {"POST", "/v1/accounts/{account}/token", {"last_day"}, programs, as_administration, page, renew_token,
+      {"POST", "/v1/accounts/{account}/token", {"last_day"}, without_scope(programs), as_administration, page, renew_token,
        "renewToken", "Create a new token for this node"},
 
       {"GET", "/v1/discrepancies", {"ended", "limit", "after"}, readers, as_read, page, get_discrepancies,
@@ -187,7 +195,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/deliveries", {"after", "limit", "wait_ms", "table"}, readers, polling, page,
        poll_deliveries,
        "listDeliveries", "Deliveries to this node that are not acknowledged"},
-      {"POST", "/v1/deliveries/ack", {"timeout_ms"}, programs, on_chain, by_body_length,
+      {"POST", "/v1/deliveries/ack", {"timeout_ms"}, programs, submitting, by_body_length,
        taking<api::acknowledgement>(returning<api::operation_status>(acknowledge_deliveries)),
        "acknowledgeDeliveries", "Acknowledge deliveries. Can safely be sent again"},
       {"GET", "/v1/lateness", {"node"}, readers, as_read, page, get_lateness,
@@ -226,9 +234,9 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        returning<api::nothing>(post_sync_decision, 202),
        "decideSyncEntry", "Ask a synchronisation to retry, overwrite or discard an entry"},
 
-      {"GET", "/v1/mesh/links", {}, diagnostic(readers), monitoring, page, get_links,
+      {"GET", "/v1/mesh/links", {}, for_monitors(diagnostic(readers)), monitoring, page, get_links,
        "getLinks", "Round trip times between all nodes, as each has reported them"},
-      {"GET", "/v1/mesh/load", {}, diagnostic(readers), monitoring, page, get_load,
+      {"GET", "/v1/mesh/load", {}, for_monitors(diagnostic(readers)), monitoring, page, get_load,
        "getLoad", "Throughput and latency of the last hour"},
 
       {"GET", "/v1/jobs", {}, diagnostic(readers), monitoring, quick, console::get_jobs,
@@ -240,16 +248,16 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"POST", "/v1/session", {}, diagnostic({accounts, session_use::starts}), as_login, quick,
        returning<api::login>(bind_front(console::log_in, sessions)),
        "logIn", "Start a session of the console"},
-      {"DELETE", "/v1/session", {}, diagnostic(readers), as_login, quick,
+      {"DELETE", "/v1/session", {}, without_scope(diagnostic(readers)), as_login, quick,
        returning<api::nothing>(bind_front(console::log_out, sessions)),
        "logOut", "End the session of the cookie"},
       {"POST", "/v1/session/link", {}, diagnostic(programs), as_login, quick,
        bind_front(console::log_in_link, sessions),
        "createLogInLink", "A link that logs in to the console once"},
-      {"GET", "/v1/mesh", {}, diagnostic(readers), monitoring, quick,
+      {"GET", "/v1/mesh", {}, for_monitors(diagnostic(readers)), monitoring, quick,
        returning<api::mesh_health>(part_of_health(&console::health_responses::mesh)),
        "getMesh", "Voters and observers, as this node sees them"},
-      {"GET", "/v1/nodes", {}, diagnostic(readers), monitoring, quick,
+      {"GET", "/v1/nodes", {}, for_monitors(diagnostic(readers)), monitoring, quick,
        returning<api::member_list>(part_of_health(&console::health_responses::nodes)),
        "listNodes", "All present, joining and former nodes"},
       {"GET", "/v1/why", {}, diagnostic({administrators}), monitoring, quick,
@@ -307,7 +315,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
                       exchange.path,
                       {},
                       systems,
-                      on_chain,
+                      submitting,
                       by_body_length,
                       bind_front(xml::take_message, exchange.messages),
                       {},

@@ -3,8 +3,9 @@
 #include "actors/history/server.hpp"
 #include "actors/runtime/log.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
+#include "contracts/execution/conversion.hpp"
+#include "contracts/execution/engine.hpp"
 #include "contracts/execution/rules_in_force.hpp"
-#include "contracts/rows/index_change.hpp"
 
 namespace tallymesh::history {
 
@@ -94,7 +95,7 @@ void joiner::store_chunks(std::int64_t now_ms) {
                                                               / checkpoint_->chunks)});
 }
 
-/// No contract changes in steps at a checkpoint (S39.1), so the rows alone give the entries.
+/// No contract takes steps at a checkpoint (S39.1), so the rows alone give the entries.
 bool joiner::add_entries() {
   auto& loaded = loader_->loaded();
   if (!rules_) {
@@ -104,22 +105,22 @@ bool joiner::add_entries() {
         "joining");
     for (const auto& [name, entry] : rules_->contracts())
       for (const auto& table : entry.declared.tables)
-        if (!table.indexes.empty()) unindexed_.push_back(&table);
+        if (!table.indexes.empty() || table.change) unindexed_.push_back(&table);
   }
   if (unindexed_.empty())
     return !node::value_or_end(loaded.merge_runs({}, run_entries), "joining");
   const auto& table = *unindexed_.back();
   std::vector<index_change> entries;
   std::optional<bytes> next_key;
+  contracts::engine code;
   check_step(loaded.walk_rows(
       table.full_name, {next_key_}, [&](bytes_view key, const storage::stored_row& stored) {
         if (entries.size() >= run_entries) {
           next_key = to_bytes(key);
           return false;
         }
-        contracts::append_index_changes(
-            table, {.table = table.full_name, .key = to_bytes(key), .after = stored.row},
-            entries);
+        if (stored.row)
+          contracts::append_all_entries(code, table, to_bytes(key), *stored.row, entries);
         return true;
       }));
   if (!entries.empty()) check_step(loader_->add_entries(entries));

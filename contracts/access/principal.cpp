@@ -2,6 +2,14 @@
 
 namespace tallymesh::contracts {
 
+result<void> principal::require(permission kind, std::string_view contract) const {
+  if (scopes.allows(kind, contract)) return {};
+  return error{
+      errc::forbidden,
+      missing_scope_text(full_name(), account_scope{kind, std::string(contract)}.to_text()),
+      "missing_scope"};
+}
+
 principal principal_named(const mesh_facts& mesh, const std::string& here,
                           const std::string& full_name) {
   principal named;
@@ -18,6 +26,8 @@ principal principal_named(const mesh_facts& mesh, const std::string& here,
   named.key = known->key;
   named.is_admin = known->is_admin;
   named.roles = known->roles;
+  named.scopes = known->scopes();
+  named.times_disabled = known->times_disabled;
   if (!known->is_active)
     named.barred = full_name + " is disabled";
   else if (named.node != here && !mesh.nodes[*home].is_present())

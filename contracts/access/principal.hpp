@@ -18,10 +18,17 @@ struct principal {
   std::string barred = {}; ///< why it may not use this node; empty if it may
   std::array<std::uint8_t, 32> token_hash = {}; ///< of the token that it has shown
   role_set roles = {};
+  scope_set scopes = {};
+  std::uint32_t times_disabled = 0;
 
   std::string full_name() const { return name + "@" + node; }
-  contracts::actor actor() const { return {name, node, tier, {}, &roles, is_admin}; }
+  contracts::actor actor() const { return {name, node, tier, {}, &roles, is_admin, &scopes}; }
   account_id id() const { return {name, home}; }
+  bool may_decrypt(const table& declared) const {
+    return scopes.allows(permission::decrypt, declared.contract_name());
+  }
+  /// Errors: forbidden, with the reason missing_scope. `contract`: empty for any.
+  result<void> require(permission kind, std::string_view contract = {}) const;
   bool administers(std::string_view node_name) const { return is_admin && node == node_name; }
 };
 

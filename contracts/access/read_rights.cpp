@@ -16,8 +16,13 @@ namespace tallymesh::contracts {
 
 static constexpr std::string_view misfits_table = "mesh.misfits";
 
+bool read_rights::is_in_scope(const table& declared) const {
+  return reader.scopes.allows_reading(declared.contract_name());
+}
+
 bool read_rights::may_read_some(const table& declared) const {
-  return covered_in_part(declared.readers, reader.actor()) || depends_on_author(declared);
+  return (is_in_scope(declared) && covered_in_part(declared.readers, reader.actor()))
+         || depends_on_author(declared);
 }
 
 bool read_rights::may_read_all(const table& declared, const value_map& row) const {
@@ -25,10 +30,12 @@ bool read_rights::may_read_all(const table& declared, const value_map& row) cons
 }
 
 bool read_rights::depends_on_author(const table& declared) const {
-  return covers_author(declared.readers, reader.actor()) && !may_read_all(declared);
+  return is_in_scope(declared) && covers_author(declared.readers, reader.actor())
+         && !may_read_all(declared);
 }
 
 bool read_rights::may_read_as_node(const table& declared) const {
+  if (!is_in_scope(declared)) return false;
   const auto account = reader.actor();
   const auto has_most = [&](const std::vector<grantee>& list) {
     return covered(list, account) || std::ranges::all_of(list, [&](grantee each) {
@@ -50,6 +57,7 @@ bool read_rights::may_read_as_node(const table& declared) const {
 }
 
 bool read_rights::may_see_declaration(const table& declared) const {
+  if (!is_in_scope(declared)) return false;
   return may_read_some(declared) || covered_in_part(declared.storers, reader.actor())
          || covered_in_part(declared.deleters, reader.actor());
 }
@@ -68,7 +76,9 @@ bool read_rights::may_know(const table& declared, field_number field,
                            const value_map& row) const {
   const auto* column = declared.find_encrypted(declared.fields[field].name);
   return may_read_all(declared, row) && may_select_by(declared, field, row)
-         && (column == nullptr || column->has_reader(reader.node, reader.tier, row));
+         && (column == nullptr
+             || (reader.may_decrypt(declared)
+                 && column->has_reader(reader.node, reader.tier, row)));
 }
 
 bool read_rights::may_follow(const table& declared, field_number field) const {
@@ -86,7 +96,7 @@ bool read_rights::may_take(const value_map& delivery) const {
 bool read_rights::may_know_action(const operation& executed, const receipt& result) const {
   if (result.author == reader.id()) return true;
   const auto* entry = rules.find_entry(executed.contract);
-  if (entry == nullptr) return false;
+  if (entry == nullptr || !reader.scopes.allows_reading(executed.contract)) return false;
   if (entry->native != nullptr) return true;
   // An earlier version may have had other hidden fields.
   return result.height > origins.activation_of(executed.contract).value_or(UINT64_MAX)
@@ -218,8 +228,10 @@ bool visible_rows::concerns_reader(const value_map& row) const {
     return true;
   const auto& recipient = text_in(row, "account");
   if (is_delivery && text_in(row, "node") == reader_.node
-      && (recipient.empty() || recipient == reader_.account))
-    return true;
+      && (recipient.empty() || recipient == reader_.account)) {
+    const std::string_view delivered = text_in(row, "table");
+    return reader_.scopes->allows_reading(delivered.substr(0, delivered.find('.')));
+  }
   // An entry refers to the row as "contract.table key".
   const std::string_view place = text_in(row, is_entry ? "row" : "table");
   const auto* subject = rights_.rules.find_table(place.substr(0, place.find(' ')));
@@ -295,9 +307,11 @@ std::optional<value_map> visible_rows::fields(row_identity row, bytes_view conte
     const auto& type = table_.fields[each.number];
     if (const auto* stored = find(*visible, type.name))
       put(*visible, type.name,
-          each.has_reader(reader_.node, reader_.at, owners_in(table_, row.key))
-              ? rights_.origins.shown_value(table_, type, row.key, *stored)
-              : encryption::unreadable(encryption::not_a_reader));
+          !each.has_reader(reader_.node, reader_.at, owners_in(table_, row.key))
+              ? encryption::unreadable(encryption::not_a_reader)
+          : !rights_.reader.may_decrypt(table_)
+              ? encryption::unreadable(encryption::no_scope)
+              : rights_.origins.shown_value(table_, type, row.key, *stored));
   }
   return visible;
 }

@@ -34,6 +34,8 @@ struct read_rights {
   const row_origins& origins;
   const principal& reader;
 
+  /// Whether the reader's scopes allow it to read the table. All rights below depend on this.
+  bool is_in_scope(const table& declared) const;
   /// False if the reader cannot see any row of the table.
   bool may_read_some(const table& declared) const;
   /// True even if some fields are hidden. `row`, here and below: the rows in question have

@@ -147,6 +147,12 @@ static result<void, refusal> deliver(transaction& tx, const subject& row, const 
   TALLYMESH_TRY(const auto number, next_number(tx, to.node));
   TALLYMESH_CHECK(supersede(tx, row, to, number));
   tx.count(&effect_counts::distributed);
+  // The confirmation rewrites the delivery, and moves it in two indexes.
+  constexpr std::size_t confirmation_bytes = 1024;
+  TALLYMESH_CHECK(tx.charge_node_searches(1));
+  tx.expect_answer(*tx.rules().mesh().index_of(to.node),
+                   confirmation_bytes
+                       + 2 * (row.table.size() + row.text.size() + row.key.size()));
   return tx.put("distribution.deliveries",
                 make_row({{"node", to.node},
                           {"number", number},
@@ -285,6 +291,7 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& argumen
         if (!may_take(declared, delivery, author)) return {};
         if (!of_table.empty() && of_table != table) return {};
         if (!is_selected(only, number_in(delivery, "number") - first)) return {};
+        TALLYMESH_CHECK(tx.require(permission::write, declared->contract_name()));
         auto row = reached(tx, delivery, "handed_over");
         put(row, "handed_over_to", full_name(author));
         const auto* deadline = find(delivery, "deadline_ms");
@@ -337,6 +344,11 @@ static result<void, refusal> report_writer(transaction& tx, value_map row) {
               account = std::string(facts.author.account);
   if (*find(row, "state") == value("removed"))
     return tx.remove(table, {node, account, *find(row, "name")});
+  constexpr std::size_t max_writers = 8; // of an account; every synchronisation reads them all
+  TALLYMESH_TRY(auto others, tx.range(table, {node, account}, max_writers));
+  std::erase_if(
+      others, [&](const auto& each) { return text_in(each, "name") == text_in(row, "name"); });
+  if (others.size() == max_writers) return refuse(outcome::refused_by_contract, "too_many");
   put(row, "node", node);
   put(row, "account", account);
   put(row, "time_ms", facts.time_ms);

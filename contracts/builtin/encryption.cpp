@@ -64,7 +64,8 @@ result<void, refusal> share(transaction& tx, const mesh_facts::node& self,
   if (column == nullptr) return refuse(outcome::unknown_field, text_in(arguments, "field"));
   const auto owners = owners_of_scope(*table, bytes_in(arguments, "scope"));
   auto common = arguments;
-  std::erase_if(common, [](const auto& each) { return each.first == "wraps"; });
+  std::erase_if(
+      common, [](const auto& each) { return each.first == "wraps" || each.first == "payer"; });
   put(common, "sender", self.name);
   for (const auto& each : *find(arguments, "wraps")->as<value_list>()) {
     const auto& wrapped = *each.as<value_map>();

@@ -33,6 +33,7 @@ return {
       params = { keys = keys, link_proof = bytes{max=64, min=64} } },
     share = { may = anyone, doc = "Give a data key to readers; by nodes and their administrators.",
       params = { id = id, table = table_name, field = name, scope = scope,
+                 payer = optional(name), -- the account of this node whose value needs the key
                  wraps = list{ record{ reader = name, reader_key = key, wrap = wrap }, min=1, max=1200 } } },
   },
 }

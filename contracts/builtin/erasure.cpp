@@ -6,6 +6,7 @@
 #include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
 #include "contracts/execution/row_keys.hpp"
+#include "messages/encoding/encoding.hpp"
 
 #include <algorithm>
 
@@ -130,6 +131,10 @@ private:
                          {"state", "ordered"}});
     for (const auto& [name, content] : more)
       put(row, name, content);
+    // The last attestation also rewrites the order.
+    constexpr std::size_t attestation_bytes = 1024;
+    TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::is_present,
+                                      attestation_bytes + 2 * encode(row).size()));
     return tx.put(orders_table, row);
   }
 };

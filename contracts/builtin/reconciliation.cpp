@@ -22,6 +22,7 @@ result<void, refusal> store(transaction& tx, value_map row) {
 result<void, refusal> check_subject(transaction& tx, const std::string& name) {
   const auto* subject = tx.rules().find_table(name);
   if (subject == nullptr) return refuse(outcome::unknown_table, name);
+  TALLYMESH_CHECK(tx.require(permission::write, subject->contract_name()));
   TALLYMESH_CHECK(tx.charge_rights(subject->readers));
   TALLYMESH_CHECK(tx.charge_rights(subject->storers));
   const auto& author = tx.facts().author;
@@ -67,6 +68,8 @@ result<value_map, refusal> held_by(transaction& tx, const value_map& arguments) 
   // To others, it does not exist.
   if (!stored || (text_in(*stored, "from") != node && text_in(*stored, "to") != node))
     return refuse(outcome::not_found, "discrepancies");
+  const std::string_view subject = text_in(*stored, "subject");
+  TALLYMESH_CHECK(tx.require(permission::write, subject.substr(0, subject.find('.'))));
   const auto& state = text_in(*stored, "state");
   if (state == "closed" || state == "withdrawn")
     return refuse(outcome::wrong_state, "discrepancies");
@@ -180,6 +183,17 @@ result<bytes, refusal> certified_prefix(transaction& tx, const table& table,
   return encode_key(table, table.key, values);
 }
 
+/// Of the arguments and the row of one node's signature. For all tables, it has a digest of
+/// each.
+std::uint64_t signature_bytes(const contract_set& rules, std::string_view subject) {
+  constexpr std::uint64_t fixed_bytes = 1024, table_bytes = 512;
+  std::uint64_t size = fixed_bytes;
+  if (subject == all_tables)
+    for (const auto& [name, entry] : rules.contracts())
+      size += table_bytes * entry.declared.tables.size();
+  return size;
+}
+
 result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
   const auto& name = text_in(arguments, "table");
@@ -193,6 +207,8 @@ result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   } else {
     const auto* table = tx.rules().find_table(name);
     if (table == nullptr) return refuse(outcome::unknown_table, name);
+    if (!facts.author.scopes->allows_reading(table->contract_name()))
+      TALLYMESH_CHECK(tx.require(permission::read, table->contract_name()));
     TALLYMESH_TRY(key_prefix, certified_prefix(tx, *table, prefix));
   }
   const auto now = static_cast<std::int64_t>(facts.height);
@@ -210,6 +226,8 @@ result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(const auto same, tx.get(certificates_table, {id}));
   if (same) return refused("id_taken");
   TALLYMESH_TRY(const auto signers, record_signers(tx));
+  TALLYMESH_CHECK(
+      tx.expect_answers(&mesh_facts::node::is_present, signature_bytes(tx.rules(), name)));
   TALLYMESH_CHECK(tx.emit("ordered", make_row({{"certificate", id}})));
   return tx.put(certificates_table,
                 make_row({{"id", id},

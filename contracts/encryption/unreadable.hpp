@@ -8,6 +8,8 @@ namespace tallymesh::contracts::encryption {
 
 /// The contract does not name the account's node as a reader.
 constexpr std::string_view not_a_reader = "not_a_reader";
+/// The account lacks the scope `decrypt`.
+constexpr std::string_view no_scope = "no_scope";
 /// The node that answers has not been given the data key.
 constexpr std::string_view no_key = "no_key";
 /// Its author has stored something that does not open here, or is no value of the field.
@@ -16,6 +18,11 @@ constexpr std::string_view invalid = "invalid";
 constexpr std::string_view masked = "masked";
 
 constexpr char unreadable_member[] = "encrypted";
+
+/// Whether the account has no right to the value. The other causes are faults.
+inline bool is_withheld(std::string_view cause) {
+  return cause == not_a_reader || cause == no_scope;
+}
 
 inline value unreadable(std::string_view cause) {
   return value_map{{unreadable_member, std::string(cause)}};

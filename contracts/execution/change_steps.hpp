@@ -45,4 +45,11 @@ struct visited_range {
 /// From a change of mesh.progress. Nothing if it does not record a step with rows.
 std::optional<visited_range> recorded_step(const change& progress);
 
+constexpr std::string_view changes_table = "mesh.changes";
+/// For a row of that table. False if the change only waits for rows that do not fit. Then its
+/// index entries follow from the rows alone, so it holds up no checkpoint (S39.1).
+inline bool is_taking_steps(const value_map& change) {
+  return find(change, "waits") == nullptr;
+}
+
 } // namespace tallymesh::contracts

@@ -106,6 +106,12 @@ void append_other_entries(code_runner& runner, const table_change& change, const
 
 } // namespace
 
+void append_all_entries(code_runner& runner, const table& table, const bytes& key,
+                        const shared_bytes& row, std::vector<index_change>& to) {
+  append_index_changes(table, {.table = table.full_name, .key = key, .after = row}, to);
+  if (table.change) append_other_entries(runner, *table.change, key, row, true, to);
+}
+
 /// Removes all entries that the old rows can have, and adds those that the new ones need. Old
 /// entries that are still to be removed in steps are not added again, since nobody reads them.
 std::vector<index_change> index_changes_of(const execution& block, const table_source& tables,

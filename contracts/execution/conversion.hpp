@@ -35,4 +35,8 @@ std::vector<index_change> index_changes_of(const execution& block, const table_s
                                            const contract_set& before,
                                            const contract_set& after, code_runner& runner);
 
+/// All index entries of a stored row, unless its contract is_taking_steps.
+void append_all_entries(code_runner& runner, const table& table, const bytes& key,
+                        const shared_bytes& row, std::vector<index_change>& to);
+
 } // namespace tallymesh::contracts

@@ -152,6 +152,17 @@ result<void, refusal> check_may_see(transaction& tx, const table& table,
   return tx.charge_validation(table.fields);
 }
 
+/// The gateway gives an equal value the stored ciphertext, so the outcome would confirm a
+/// guess.
+result<void, refusal> check_may_compare(transaction& tx, const table& table,
+                                        const value_map& expected) {
+  for (const auto& each : table.encrypted)
+    if (const auto* guess = find(expected, table.fields[each.number].name);
+        guess && !guess->is_null())
+      return tx.require(permission::decrypt, table.contract_name());
+  return {};
+}
+
 /// Each name that is replaced moves the fields behind it.
 result<void, refusal> replace_aliases(transaction& tx, const table& table, value_map& fields) {
   const auto names = std::min(fields.size(), table.aliases.size());
@@ -225,6 +236,8 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   TALLYMESH_TRY(const auto digests, take_digests(tx, table, *fields, owners));
   TALLYMESH_CHECK(replace_aliases(tx, table, *fields));
   TALLYMESH_CHECK(check_may_see(tx, table, *fields, owners));
+  TALLYMESH_CHECK(check_may_compare(tx, table, *fields));
+  TALLYMESH_CHECK(check_may_compare(tx, table, digests));
   TALLYMESH_TRY(const auto values, convert_expected(table, *fields));
   TALLYMESH_TRY(const auto encoded, key_of(table, key));
   TALLYMESH_TRY(const auto present, tx.held(table, encoded));
@@ -565,7 +578,7 @@ result<value, refusal> engine::perform(transaction& tx, std::string_view contrac
 
 result<const table*, refusal> engine::table_of(transaction& tx, std::string_view contract_name,
                                                const row_set& set) {
-  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
+  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name, "store"));
   const auto* table = entry->declared.find_table(set.table);
   if (table == nullptr) return refuse(outcome::unknown_table, set.table);
   return table;
@@ -656,7 +669,7 @@ result<value, refusal> engine::perform_steps(transaction& tx, const encoded_map&
 result<value, refusal> engine::perform_step(transaction& tx, std::string_view contract_name,
                                             std::string_view action_name,
                                             const encoded_map& arguments) {
-  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
+  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name, action_name));
   if (action_name == "store") return store_row(tx, entry->declared, arguments);
   if (action_name == "delete") return delete_row(tx, entry->declared, arguments);
   if (action_name == "rekey") return rekey_row(tx, entry->declared, arguments);
@@ -669,15 +682,17 @@ result<value, refusal> engine::call(transaction& tx, std::string_view contract_n
                                     std::string_view action_name, const value_map& arguments) {
   if (action_name == "store" || action_name == "delete")
     return perform_step(tx, contract_name, action_name, arguments);
-  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name));
+  TALLYMESH_TRY(const auto* entry, enter(tx, contract_name, action_name));
   return run_action(tx, *entry, action_name, arguments);
 }
 
-result<const contract_entry*, refusal> engine::enter(transaction& tx,
-                                                     std::string_view contract_name) {
+result<const contract_entry*, refusal>
+engine::enter(transaction& tx, std::string_view contract_name, std::string_view action_name) {
   const auto* entry = tx.rules().find_entry(contract_name);
   if (entry == nullptr) return refuse(outcome::unknown_contract, contract_name);
   const auto& contract = entry->declared;
+  const auto needed = scope_of_action(contract_name, action_name);
+  TALLYMESH_CHECK(tx.require(needed.kind, needed.contract));
   if (tx.rules().is_frozen(contract.name)) return refuse(outcome::frozen, contract.name);
   if (tx.facts().caller.empty())
     author_signed_ = contract.author_signs;

@@ -54,7 +54,8 @@ private:
   result<value, refusal> perform_step(transaction& tx, std::string_view contract_name,
                                       std::string_view action_name,
                                       const encoded_map& arguments);
-  result<const contract_entry*, refusal> enter(transaction& tx, std::string_view contract_name);
+  result<const contract_entry*, refusal> enter(transaction& tx, std::string_view contract_name,
+                                               std::string_view action_name);
   result<value, refusal> run_action(transaction& tx, const contract_entry& entry,
                                     std::string_view action_name, const value_map& arguments);
   result<value, refusal> run_declared(transaction& tx, const contract_entry& contract,

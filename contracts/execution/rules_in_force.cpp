@@ -1,5 +1,6 @@
 #include "contracts/execution/rules_in_force.hpp"
 
+#include "contracts/execution/change_steps.hpp"
 #include "contracts/execution/members.hpp"
 #include "contracts/model/table_change.hpp"
 
@@ -10,7 +11,7 @@ namespace tallymesh::contracts {
 namespace {
 
 constexpr std::string_view contracts_table = "mesh.contracts", sources_table = "mesh.sources",
-                           layouts_table = "mesh.layouts", changes_table = "mesh.changes";
+                           layouts_table = "mesh.layouts";
 
 error damaged(const std::string& contract, const std::string& message) {
   return make_error(errc::damaged, "the contract " + contract + " in force " + message);
@@ -134,6 +135,8 @@ account account_of(const value_map& row) {
     x.admitted.emplace(node);
   for (const auto& role : names_in(text_in(row, "roles")))
     x.roles.emplace(role);
+  x.granted = scope_set::from_texts(names_in(text_in(row, "scopes")));
+  x.times_disabled = static_cast<std::uint32_t>(number_in(row, "times_disabled"));
   if (find(row, "bytes_per_day")) x.limits.bytes_per_day = number_in(row, "bytes_per_day");
   if (find(row, "gas_per_second")) x.limits.gas_per_second = number_in(row, "gas_per_second");
   return x;
@@ -204,6 +207,7 @@ result<void, refusal> store_layout(transaction& tx, const contract_entry& versio
                        {"contract", name},
                        {"phase", std::string(to_string(change->phase))},
                        {"proposal", proposal}});
+  put(row, "waits", value());
   put_place(row, "since", change->since);
   if (const auto& built = change->built; !built.table.empty()) {
     put_place(row, "built", built.since);

@@ -34,7 +34,7 @@ public:
     const auto cut = full.find('@');
     if (mesh_.find_account(full)) return;
     mesh_.put_account(*mesh_.index_of(full.substr(cut + 1)), std::string(full.substr(0, cut)),
-                      {});
+                      {.granted = scope_set::all()});
     ++accounts_;
   }
   /// False if the account has these roles already.

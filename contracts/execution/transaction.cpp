@@ -78,6 +78,26 @@ result<void, refusal> transaction::emit(std::string_view name, value_map fields)
   return {};
 }
 
+result<void, refusal> transaction::require(permission kind, std::string_view contract) const {
+  if (facts_.author.scopes->allows(kind, contract)) return {};
+  return refuse(outcome::missing_scope, account_scope{kind, std::string(contract)}.to_text());
+}
+
+void transaction::expect_answer(node_index node, std::uint64_t size_bytes) {
+  if (node >= answers_.size()) answers_.resize(node + 1);
+  ++answers_[node].count;
+  answers_[node].size_bytes += size_bytes;
+}
+
+result<void, refusal> transaction::expect_answers(bool (mesh_facts::node::*is_asked)() const,
+                                                  std::uint64_t size_bytes) {
+  const auto& nodes = rules().mesh().nodes;
+  TALLYMESH_CHECK(charge(prices.visited * nodes.size()));
+  for (node_index i = 0; i < nodes.size(); ++i)
+    if ((nodes[i].*is_asked)()) expect_answer(i, size_bytes);
+  return {};
+}
+
 void transaction::note_read(const table& table, bytes_view key) {
   sources_.insert(
       result_source(table.full_name, sources_.size() < max_source_rows ? key : bytes_view()));
@@ -383,21 +403,29 @@ result<void, refusal> transaction::check_references(const table& table, const ro
   return {};
 }
 
-result<void, refusal> transaction::check_referrers(const table& table, const row_view& row) {
+result<std::optional<transaction::referring_row>, refusal>
+transaction::find_referrer(const table& table, const row_view& row, const bytes* own_key) {
+  std::optional<referring_row> found;
   for (const auto& each : rules().referrers(table)) {
     const auto& referrer = *each.referring;
     const auto& reference = referrer.references[each.reference];
     const auto values = values_for(table, table.key, row, referrer, reference.fields);
     if (!values) continue; // no row of that table can contain this key
-    bool referenced = false;
-    TALLYMESH_CHECK(walk_index(referrer, reference.index,
-                               keys_with(encode_key(referrer, reference.fields, *values)),
-                               [&](bytes_view, bytes_view) {
-                                 referenced = true;
-                                 return false;
-                               }));
-    if (referenced) return refuse(outcome::referenced, referrer.name);
+    TALLYMESH_CHECK(walk_index(
+        referrer, reference.index, keys_with(encode_key(referrer, reference.fields, *values)),
+        [&](bytes_view, bytes_view key) {
+          if (own_key && &referrer == &table && order_of(key, *own_key) == 0) return true;
+          found = referring_row{&referrer, to_bytes(key)};
+          return false;
+        }));
+    if (found) break;
   }
+  return found;
+}
+
+result<void, refusal> transaction::check_referrers(const table& table, const row_view& row) {
+  TALLYMESH_TRY(const auto referrer, find_referrer(table, row));
+  if (referrer) return refuse(outcome::referenced, referrer->definition->name);
   return {};
 }
 
@@ -565,6 +593,23 @@ result<void, refusal> transaction::remove(const table& table, std::span<const va
   TALLYMESH_CHECK(may_change(table, at.key));
   if (const auto unused = check_referrers(table, at.row()); !unused)
     TALLYMESH_CHECK(refuse_or_defer(unused.error(), {table.full_name, at.key, at.before.row}));
+  return write_deletion(std::move(at));
+}
+
+result<void, refusal> transaction::remove_last_referrer(const table& table, bytes key) {
+  constexpr int max_depth = 1000;
+  referring_row next{&table, std::move(key)};
+  for (int depth = 0; depth < max_depth; ++depth) {
+    TALLYMESH_TRY(auto at, opened(*next.definition, std::move(next.key)));
+    TALLYMESH_TRY(auto referrer, find_referrer(*at.definition, at.row(), &at.key));
+    if (!referrer) return write_deletion(std::move(at));
+    next = std::move(*referrer);
+  }
+  return refuse(outcome::referenced, table.name);
+}
+
+result<void, refusal> transaction::write_deletion(opened_row at) {
+  const auto& table = *at.definition;
   std::vector<index_change> moved;
   append_index_changes(
       table, {.table = table.full_name, .key = at.key, .before = at.before.row}, moved);

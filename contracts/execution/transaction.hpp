@@ -189,6 +189,10 @@ public:
     return remove(table, std::span(key.begin(), key.size()));
   }
 
+  /// Deletes the row even if it is settled; or instead, a row that refers to it and to which no
+  /// other refers. Refusals: referenced (the references are a cycle, or too long), block_full.
+  result<void, refusal> remove_last_referrer(const table& table, bytes key);
+
   /// Gives a row the key of `row`, and keeps the values that `row` lacks. If another row has
   /// that key, this one waits outside of the table for `admit`, so rows can swap their keys. A
   /// refusal must end the operation. Refusals: missing_field (a ciphertext opens only under its
@@ -253,6 +257,22 @@ public:
   result<void, refusal> charge_result(const value& returned);
   /// Counts an effect of a built-in contract: `count(&effect_counts::settled)`.
   void count(std::uint32_t effect_counts::*effect) { ++(effects_.*effect); }
+
+  /// Refusal: missing_scope. `contract`: empty for any.
+  result<void, refusal> require(permission kind, std::string_view contract) const;
+
+  // --- what other nodes must send because of this operation (S34.5). Its author pays for that.
+
+  /// `size_bytes`: of the rows and arguments of the answer.
+  void expect_answer(node_index node, std::uint64_t size_bytes);
+  /// The same for each node that passes the test, such as mesh_facts::node::votes.
+  result<void, refusal> expect_answers(bool (mesh_facts::node::*is_asked)() const,
+                                       std::uint64_t size_bytes);
+  struct expected_answers {
+    std::uint64_t count = 0, size_bytes = 0;
+  };
+  /// By node; it can be shorter than the list of nodes. Rewinding keeps them.
+  const std::vector<expected_answers>& answers() const { return answers_; }
 
   // --- gas
 
@@ -338,7 +358,16 @@ private:
   result<void, refusal> check_relations(const table& table, const bytes& key,
                                         const row_view& row);
   result<void, refusal> check_references(const table& table, const row_view& row);
+  struct referring_row {
+    const table* definition;
+    bytes key;
+  };
+  /// `own_key`: if given, a reference of the row to itself does not count.
+  result<std::optional<referring_row>, refusal>
+  find_referrer(const table& table, const row_view& row, const bytes* own_key = nullptr);
   result<void, refusal> check_referrers(const table& table, const row_view& row);
+  /// Without any check.
+  result<void, refusal> write_deletion(opened_row at);
   /// A write that has broken `unique` or `references`.
   struct deferred_check {
     std::string table;
@@ -398,6 +427,7 @@ private:
   std::map<std::pair<std::string, bytes>, moving_row> moving_; ///< by table and new key
   std::vector<std::pair<std::string, bytes>> sought_deleted_;  ///< tables and keys
   std::optional<refusal> refusal_by_erasure_;
+  std::vector<expected_answers> answers_;
   std::unique_ptr<migration_facts> migration_; ///< with the proposer as author
   std::set<bytes> sources_;
   std::map<const table*, std::string> floors_; ///< that were read

@@ -38,6 +38,8 @@ result<const table*, refusal> transaction_host::readable(std::string_view name) 
   if (name.find('.') == std::string_view::npos) return own(name);
   const auto* found = tx_.rules().find_table(name);
   if (found == nullptr) return refuse(outcome::unknown_table, name);
+  if (!reading().scopes->allows_reading(found->contract_name()))
+    TALLYMESH_CHECK(tx_.require(permission::read, found->contract_name()));
   if (!is_own(*found) && !may_read(*found, reading()))
     return refuse(outcome::forbidden, found->full_name);
   return found;
@@ -165,12 +167,14 @@ result<void, refusal> transaction_host::erase(std::string_view table, const valu
                                               std::string_view reason) {
   TALLYMESH_TRY(const auto definition, own(table));
   if (native().erase_for == nullptr) return refuse(outcome::unknown_action, "erase");
+  TALLYMESH_CHECK(tx_.require(permission::erase, running_.declared.name));
   const transaction::on_behalf_of scope(tx_, running_.declared.name);
   return native().erase_for(tx_, *definition, key, reason);
 }
 
 result<void, refusal> transaction_host::settle(const value_map& fields) {
   if (native().settle_for == nullptr) return refuse(outcome::unknown_action, "settle");
+  TALLYMESH_CHECK(tx_.require(permission::settle, running_.declared.name));
   const transaction::on_behalf_of scope(tx_, running_.declared.name);
   return native().settle_for(tx_, running_.declared.name, fields);
 }

@@ -360,6 +360,8 @@ public:
     if (contract_ == nullptr)
       return make_refusal(outcome::unknown_contract,
                           "there is no contract " + in_quotes(out_.contract));
+    const auto needed = scope_of_action(out_.contract, out_.action);
+    TALLYMESH_CHECK(rules_.author.require(needed.kind, needed.contract));
     if (is_set()) return read_set();
     if (out_.action == "store") return read_store();
     if (out_.action == "delete") return read_delete();
@@ -984,6 +986,8 @@ private:
         return make_refusal(outcome::forbidden,
                             author.full_name() + " may not expect a value of " + name()
                                 + ", because " + author.node + " cannot decrypt it");
+      if (argument.member == "expect")
+        TALLYMESH_CHECK(author.require(permission::decrypt, argument.table->contract_name()));
       auto* ciphertext = argument.content->as<value_list>();
       if ((ciphertext != nullptr) != out_.author_signature.has_value())
         return make_refusal(outcome::wrong_type,

@@ -2,6 +2,7 @@
 // `parse`. Value types, immutable once parsed; any thread.
 #pragma once
 
+#include "contracts/model/scopes.hpp"
 #include "messages/base/digest.hpp"
 #include "messages/base/limits.hpp"
 #include "messages/base/result.hpp"
@@ -126,6 +127,7 @@ struct actor {
   std::string_view contract = {}; ///< empty: the account acts directly
   const role_set* roles = nullptr;
   bool is_admin = false;
+  const scope_set* scopes = &scope_set::all();
 
   bool has_role(std::string_view role) const {
     return role == admin_role ? is_admin : roles != nullptr && roles->contains(role);
@@ -133,7 +135,7 @@ struct actor {
 };
 
 /// Has only the rights given to anyone. What it may read is public.
-constexpr actor the_public{.account = {}, .node = {}, .at = {}, .contract = "?"};
+inline const actor the_public{.account = {}, .node = {}, .at = {}, .contract = "?"};
 
 using field_number = std::uint16_t; ///< index into table::fields
 using field_numbers = std::vector<field_number>;
@@ -222,6 +224,9 @@ struct table {
   std::optional<row_conversion> conversion = {};
   std::shared_ptr<const table_change> change = {}; ///< null unless steps must visit its rows
 
+  std::string_view contract_name() const {
+    return std::string_view(full_name).substr(0, full_name.find('.'));
+  }
   std::uint8_t slot(std::size_t index) const {
     return slots.empty() ? static_cast<std::uint8_t>(index) : slots[index];
   }
@@ -286,6 +291,7 @@ bool covered_in_part(const std::vector<grantee>& list, const actor& actor);
 /// Whether the list gives the right for the rows that `actor` has created.
 bool covers_author(const std::vector<grantee>& list, const actor& actor);
 
+/// Only this one also asks the scopes. The engine checks those for changes at each step.
 bool may_read(const table& x, const actor& actor, const value_map& row = {});
 bool may_store(const table& x, const actor& actor, const value_map& row = {});
 bool may_delete(const table& x, const actor& actor, const value_map& row = {});

@@ -77,7 +77,7 @@ std::optional<node_index> mesh_facts::index_of(std::string_view node_name) const
 }
 
 const account* mesh_facts::find_account(node_index home, std::string_view name) const {
-  static const account of_software;
+  static const account of_software{.granted = scope_set::all()};
   if (home >= nodes.size()) return nullptr;
   if (name == node_account) return &of_software;
   const auto& accounts = *nodes[home].accounts;

@@ -26,12 +26,17 @@ struct account_limits {
 /// A person or a program. Accounts are never removed, so that a name is never used again: a
 /// successor would inherit its rights and rows.
 struct account {
-  std::optional<public_key> key;               ///< for signatures of the account itself
-  bool is_admin = false;                       ///< may add and change accounts of its node
-  bool is_active = true;                       ///< false: it has no rights
-  std::set<std::string, std::less<>> admitted; ///< other nodes that accept its operations
-  account_limits limits;
+  std::optional<public_key> key = {};               ///< for signatures of the account itself
+  bool is_admin = false;                            ///< may add and change accounts of its node
+  bool is_active = true;                            ///< false: it has no rights
+  std::set<std::string, std::less<>> admitted = {}; ///< other nodes that accept its operations
+  account_limits limits = {};
   role_set roles = {}; ///< given by the administrators of its node
+  scope_set granted = {{permission::read}};
+  std::uint32_t times_disabled = 0; ///< sessions and invitations end when it grows
+
+  /// An administrator has all, because it could grant them to itself.
+  const scope_set& scopes() const { return is_admin ? scope_set::all() : granted; }
   bool operator==(const account&) const = default;
 };
 using account_map = std::map<std::string, account, std::less<>>;
@@ -66,7 +71,7 @@ struct mesh_facts {
     bool votes() const { return role == node_role::voter || role == node_role::leaving; }
     /// Refers to this node and to both arguments.
     actor acting(std::string_view account_name, const account& known) const {
-      return {account_name, name, at, {}, &known.roles, known.is_admin};
+      return {account_name, name, at, {}, &known.roles, known.is_admin, &known.scopes()};
     }
     /// Its accounts can act, and it confirms deliveries and erasures.
     bool is_present() const { return votes() || role == node_role::observer; }

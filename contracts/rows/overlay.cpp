@@ -228,6 +228,13 @@ void overlay::change_entries(std::span<index_change> changes) {
   }
 }
 
+std::size_t overlay::added_entry_bytes(std::size_t first, std::size_t overhead_bytes) const {
+  std::size_t size = 0;
+  for (const auto& each : std::span(changes_.indexes).subspan(first))
+    if (each.add) size += overhead_bytes + each.index_key.size() + each.row_key.size();
+  return size;
+}
+
 void overlay::forget_state(const index_change& x, bool is_oldest) {
   auto* entries = built_index_of(x);
   if (entries == nullptr) return;

@@ -15,14 +15,15 @@ struct session {
   std::string tier; ///< Of its own node
   bool admin = false;
   std::vector<std::string> roles;
-  std::string node;                      ///< This node. A guest has another home
-  std::string chain;                     ///< Digest of genesis
+  std::vector<std::string> scopes; ///< Such as read or write:crm. They cap what contracts allow
+  std::string node;                ///< This node. A guest has another home
+  std::string chain;               ///< Digest of genesis
   std::optional<std::string> node_tier;  ///< Of this node, once it is a member
   std::vector<std::uint64_t> recoveries; ///< The last height that each recovery has kept
   std::uint16_t mesh_version = 0;        ///< In force at this node
 };
 BOOST_DESCRIBE_STRUCT(session, (),
-                      (account, name, home, home_index, tier, admin, roles, node, chain,
+                      (account, name, home, home_index, tier, admin, roles, scopes, node, chain,
                        node_tier, recoveries, mesh_version))
 
 struct login {
@@ -42,6 +43,7 @@ struct account_summary {
   bool active = false;
   nullable<std::string> key; ///< Public key of its own signatures
   std::vector<std::string> roles;
+  std::vector<std::string> scopes;            ///< An administrator has all
   std::vector<std::string> admitted;          ///< Other nodes that accept its signed operations
   std::optional<std::int64_t> bytes_per_day;  ///< If its administrators have set a limit
   std::optional<std::int64_t> gas_per_second; ///< If its administrators have set a limit
@@ -49,7 +51,7 @@ struct account_summary {
   std::optional<std::string> display_name;
 };
 BOOST_DESCRIBE_STRUCT(account_summary, (),
-                      (account, admin, active, key, roles, admitted, bytes_per_day,
+                      (account, admin, active, key, roles, scopes, admitted, bytes_per_day,
                        gas_per_second, display_name))
 
 using account_list = std::vector<account_summary>;

@@ -7,7 +7,7 @@
 namespace tallymesh::api {
 
 using audit_kind = one_of<"read", "search", "sql", "export", "comparison", "subscription",
-                          "login", "refusal", "administration", "shell">;
+                          "write", "login", "refusal", "administration", "shell">;
 
 /// One line of the audit log.
 struct audit_entry {
@@ -63,7 +63,7 @@ struct audit_verification {
   /// The first anchor of a file that fails.
   struct mismatch {
     std::string file;
-    one_of<"changed", "truncated", "missing"> problem;
+    one_of<"changed", "truncated", "missing", "backdated"> problem;
     std::uint64_t first_line = 0, last_line = 0;
   };
 
@@ -71,7 +71,8 @@ struct audit_verification {
   std::uint64_t verified_bytes = 0;    ///< The other bytes of the files are not anchored yet
   std::uint64_t expired_entries = 0;   ///< Removed after the time that their anchors name
   std::int64_t expired_through_ms = 0; ///< When the newest of these was anchored
-  /// Verified, but anchored days after their time: the node was down, or has backdated them
+  /// Not verified, because they were anchored days after their time: the node was down, or has
+  /// invented them
   std::uint64_t late_entries = 0;
   std::vector<mismatch> mismatches;
   nullable<std::string> next; ///< For `after`; null on the last page

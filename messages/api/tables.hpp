@@ -106,6 +106,8 @@ struct access_report {
     /// The same by field or parameter. At least one of them must have one of its values
     std::optional<named<std::vector<std::string>>> only_values;
     std::optional<std::string> needs_role; ///< A role that would give it
+    std::optional<std::string>
+        needs_scope;          ///< The contract gives it, but the account lacks this scope
     nullable<std::string> by; ///< The entry in the contract's list that includes the account
     std::uint64_t line = 0;   ///< Of that entry or of the list in the source; 0: there is none
   };
@@ -120,7 +122,8 @@ struct access_report {
   std::vector<explained_right> rights;
 };
 BOOST_DESCRIBE_STRUCT(access_report::explained_right, (),
-                      (right, given, only_where, only_values, needs_role, by, line))
+                      (right, given, only_where, only_values, needs_role, needs_scope, by,
+                       line))
 BOOST_DESCRIBE_STRUCT(access_report, (),
                       (account, active, tier, table, contract, version, source, author, roles,
                        rights))

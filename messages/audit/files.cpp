@@ -228,15 +228,30 @@ void add_mismatch(api::audit_verification& report, api::audit_verification::mism
     report.mismatches.push_back(std::move(found));
 }
 
+/// An anchor proves only that its entries existed when it was recorded.
+static void verify_times(std::string_view text, const anchor& recorded,
+                         api::audit_verification& report) {
+  // A sum begins shortly before it is written, and a clock can be set back.
+  constexpr std::int64_t max_lead_ms = 3'600'000;
+  for (auto number = recorded.first_line; const auto line = take_line(text); ++number) {
+    const auto entry = parse_entry(*line);
+    const auto time_ms =
+        entry ? std::min(entry->time_ms, recorded.recorded_ms) : recorded.recorded_ms;
+    if (file_name_at(time_ms + max_lead_ms) < recorded.file && entry)
+      add_mismatch(report, {recorded.file, "backdated", number, number});
+    else
+      ++(time_ms < recorded.recorded_ms - max_anchor_delay_ms ? report.late_entries
+                                                              : report.verified_entries);
+  }
+}
+
 result<void> verify(const std::filesystem::path& directory, const anchor& expected,
                     std::int64_t now_ms, api::audit_verification& report) {
   const auto text = read_span(directory, expected.file, expected.start, expected.size_bytes);
   if (!text && text.error().code != errc::not_found) return text.error();
   const bool is_complete = text && text->size() == expected.size_bytes;
   if (is_complete && plain_sha256(as_bytes(*text)).hex() == expected.sha256) {
-    report.verified_entries += expected.lines;
-    if (expected.file < file_name_at(expected.recorded_ms - max_anchor_delay_ms))
-      report.late_entries += expected.lines;
+    verify_times(*text, expected, report);
     report.verified_bytes += expected.size_bytes;
   } else if (!text && expected.recorded_ms < now_ms - expected.keep_days * day_ms) {
     report.expired_entries += expected.lines;

@@ -13,7 +13,7 @@ namespace tallymesh::audit {
 /// Of what one anchor covers, and of one read. No line is that long.
 inline constexpr std::size_t max_span_bytes = std::size_t{4} << 20;
 inline constexpr std::int64_t day_ms = 86'400'000;
-/// A running node has anchored a file so long after its creation.
+/// A running node has anchored an entry so long after its time.
 inline constexpr std::int64_t max_anchor_delay_ms = 2 * day_ms;
 
 /// "20261105T083000123Z.jsonl". The order of names is that of their times.

@@ -49,6 +49,8 @@ static constexpr outcome_text outcome_texts[] = {
     {"breaks_next_version", "the row does not fit the next version of the contract, which is "
                             "being activated"},
     {"retired", "the row is older than the table keeps its rows"},
+    {"missing_scope",
+     "the account lacks a scope, which an administrator of its node can grant"},
 };
 static_assert(std::size(outcome_texts) == static_cast<std::size_t>(last_outcome) + 1);
 

@@ -48,8 +48,9 @@ enum class outcome : std::uint8_t {
   conflict, ///< `expect` does not hold for the field, or the row of the table, in `detail`
   breaks_next_version, ///< the row does not fit the version that is being activated in steps
   retired,             ///< the date in the key is below the floor of the table (S42)
+  missing_scope,       ///< the author lacks the scope in `detail`
 };
-constexpr outcome last_outcome = outcome::retired;
+constexpr outcome last_outcome = outcome::missing_scope;
 constexpr bool known(outcome x) { return x <= last_outcome; }
 /// The name as in the enum, for JSON and tables.
 std::string_view to_string(outcome x);

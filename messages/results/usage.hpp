@@ -44,7 +44,8 @@ struct node_usage {
   std::int64_t time_ms = 0; ///< of the block; the amounts of bytes are those at this time
   std::uint64_t bytes_per_day = 0;                             ///< its budget
   std::uint64_t budget_used_bytes = 0, reserve_used_bytes = 0; ///< S34
-  std::int64_t busy_until_us = 0; ///< the node has no credit before this time (S33.3)
+  std::uint64_t prepaid_bytes = 0; ///< by those who have asked this node for answers (S34.5)
+  std::int64_t busy_until_us = 0;  ///< the node has no credit before this time (S33.3)
   /// The account of its last operation outside the reserve, the time of that operation, and
   /// when this account last changed.
   std::string last_author;
@@ -55,8 +56,9 @@ struct node_usage {
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(node, time_ms, bytes_per_day, budget_used_bytes, reserve_used_bytes, busy_until_us,
-      last_author, active_ms, author_changed_ms, accounts, metered_accounts, backlog);
+    a(node, time_ms, bytes_per_day, budget_used_bytes, reserve_used_bytes, prepaid_bytes,
+      busy_until_us, last_author, active_ms, author_changed_ms, accounts, metered_accounts,
+      backlog);
   }
   bool operator==(const node_usage&) const = default;
 };

@@ -26,7 +26,7 @@ def setUpModule():
             config.write("\n[audit]\nanchor_interval_ms = 1000\n")
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", "120")
-    mesh.tally("account", "add", "clerk", "--save")
+    mesh.tally("account", "add", "clerk", "--scope", mesh.ALL_SCOPES, "--save")
     mesh.tally("account", "add", "zhao", "--role", "auditor", "--save")
     store("A,1", "B", "C", "D", city="Jinan", phone=PHONE)
     browser = Browser(scratch)

@@ -57,7 +57,7 @@ def ask_hq(operation):
 
 
 def fill_mesh():
-    mesh.tally("account", "add", "clerk", "--save")
+    mesh.tally("account", "add", "clerk", "--scope", mesh.ALL_SCOPES, "--save")
     mesh.tally("account", "key", scratch / "admin.key")
     mesh.tally("account", "rekey", "admin", "--key", scratch / "admin.key.pub")
     mesh.tally("call", "deeds", "store", "--json", '{"table": "deeds", "row": {"id": "1", "owner": "hq"}}',

@@ -40,7 +40,7 @@ def setUpModule():
     config.write_text(config.read_text().replace('role = "read"', 'role = "control"'))
     mesh.tally("up", "--timeout", "120")
     for name in CLERKS:
-        mesh.tally("account", "add", name, "--save")
+        mesh.tally("account", "add", name, "--scope", mesh.ALL_SCOPES, "--save")
     mesh.store("many", *({"id": str(i)} for i in range(1000)))
 
 

@@ -207,6 +207,16 @@ class Provider(NodeTest):
             with self.subTest(check.__name__):
                 check()
 
+    def test_a_provider_without_auth_time_takes_the_setting_that_the_error_names(self):
+        self.control("forge", {"claims": {"auth_time": None}})
+        self.assertIn("login.oidc.require_auth_time = false", self.step("oidc", **self.authorize())["detail"])
+        self.mesh.tally("down")
+        config = self.home / "node.toml"
+        config.write_text(config.read_text() + "require_auth_time = false\n")
+        self.mesh.tally("up")
+        self.expect("ok", claims={"auth_time": None})
+        self.expect("id_token_expiry", claims={"auth_time": int(time.time()) - 86400})
+
     def expect(self, outcome, **forgery):
         self.control("forge", forgery)
         self.assertEqual(self.outcome(self.authorize()), outcome, forgery)

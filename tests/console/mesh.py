@@ -48,6 +48,8 @@ def run_tests(**numbers):
 
 
 class Mesh:
+    ALL_SCOPES = "write,decrypt,settle,erase"  # so that only contracts limit an account
+
     def __init__(self, programs, directory):
         self.programs, self.directory = Path(programs).resolve(), Path(directory)
 

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Runs the commands of the documents as they are printed, and follows their links.
 
-    tests/documents/documents_test.py BIN_DIRECTORY links|translation|readme|tutorial [ROOT]
+    tests/documents/documents_test.py BIN_DIRECTORY links|security|translation|readme|tutorial [ROOT]
 
 ROOT is the directory with the documents: by default the repository, or else an installed copy.
 
@@ -139,6 +139,16 @@ def check_links(_):
                 yield f"{document.relative_to(SOURCE)}: {target} does not exist"
 
 
+def check_security(_):
+    """Each "cannot" names tests that exist."""
+    sources = "".join(read(path) for pattern in ("*.cpp", "*_test.py") for path in (SOURCE / "tests").rglob(pattern))
+    tests = set(re.findall(r"(?:TEST_CASE\(\s*|def )(\w+)", sources))
+    for claim in re.findall(r"^- \*\*Cannot\*\*.*(?:\n  .*)*", read("SECURITY.md"), re.M):
+        named = re.findall(r"`(\w+)`", claim.partition("*Tests:*")[2])
+        if not named or not tests.issuperset(named):
+            yield f"SECURITY.md: this names no test, or one that does not exist:\n{claim}"
+
+
 def code_lines(document):
     """The lines of all fenced blocks, and then of all indented ones, without comments."""
     for language, block in FENCED_BLOCK.findall(read(document)) + [("", block) for block in INDENTED_BLOCK.findall(prose(document))]:
@@ -170,6 +180,6 @@ def check_translation(_):
 if __name__ == "__main__":
     if len(sys.argv) > 3:
         SOURCE = pathlib.Path(sys.argv[3]).resolve(strict=True)
-    checks = {"links": check_links, "translation": check_translation, "readme": check_readme, "tutorial": check_tutorial}
+    checks = {"links": check_links, "security": check_security, "translation": check_translation, "readme": check_readme, "tutorial": check_tutorial}
     problems = list(checks[sys.argv[2]](pathlib.Path(sys.argv[1]).resolve()))
     sys.exit("\n".join(problems) or None)

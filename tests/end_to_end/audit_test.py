@@ -67,7 +67,7 @@ class Audit(unittest.TestCase):
         Audit.accounts += 1
         self.account = f"clerk{Audit.accounts}"
         self.at_coop = ("--node", "coop", "--as", self.account)
-        mesh.tally("account", "add", self.account, "--node", "coop", "--save")
+        mesh.tally("account", "add", self.account, "--scope", mesh.ALL_SCOPES, "--node", "coop", "--save")
 
     def request(self, path, status=200, body=None, **headers):
         response = mesh.request("POST" if body else "GET", path, {**mesh.bearer("coop", self.account), "Content-Type": "application/json", **headers},
@@ -227,6 +227,15 @@ class Audit(unittest.TestCase):
         wait_for(lambda: self.activity("--kind", "export"))
         self.assertEqual(self.activity("--until", "3d"), [])
         self.assertEqual(audit("verify")["late_entries"], 1)
+
+    def test_an_invented_old_entry_in_a_new_file_does_not_verify(self):
+        self.request(f"{ROWS}/key0001")
+        forged = {**self.entries()[0], "time_ms": (int(time.time()) - 86400) * 1000, "kind": "export"}
+        file = log / time.strftime("%Y%m%dT%H%M%S000Z.jsonl", time.gmtime(time.time() - 1))
+        file.write_text(json.dumps(forged) + "\n")
+        wait_for(lambda: self.activity("--kind", "export"))
+        verified = run("audit", "verify", "--node", "coop", "--as", "zhao")
+        self.assertEqual((verified.returncode, f"backdated: {file.name}" in verified.stdout), (1, True), verified.stdout)
 
     def test_an_idle_mesh_with_a_synchronisation_adds_no_block(self):
         mesh.tally("sync", "join", "crm", "--tables", "plans", "--db", f"sqlite3://{scratch}/own.db", "--file", scratch / "sync.toml", *self.at_coop)

@@ -100,7 +100,7 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
   BOOST_REQUIRE(
       std::system((std::string(TALLY_PROGRAM) + " account key " + key + " > /dev/null").c_str())
       == 0);
-  tally_says(files, "account add li-na --key " + key + ".pub");
+  tally_says(files, "account add li-na --scope write --key " + key + ".pub");
   tally_says(files, "account admit li-na@hq --node coop");
   BOOST_REQUIRE(tally::poll_until(std::chrono::seconds(30), std::chrono::milliseconds(20), [&] {
     return tally_says(files, "list mesh.accounts --node coop --where node=hq").find("coop")

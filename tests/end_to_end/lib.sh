@@ -4,6 +4,8 @@
 
 readonly nodes=(hq coop platform service)
 readonly deadline_s=120 # long, for loaded machines
+# shellcheck disable=SC2034
+all_scopes=write,decrypt,settle,erase # so that only contracts limit an account
 helpers=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 
 # start_test BIN_DIRECTORY CONTRACT_FILE

@@ -126,7 +126,7 @@ class Sets(unittest.TestCase):
 
     def test_an_account_can_sign_sets_with_encrypted_values(self):
         mesh.tally("account", "key", scratch / "signer.key")
-        mesh.tally("account", "add", "signer", "--key", scratch / "signer.key.pub", "--save")
+        mesh.tally("account", "add", "signer", "--scope", mesh.ALL_SCOPES, "--key", scratch / "signer.key.pub", "--save")
         lines = ["phone,id,company", *(f"138{i},g{i},11" for i in range(1010))]
         done = store_file(lines, "--table", "shop.customers", "--node", "hq", "--as", "signer", "--sign-with", scratch / "signer.key")
         self.assertEqual(done["stored"], 1010)

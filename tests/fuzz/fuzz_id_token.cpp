@@ -23,8 +23,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const auto token = to_base64url(as_bytes(header)) + "." + to_base64url(as_bytes(claims)) + "."
                      + to_base64url(as_bytes(rest));
   TALLYMESH_INVARIANT(!login::verify_id_token(token, *key_set, expected)); // it cannot sign
+  configs::oidc_config config;
+  config.rules = {{"email", "*@hq", "*"}, {"sub", "u*@hq", "*"}};
   if (const auto parsed = text::parse_json(claims))
-    if (const auto mapped = login::map_claims({{"sub", "u*@hq", "*"}}, *parsed))
+    if (const auto mapped = login::map_claims(config, *parsed))
       TALLYMESH_INVARIANT(is_name(mapped->name));
   return 0;
 }

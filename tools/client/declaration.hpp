@@ -15,7 +15,8 @@ inline contracts::principal principal_of(const session& self) {
           .home = self.home_index,
           .tier = contracts::tier_named(self.tier).value_or(contracts::tier::service),
           .is_admin = self.admin,
-          .roles = {self.roles.begin(), self.roles.end()}};
+          .roles = {self.roles.begin(), self.roles.end()},
+          .scopes = contracts::scope_set::from_texts(self.scopes)};
 }
 
 /// Errors: those of connection and contracts::parse.

@@ -227,6 +227,7 @@ std::string_view unreadable_cause(const json::value& field) {
 std::string unreadable_text(std::string_view why) {
   if (why == contracts::encryption::not_a_reader || why == contracts::encryption::masked)
     return "(encrypted)";
+  if (why == contracts::encryption::no_scope) return "(encrypted: needs the scope decrypt)";
   return why == contracts::encryption::no_key ? "(encrypted: no key)" : "(encrypted: invalid)";
 }
 

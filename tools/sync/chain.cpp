@@ -10,7 +10,9 @@ static std::string contract_in(const std::string& target) {
 }
 
 result<void> chain_view::refresh() {
-  TALLYMESH_TRY(self, node.whoami());
+  if (!is_self_assumed_) {
+    TALLYMESH_TRY(self, node.whoami());
+  }
   TALLYMESH_TRY(const auto all, node.contracts());
   digests_.clear();
   frozen_.clear();

@@ -17,6 +17,11 @@ public:
   result<void> refresh();
   /// Takes a draft for the version in force, to see what it would need.
   void assume(contract_ptr draft) { draft_ = std::move(draft); }
+  /// The same for an account that does not exist yet, or has other scopes.
+  void assume(client::session account) {
+    self = std::move(account);
+    is_self_assumed_ = true;
+  }
 
   /// `target`: "contract.name". Null if there is none.
   result<contract_ptr> contract_of(const std::string& target);
@@ -33,6 +38,7 @@ private:
   std::map<std::string, contract_ptr> parsed_;
   std::set<std::string> frozen_;
   contract_ptr draft_;
+  bool is_self_assumed_ = false;
 };
 
 /// One attempt with `count` operations, which are signed if the account has a key.

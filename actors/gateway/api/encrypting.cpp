@@ -55,11 +55,8 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
   auto& [operations, requests, values] = job->output;
   encryptor attempt(context, &author_keys_,
                     std::chrono::steady_clock::now() >= job->readers_deadline || is_stopping);
-  std::vector<std::pair<std::size_t, error>> refusals;
-  for (std::size_t i = 0; i < operations.size(); ++i)
-    if (has_clear_values(operations[i]))
-      if (auto added = attempt.add(operations[i]); !added)
-        refusals.emplace_back(i, std::move(added).error());
+  auto refusals = attempt.add(operations);
+  if (!refusals) return done(refusals.error());
   if (attempt.awaits_reader()) return await_height(height + 1, job->readers_deadline, resume);
   if (attempt.expects_other_value() && !std::exchange(job->is_latest, true))
     return await_tables({consistency::latest}, resume);
@@ -70,7 +67,7 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
         job->author, std::move(sharings), job->deadline,
         [=](const result<void>& shared) { shared ? resume(shared) : done(shared.error()); });
   }
-  for (auto& [index, refusal] : refusals)
+  for (auto& [index, refusal] : *refusals)
     operations[index].content = std::move(refusal);
   requests.resize(operations.size());
   for (std::size_t i = 0; i < operations.size(); ++i)
@@ -81,7 +78,7 @@ void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
   for (std::size_t i = 0; job->is_for_signing && i < operations.size(); ++i)
     values.push_back(operations[i].content ? std::move(prepared[&*operations[i].content])
                                            : std::vector<prepared_value>());
-  // Stored values were compared with the new ones, so a receipt can confirm a guess.
+  // For the ciphertexts of signed operations, which clear_request_digest has opened.
   if (const auto logged = job->author.trail->commit(); !logged) return done(logged.error());
   done(std::move(job->output));
 }

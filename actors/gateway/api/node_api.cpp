@@ -93,6 +93,7 @@ void node_api::submit(const requester& author,
                       callback<submission_result> done) {
   if (auto allowed = check_role(node, operations); !allowed) return done(allowed.error());
   refuse_for_auditor(author, operations);
+  author.trail->log_operations(operations);
   if (std::ranges::all_of(operations,
                           [](const auto& each) { return each.encrypted_values == 0; }))
     return submit_encrypted(author, {std::move(operations)}, wait, std::move(done));

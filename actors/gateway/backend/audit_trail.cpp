@@ -2,6 +2,7 @@
 
 #include "contracts/rows/row.hpp"
 #include "messages/base/clock.hpp"
+#include "messages/protocol/row_set.hpp"
 #include "messages/text/percent.hpp"
 
 #include <sodium.h>
@@ -141,6 +142,36 @@ void audit_trail::add_action_result() {
   select("result of an action");
   const std::lock_guard lock(mutex_);
   is_quiet_ = false;
+}
+
+void audit_trail::log_operations(std::span<const contracts::checked_operation> operations) {
+  std::map<std::string, std::uint64_t> rows; // by table or action
+  for (const auto& checked : operations) {
+    if (!checked.content || checked.content->contract == "mesh") continue;
+    for (const auto& step : steps_of(*checked.content)) {
+      const auto table =
+          is_native_action(step.action) ? map_view(step.arguments).find("table") : bytes_view();
+      const auto name = holds<std::string>(table) ? as_text(content_of(table))
+                                                  : std::string_view(step.action);
+      const auto set = row_set_of(step.action, step.arguments);
+      rows[std::string(step.contract).append(".").append(name)] += set ? set->rows.size() : 1;
+    }
+  }
+  const std::lock_guard lock(mutex_);
+  for (const auto& [name, count] : rows)
+    log_.add({.time_ms = wall_clock_ms(),
+              .kind = "write",
+              .account = request_.account,
+              .address = request_.address,
+              .interface = request_.interface,
+              .action = request_.action,
+              .table = name,
+              .selection = {},
+              .rows = count,
+              .outcome = "ok",
+              .differences = {},
+              .name = {},
+              .decrypted = {}});
 }
 
 void audit_trail::set_result(const api::comparison_result& compared) {

@@ -4,6 +4,7 @@
 
 #include "actors/audit/log.hpp"
 #include "contracts/access/principal.hpp"
+#include "contracts/json/json_in.hpp"
 
 namespace tallymesh::gateway {
 
@@ -27,6 +28,9 @@ public:
   void add_decryption(const contracts::table& table, const std::string& field, bytes_view key);
   /// An action has returned something, which can be rows of any of its tables.
   void add_action_result();
+  /// Logs at once which tables and actions these operations name. Their receipts tell something
+  /// about the stored rows, and an erasure can take their arguments off the chain.
+  void log_operations(std::span<const contracts::checked_operation> operations);
   void set_result(const api::comparison_result& compared);
   void fail(const error& failure);
 

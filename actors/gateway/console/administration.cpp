@@ -21,10 +21,17 @@ std::string name_in(const value_map& arguments) {
 
 /// Administrators are left alone, so a session can neither lock one out nor give itself a role.
 result<void> check_account(const query_context& context, const value_map& arguments) {
-  static constexpr std::string_view allowed[] = {"active", "grant", "name", "revoke", "roles"};
+  static constexpr std::string_view allowed[] = {
+      "active", "grant", "grant_scopes", "name", "revoke", "revoke_scopes", "roles", "scopes"};
   for (const auto& each : arguments)
     if (std::ranges::count(allowed, std::string_view(each.first)) == 0)
       return refused("set `" + each.first + "` of an account");
+  for (const auto* name : {"scopes", "grant_scopes"})
+    if (const auto* given = find(arguments, name); given && given->as<value_list>())
+      for (const auto& each : *given->as<value_list>())
+        if (const auto granted = contracts::account_scope::from_text(each.to_text());
+            granted && granted->kind >= contracts::permission::settle)
+          return refused("grant the scope " + granted->to_text());
   const auto* account = context.mesh().find_account(context.reader.home, name_in(arguments));
   if (account != nullptr && account->is_admin) return refused("change an administrator");
   return {};
@@ -37,6 +44,8 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
   const auto subject = name_in(arguments);
   if (action == "move_node" && subject == context.reader.node) // it would decide alone
     return refused("move its own node");
+  if (action == "remove_node" && subject == context.reader.node)
+    return refused("remove its own node");
   TALLYMESH_TRY(const auto votes,
                 list_rows(context, {.table = "mesh.node_votes",
                                     .conditions = {condition::from_text("action", action),
@@ -55,6 +64,8 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
 
 result<void> check_administration(const query_context& context, const operation& sent) {
   const auto& action = sent.action;
+  if (action == "approve" && map_view(sent.arguments).has("delete_misfits"))
+    return refused("vote to delete rows");
   if (action == "approve" || action == "reject" || action == "set_display_name") return {};
   if (action == "add_account" || action == "change_account")
     return check_account(context, sent.arguments.decoded());

@@ -78,11 +78,13 @@ backend with_sessions(backend node, sessions_ptr known) {
     if (!given.starts_with(known->prefix)) return by_token(given);
     const auto secret = given.substr(known->prefix.size());
     std::optional<principal> caller;
-    if (const auto session = known->cookies.find(secret))
-      caller = session->token.empty() ? principal_named(rules()->mesh(), here, session->account)
-                                      : by_token(session->token);
-    // It must not come back when the account is enabled again.
-    if (!caller || !caller->barred.empty()) known->cookies.take(secret);
+    const auto session = known->cookies.find(secret);
+    if (!session) return caller;
+    caller = session->token.empty() ? principal_named(rules()->mesh(), here, session->account)
+                                    : by_token(session->token);
+    if (caller && session->basis.holds_for(*caller)) return caller;
+    known->cookies.take(secret);
+    if (caller && caller->barred.empty()) caller.reset();
     return caller;
   };
   node.renew_token = [known, here = node.name, renew = std::move(node.renew_token)](
@@ -128,7 +130,9 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
   if (logs_in && access && access->open_to == access_rule::audience::anyone) {
     if (!head.has_body) return screened{.unknown_body_bytes = sessions::max_login_bytes};
   } else if (logs_in) {
-    token = known.links.take(token).value_or(token);
+    const auto link = known.links.take(token);
+    const auto owner = link ? node.authenticate(link->token) : std::nullopt;
+    if (owner && link->basis.holds_for(*owner)) token = link->token;
   } else if (!secret.empty()) {
     if (use == session_use::refused)
       return turned_away(403, "a session cannot do this; send a bearer token");
@@ -159,11 +163,12 @@ result<void> check_session_operation(const operation& sent) {
   return make_error(errc::forbidden, "a session cannot call " + name + "; send a bearer token");
 }
 
-result<response> start_session(sessions& known, const call& handled, const std::string& account,
-                               const std::string& token) {
+result<response> start_session(sessions& known, const call& handled, const principal& account,
+                               const std::string& token, login_basis::rank highest) {
   const auto& node = handled.api.node;
   known.cookies.take(secret_in(node, handled.request)); // the new cookie replaces it
-  const auto secret = known.cookies.add(account, token);
+  const auto secret =
+      known.cookies.add(account.full_name(), token, {account.times_disabled, highest});
   if (!secret) return too_many_sessions();
   auto started = with_cookie(node, handled.request, *secret);
   started.body = api::to_json(api::login{proof_of(known, *secret)});
@@ -172,7 +177,8 @@ result<response> start_session(sessions& known, const call& handled, const std::
 
 result<response> log_in(const sessions_ptr& known, const call& handled) {
   TALLYMESH_CHECK(require_token_logins(*known));
-  return start_session(*known, handled, handled.caller.full_name(), handled.token);
+  return start_session(*known, handled, handled.caller, handled.token,
+                       login_basis::rank::administrator);
 }
 
 result<api::nothing> note_activity(const sessions_ptr& known, const call& handled) {
@@ -184,7 +190,7 @@ result<api::nothing> note_activity(const sessions_ptr& known, const call& handle
 result<api::login_link> log_in_link(const sessions_ptr& known, const call& handled) {
   TALLYMESH_CHECK(require_token_logins(*known));
   const auto account = handled.caller.full_name();
-  const auto secret = known->links.add(account, handled.token);
+  const auto secret = known->links.add(account, handled.token, {handled.caller.times_disabled});
   if (!secret) return too_many_sessions();
   // Browsers do not send the fragment, so neither logs nor previews of the link get the secret.
   return api::login_link{account, "/#/login/" + *secret, sessions::link_lifetime.count()};

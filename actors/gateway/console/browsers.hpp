@@ -27,8 +27,8 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
 result<void> check_session_operation(const operation& sent);
 
 // Errors: unavailable, if there are too many sessions.
-result<response> start_session(sessions& known, const call& handled, const std::string& account,
-                               const std::string& token);
+result<response> start_session(sessions& known, const call& handled, const principal& account,
+                               const std::string& token, login_basis::rank highest);
 result<response> log_in(const sessions_ptr& known, const call& handled);
 result<api::login_link> log_in_link(const sessions_ptr& known, const call& handled);
 

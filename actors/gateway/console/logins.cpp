@@ -2,7 +2,6 @@
 
 #include "actors/gateway/login/id_token.hpp"
 #include "actors/gateway/login/totp.hpp"
-#include "contracts/builtin/audit.hpp"
 
 namespace tallymesh::gateway::console {
 
@@ -50,29 +49,43 @@ std::string redirect_uri_of(const request& request) {
   return (uses_tls ? "https://" : "http://") + request.host + "/";
 }
 
-result<std::string> invitee_of(sessions& known, const call& handled,
-                               const std::string& secret) {
-  TALLYMESH_TRY(auto account, known.passwords.invited_account(secret, wall_clock_ms()));
-  TALLYMESH_CHECK(enabled_account(handled, account));
+result<principal> invitee_of(sessions& known, const call& handled, const std::string& secret) {
+  TALLYMESH_TRY(const auto terms, known.passwords.terms_of(secret, wall_clock_ms()));
+  TALLYMESH_TRY(auto account, enabled_account(handled, terms.account));
+  const auto inviter = local_account(handled.api.node, terms.inviter);
+  if (!inviter || !inviter->is_admin || inviter->times_disabled != terms.inviter_times_disabled
+      || account.times_disabled != terms.account_times_disabled
+      || (terms.is_by_session && account.is_admin))
+    return login::invalid_invitation();
   return account;
 }
 
 result<response> start_password_session(sessions& known, const call& handled,
-                                        const std::string& account) {
-  auto started = start_session(known, handled, account, {});
+                                        const principal& account) {
+  const auto password = known.passwords.find(account.full_name());
+  if (!password) return login::wrong_login();
+  if (password->invited_by_session && account.is_admin)
+    return error{errc::forbidden,
+                 "this password is from before the account became an administrator; an "
+                 "administrator sets another with `tally account invite "
+                     + account.name + "`",
+                 "admin_needs_invitation"};
+  auto started = start_session(known, handled, account, {},
+                               password->invited_by_session ? login_basis::rank::auditor
+                                                            : login_basis::rank::administrator);
   // A reset since the check of the password may have missed this session.
-  if (!known.passwords.has_password(account)) return login::wrong_login();
+  if (!known.passwords.find(account.full_name())) return login::wrong_login();
   return started;
 }
 
 /// The account in the path. Limits what a stolen session can do.
-result<std::string> managed_account(sessions& known, const call& handled) {
+result<principal> managed_account(sessions& known, const call& handled) {
   const auto account = local_account(handled.api.node, handled.path[0]);
   if (!account)
     return make_error(errc::not_found, handled.api.node.name + " has no account "
                                            + configs::in_quotes(handled.path[0]));
   handled.caller.trail->select(account->full_name());
-  if (!handled.token.starts_with(known.prefix)) return account->full_name();
+  if (!handled.token.starts_with(known.prefix)) return *account;
   if (account->is_admin)
     return make_error(errc::forbidden,
                       "a session cannot change an administrator; send a bearer token");
@@ -80,7 +93,7 @@ result<std::string> managed_account(sessions& known, const call& handled) {
   if (!session || secrets::clock::now() - session->created > sessions::recent_login)
     return error{errc::forbidden, "this needs a login of the last 10 minutes; log in again",
                  "login_too_old"};
-  return account->full_name();
+  return *account;
 }
 
 void end_sessions(sessions& known, const std::string& account) {
@@ -137,27 +150,24 @@ result<response> finish_oidc(sessions& known, const call& handled) {
   TALLYMESH_TRY(
       const auto claims,
       known.provider.finish(returned, redirect_uri_of(handled.request), wall_clock_ms()));
-  const auto mapped = login::map_claims(known.config.oidc.rules, claims);
-  if (!mapped)
-    return error{errc::forbidden,
-                 "no login.oidc.rule in node.toml matches the user whose claim sub is "
-                     + text::json_quoted(text::text_at(claims, "sub").substr(0, 255)),
-                 "no_matching_rule"};
-  TALLYMESH_TRY(const auto account, enabled_account(handled, mapped->name));
+  TALLYMESH_TRY(const auto mapped, login::map_claims(known.config.oidc, claims));
+  TALLYMESH_TRY(const auto account, enabled_account(handled, mapped.name));
   // Most providers have a user "admin" of their own.
-  if ((account.is_admin || account.roles.contains(contracts::audit::auditor_role))
-      && mapped->is_by_pattern)
+  const auto highest =
+      mapped.is_by_pattern ? login_basis::rank::user : login_basis::rank::administrator;
+  if (login_basis::rank_of(account) > highest)
     return error{errc::forbidden,
                  "an administrator or auditor needs a login.oidc.rule without * in node.toml",
                  "admin_needs_rule"};
-  return start_session(known, handled, account.full_name(), {});
+  return start_session(known, handled, account, {}, highest);
 }
 
 result<response> open_invitation(sessions& known, const call& handled) {
   TALLYMESH_TRY(const auto link, api::parse<api::invitation_secret>(handled.request.body));
   TALLYMESH_TRY(const auto account, invitee_of(known, handled, link.secret));
   TALLYMESH_TRY(const auto key, known.passwords.renew_totp_key(link.secret, wall_clock_ms()));
-  return json_response(api::authenticator_key{account, key, login::totp_qr_code(key, account)});
+  return json_response(api::authenticator_key{account.full_name(), key,
+                                              login::totp_qr_code(key, account.full_name())});
 }
 
 result<response> accept_invitation(sessions& known, const call& handled) {
@@ -174,16 +184,18 @@ result<response> check_password(sessions& known, const call& handled) {
   attempt.account = account ? account->full_name() : "";
   if (account) handled.caller.trail->identify(attempt.account);
   TALLYMESH_CHECK(known.passwords.verify(attempt, wall_clock_ms()));
-  TALLYMESH_CHECK(enabled_account(handled, attempt.account));
-  return start_password_session(known, handled, attempt.account);
+  TALLYMESH_TRY(const auto enabled, enabled_account(handled, attempt.account));
+  return start_password_session(known, handled, enabled);
 }
 
 result<api::login_link> invite(const sessions_ptr& known, const call& handled) {
   TALLYMESH_CHECK(require_passwords(*known));
-  TALLYMESH_TRY(const auto account, managed_account(*known, handled));
-  const auto secret = new_secret();
-  const auto invited =
-      known->passwords.invite(account, handled.caller.full_name(), secret, wall_clock_ms());
+  TALLYMESH_TRY(const auto invitee, managed_account(*known, handled));
+  const auto account = invitee.full_name(), secret = new_secret();
+  const auto invited = known->passwords.invite(
+      {account, handled.caller.full_name(), invitee.times_disabled,
+       handled.caller.times_disabled, handled.token.starts_with(known->prefix)},
+      secret, wall_clock_ms());
   end_sessions(*known, account);
   TALLYMESH_CHECK(invited);
   return api::login_link{account, "/#/invitation/" + secret,
@@ -192,8 +204,8 @@ result<api::login_link> invite(const sessions_ptr& known, const call& handled) {
 
 result<api::nothing> reset_login(const sessions_ptr& known, const call& handled) {
   TALLYMESH_TRY(const auto account, managed_account(*known, handled));
-  const auto removed = known->passwords.remove(account);
-  end_sessions(*known, account);
+  const auto removed = known->passwords.remove(account.full_name());
+  end_sessions(*known, account.full_name());
   TALLYMESH_CHECK(removed);
   return api::nothing{};
 }

@@ -1,6 +1,7 @@
 #include "actors/gateway/console/sessions.hpp"
 
 #include "actors/gateway/backend/cursor.hpp"
+#include "contracts/builtin/audit.hpp"
 #include "messages/base/keys.hpp"
 
 namespace tallymesh::gateway::console {
@@ -15,12 +16,17 @@ std::string new_secret() {
   return to_base64url(raw);
 }
 
+login_basis::rank login_basis::rank_of(const contracts::principal& account) {
+  if (account.is_admin) return rank::administrator;
+  return account.roles.contains(contracts::audit::auditor_role) ? rank::auditor : rank::user;
+}
+
 bool secrets::has_ended(const entry& x, clock::time_point now) const {
   return now - x.used >= idle_ || now - x.created >= max_length_;
 }
 
 std::optional<std::string> secrets::add(const std::string& account, std::string token,
-                                        clock::time_point now) {
+                                        login_basis basis, clock::time_point now) {
   auto secret = new_secret();
   const std::lock_guard lock(mutex_);
   std::erase_if(all_, [&](const auto& each) { return has_ended(each.second, now); });
@@ -32,7 +38,7 @@ std::optional<std::string> secrets::add(const std::string& account, std::string 
       oldest = at;
   if (of_account >= max_per_account) all_.erase(oldest);
   if (all_.size() >= max_secrets) return std::nullopt;
-  all_[digest_of_secret(secret)] = {account, std::move(token), now, now};
+  all_[digest_of_secret(secret)] = {account, std::move(token), basis, now, now};
   return secret;
 }
 
@@ -56,12 +62,12 @@ void secrets::end_all(const std::string& account) {
   std::erase_if(all_, [&](const auto& each) { return each.second.account == account; });
 }
 
-std::optional<std::string> secrets::take(std::string_view secret, clock::time_point now) {
+std::optional<secrets::entry> secrets::take(std::string_view secret, clock::time_point now) {
   const auto key = digest_of_secret(secret);
   const std::lock_guard lock(mutex_);
   const auto found = all_.extract(key);
   if (!found || has_ended(found.mapped(), now)) return std::nullopt;
-  return found.mapped().token;
+  return found.mapped();
 }
 
 } // namespace tallymesh::gateway::console

@@ -7,6 +7,7 @@
 #include "actors/gateway/login/passwords.hpp"
 #include "actors/gateway/login/provider.hpp"
 #include "actors/gateway/scheduling/fair_quota.hpp"
+#include "contracts/access/principal.hpp"
 #include "messages/base/digest.hpp"
 
 #include <chrono>
@@ -19,6 +20,21 @@ namespace tallymesh::gateway::console {
 /// 32 random bytes in base64url.
 std::string new_secret();
 
+/// What was true of an account when it logged in.
+struct login_basis {
+  enum class rank : std::uint8_t { user, auditor, administrator };
+
+  std::uint32_t times_disabled = 0;
+  rank highest = rank::administrator; ///< for which this way to log in is good enough
+
+  static rank rank_of(const contracts::principal& account);
+  /// False if the account was disabled or promoted since.
+  bool holds_for(const contracts::principal& account) const {
+    return account.barred.empty() && account.times_disabled == times_disabled
+           && rank_of(account) <= highest;
+  }
+};
+
 class secrets {
 public:
   using clock = std::chrono::steady_clock;
@@ -26,6 +42,7 @@ public:
   struct entry {
     std::string account;
     std::string token; ///< empty after a login by password or provider
+    login_basis basis;
     clock::time_point created, used;
   };
 
@@ -36,15 +53,14 @@ public:
   /// A new secret; none if there are `max_secrets`. If the account has
   /// `max_per_account`, the one that was not used for the longest time ends.
   std::optional<std::string> add(const std::string& account, std::string token,
-                                 clock::time_point now = clock::now());
+                                 login_basis basis, clock::time_point now = clock::now());
   /// None if the secret is unknown or has ended. It does not count as a use, because an open
   /// page sends requests by itself.
   std::optional<entry> find(std::string_view secret, clock::time_point now = clock::now());
   /// Starts the idle time again, unless the secret has ended.
   void use(std::string_view secret, clock::time_point now = clock::now());
-  /// Ends the secret, and returns its token if it was valid.
-  std::optional<std::string> take(std::string_view secret,
-                                  clock::time_point now = clock::now());
+  /// Ends the secret, and returns it if it was valid.
+  std::optional<entry> take(std::string_view secret, clock::time_point now = clock::now());
   void end_all(const std::string& account);
 
 private:

@@ -102,6 +102,7 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
   auto arguments = encryption::sharing(key, values, readers.with_key);
   if (!arguments) return unreadable_scope(values, readers);
   TALLYMESH_CHECK(count_new_key(context.reader.full_name()));
+  if (context.reader.home == context.node.lane) put(*arguments, "payer", context.reader.name);
   if (std::max(by_scope_.size(), unshared_.size()) >= max_scopes) {
     by_scope_.clear();
     unshared_.clear();
@@ -113,7 +114,7 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
   return std::optional(created);
 }
 
-/// The node shares keys in its own name, so the limits of the account do not cover them.
+/// An account of this node pays for its keys, but a guest does not.
 result<void> author_keys::count_new_key(const std::string& account) {
   constexpr std::int64_t hour_ms = 3'600'000;
   if (const auto now_ms = wall_clock_ms(); std::abs(now_ms - counted_since_ms_) >= hour_ms) {

@@ -52,23 +52,48 @@ digest clear_request_digest(const query_context& context, operation request, boo
   return request_digest(request);
 }
 
-result<void> encryptor::add(contracts::checked_operation& checked) {
-  auto decoded = checked.content->arguments.decoded();
-  auto arguments = arguments_of(context_, *checked.content, decoded);
+result<encryptor::refusals> encryptor::add(std::span<contracts::checked_operation> operations) {
+  refusals refused;
+  std::vector<decoded_request> accepted;
+  for (std::size_t i = 0; i < operations.size(); ++i) {
+    if (!has_clear_values(operations[i])) continue;
+    auto& request = *operations[i].content;
+    decoded_request decoded{i, &request, request.arguments.decoded()};
+    if (auto read = read_stored(decoded, operations[i].encrypted_values))
+      accepted.push_back(std::move(decoded));
+    else
+      refused.emplace(i, std::move(read).error());
+  }
+  TALLYMESH_CHECK(context_.reader.trail->commit());
+  for (auto& each : accepted)
+    if (auto added = add_values(each); !added)
+      refused.emplace(each.index, std::move(added).error());
+  return refused;
+}
+
+result<void> encryptor::read_stored(decoded_request& decoded, std::size_t encrypted_values) {
+  decoded.targets = arguments_of(context_, *decoded.request, decoded.arguments);
   // A value that is not found would go out clear.
-  if (arguments.size() != checked.encrypted_values)
+  if (decoded.targets.size() != encrypted_values)
     return make_error(errc::unavailable,
                       "the contract has changed meanwhile; send the operation again");
-  if (replacements_.size() + arguments.size() > max_request_values)
+  if (values_ + encrypted_values > max_request_values)
     return make_error(errc::too_large, "a request has at most 200,000 encrypted values; send "
                                        "the rest in another one");
+  values_ += encrypted_values;
+  for (const auto& each : decoded.targets)
+    TALLYMESH_CHECK(known_at(each));
+  return {};
+}
+
+result<void> encryptor::add_values(decoded_request& decoded) {
   const auto first = replacements_.size();
-  for (auto& each : arguments)
-    if (auto added = add_value(*checked.content, std::move(each)); !added) {
+  for (auto& each : decoded.targets)
+    if (auto added = add_value(*decoded.request, std::move(each)); !added) {
       replacements_.resize(first);
       return added;
     }
-  requests_.emplace_back(&*checked.content, std::move(decoded));
+  requests_.emplace_back(decoded.request, std::move(decoded.arguments));
   return {};
 }
 
@@ -160,13 +185,14 @@ void encryptor::apply(std::map<const operation*, std::vector<prepared_value>>* p
     request->arguments = arguments;
 }
 
-std::vector<contracts::checked_operation>
+result<std::vector<contracts::checked_operation>>
 encrypted_for_dry_run(const query_context& context,
                       std::vector<contracts::checked_operation> operations) {
   encryptor dry_run(context, nullptr, true);
-  for (auto& each : operations)
-    if (has_clear_values(each))
-      if (auto added = dry_run.add(each); !added) each.content = std::move(added).error();
+  if (std::ranges::none_of(operations, has_clear_values)) return operations;
+  TALLYMESH_TRY(auto refusals, dry_run.add(operations));
+  for (auto& [index, refusal] : refusals)
+    operations[index].content = std::move(refusal);
   dry_run.apply();
   return operations;
 }

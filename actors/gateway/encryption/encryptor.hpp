@@ -33,9 +33,14 @@ public:
       : context_(context), keys_(keys), skips_readers_(skips_readers),
         directory_(context.node.ledger, *context.rules) {}
 
-  /// Computes the ciphertexts of the next operation, and changes nothing. It must stay where it
-  /// is until `apply`. Errors: those of author_keys::key_for, forbidden, too_large, overloaded.
-  result<void> add(contracts::checked_operation& checked);
+  /// By the index of the operation: the errors of author_keys::key_for, forbidden, too_large,
+  /// overloaded.
+  using refusals = std::map<std::size_t, error>;
+  /// Computes the ciphertexts of these operations, and changes nothing. They must stay where
+  /// they are until `apply`. It compares no stored value before the audit log has its
+  /// decryption, because the time of a refusal would confirm a guess. Errors: those of
+  /// audit_trail::commit.
+  result<refusals> add(std::span<contracts::checked_operation> operations);
 
   // What must happen first. Afterwards, start again with a new object.
   bool awaits_reader() const { return awaits_reader_; }
@@ -61,6 +66,16 @@ private:
     contracts::encryption::data_key key;
   };
 
+  /// An operation with its decoded arguments, to whose values `targets` point.
+  struct decoded_request {
+    std::size_t index;
+    operation* request;
+    value_map arguments;
+    std::vector<contracts::encryption::argument> targets = {};
+  };
+
+  result<void> read_stored(decoded_request& decoded, std::size_t encrypted_values);
+  result<void> add_values(decoded_request& decoded);
   result<void> add_value(const operation& request, contracts::encryption::argument argument);
   result<known_values*> known_at(const contracts::encryption::argument& argument);
   result<contracts::encryption::data_key> key_for(const contracts::encryption::argument& given);
@@ -77,7 +92,7 @@ private:
     bytes key;
     std::optional<shared_bytes> content;
   } last_row_;
-  std::size_t compared_bytes_ = 0;
+  std::size_t compared_bytes_ = 0, values_ = 0;
   /// With their decoded arguments, to whose values the replacements point.
   std::vector<std::pair<operation*, value_map>> requests_;
   std::vector<replacement> replacements_;
@@ -85,8 +100,8 @@ private:
   bool awaits_reader_ = false, expects_other_value_ = false;
 };
 
-/// Copies in which the engine can try the operations.
-std::vector<contracts::checked_operation>
+/// Copies in which the engine can try the operations. Errors: those of encryptor::add.
+result<std::vector<contracts::checked_operation>>
 encrypted_for_dry_run(const query_context& context,
                       std::vector<contracts::checked_operation> operations);
 

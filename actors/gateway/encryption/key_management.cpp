@@ -107,6 +107,8 @@ result<disclosure> disclose_value(const query_context& context, const row_name& 
   if (shown == nullptr || stored.ciphertext.empty())
     return make_error(errc::not_found, "this row has no " + field + " that "
                                            + context.reader.full_name() + " may see");
+  TALLYMESH_CHECK(context.reader.require(
+      contracts::permission::decrypt, context.rules->find_table(row.table)->contract_name()));
   if (const auto cause = encryption::unreadable_cause(*shown); !cause.empty())
     return make_error(cause == encryption::not_a_reader ? errc::forbidden : errc::conflict,
                       context.reader.full_name()

@@ -3,6 +3,7 @@
 #include "actors/gateway/backend/cursor.hpp"
 #include "messages/base/ascii.hpp"
 #include "messages/text/json_fields.hpp"
+#include "messages/text/json_out.hpp"
 
 #include <bit>
 #include <jwt.h>
@@ -126,8 +127,15 @@ result<void> check_claims(const boost::json::value& claims, const expected_claim
       || start_s > expected.now_s + max_clock_skew_s)
     return bad_id_token("expiry", "is not valid now; check the clocks of node and provider");
   // Whoever sits at the browser can remove max_age from the URL.
-  if (text::number_at(claims, "auth_time") < expected.min_auth_time_s - max_clock_skew_s)
-    return bad_id_token("expiry", "has no recent auth_time; the provider must support max_age");
+  const bool has_auth_time = text::member(claims, "auth_time") != nullptr;
+  if (!has_auth_time && expected.requires_auth_time)
+    return bad_id_token("expiry",
+                        "has no auth_time, so the node cannot tell that the login is recent; "
+                        "to accept this, set login.oidc.require_auth_time = false");
+  if (has_auth_time
+      && text::number_at(claims, "auth_time") < expected.min_auth_time_s - max_clock_skew_s)
+    return bad_id_token("expiry",
+                        "has an old auth_time; log out at the provider, and log in again");
   if (text::text_at(claims, "sub").empty()) return bad_id_token("format", "has no subject");
   return {};
 }
@@ -136,6 +144,22 @@ result<void> check_claims(const boost::json::value& claims, const expected_claim
 boost::json::value json_in_part(std::string_view part) {
   auto parsed = text::parse_json(as_text(from_base64url(part).value_or(bytes())));
   return parsed ? std::move(*parsed) : nullptr;
+}
+
+/// Some providers send the flag as a text.
+bool has_verified_email(const configs::oidc_config& config, const boost::json::value& claims) {
+  if (text::member(claims, "email_verified") == nullptr) return config.trusts_email;
+  return text::flag_at(claims, "email_verified")
+         || text::text_at(claims, "email_verified") == "true";
+}
+
+std::optional<std::string> account_by(const configs::oidc_config& config,
+                                      const configs::claim_rule& rule,
+                                      const boost::json::value& claims) {
+  const auto claimed = text::text_at(claims, rule.claim);
+  if (claimed.empty() || (rule.claim == "email" && !has_verified_email(config, claims)))
+    return std::nullopt;
+  return rule.account_for(claimed);
 }
 
 } // namespace
@@ -159,16 +183,33 @@ result<boost::json::value> verify_id_token(const std::string& token,
   return claims;
 }
 
-std::optional<mapped_account> map_claims(const std::vector<configs::claim_rule>& rules,
-                                         const boost::json::value& claims) {
-  for (const auto& rule : rules) {
-    const auto claimed = text::text_at(claims, rule.claim);
-    if (claimed.empty() || (rule.claim == "email" && !text::flag_at(claims, "email_verified")))
-      continue;
-    if (auto name = rule.account_for(claimed))
+result<mapped_account> map_claims(const configs::oidc_config& config,
+                                  const boost::json::value& claims) {
+  std::string hint;
+  for (const auto& rule : config.rules) {
+    if (auto name = account_by(config, rule, claims))
       return mapped_account{std::move(*name), rule.is_pattern()};
+    if (rule.claim != "email" || !rule.account_for(text::text_at(claims, "email"))) continue;
+    hint = text::member(claims, "email_verified")
+               ? "; the provider has not verified the address (email_verified)"
+               : "; the provider sends no email_verified. If its users cannot choose their "
+                 "addresses, set login.oidc.trust_email = true";
   }
-  return std::nullopt;
+  return error{errc::forbidden,
+               "no login.oidc.rule in node.toml matches the user whose claim sub is "
+                   + text::json_quoted(text::text_at(claims, "sub").substr(0, 255)) + hint,
+               "no_matching_rule"};
+}
+
+bool lacks_claims(const configs::oidc_config& config, const boost::json::value& claims) {
+  for (const auto& rule : config.rules) {
+    if (account_by(config, rule, claims)) return false;
+    if (!text::member(claims, rule.claim)
+        || (rule.claim == "email" && !config.trusts_email
+            && !text::member(claims, "email_verified")))
+      return true;
+  }
+  return false;
 }
 
 } // namespace tallymesh::gateway::login

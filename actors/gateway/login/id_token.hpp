@@ -12,6 +12,7 @@ struct expected_claims {
   std::string issuer, audience, nonce;
   std::int64_t now_s = 0;
   std::int64_t min_auth_time_s = 0; ///< the person must have logged in at the provider since
+  bool requires_auth_time = true;
 };
 
 /// Returns the claims. `key_set`: the provider's JWKS. Errors: unauthenticated, with the reason
@@ -25,7 +26,10 @@ struct mapped_account {
   bool is_by_pattern = false;
 };
 /// The first rule that matches decides. The claim `email` counts only if it is verified.
-std::optional<mapped_account> map_claims(const std::vector<configs::claim_rule>& rules,
-                                         const boost::json::value& claims);
+/// Errors: "no_matching_rule".
+result<mapped_account> map_claims(const configs::oidc_config& config,
+                                  const boost::json::value& claims);
+/// Whether a claim is missing that a rule needs, before the first rule that matches.
+bool lacks_claims(const configs::oidc_config& config, const boost::json::value& claims);
 
 } // namespace tallymesh::gateway::login

@@ -39,6 +39,12 @@ error wrong_login() {
           "wrong_login"};
 }
 
+error invalid_invitation() {
+  return {errc::unauthenticated,
+          "this invitation was used or has ended; ask an administrator for a new one",
+          "invalid_invitation"};
+}
+
 result<void> password_store::load() {
   const std::lock_guard lock(mutex_);
   const auto text = configs::read_private(settings_.file, max_accounts * 1024);
@@ -94,14 +100,14 @@ void password_store::cancel_invitations_by(const std::string& inviter) {
                 [&](const auto& entry) { return entry.second.inviter == inviter; });
 }
 
-result<void> password_store::invite(const std::string& account, const std::string& inviter,
-                                    std::string_view secret, std::int64_t now_ms) {
+result<void> password_store::invite(const invitation_terms& terms, std::string_view secret,
+                                    std::int64_t now_ms) {
   const std::lock_guard lock(mutex_);
-  TALLYMESH_CHECK(erase(account));
+  TALLYMESH_CHECK(erase(terms.account));
   if (passwords_.size() + invitations_.size() >= max_accounts)
     return make_error(errc::too_large, "a node keeps 10000 passwords and invitations; remove "
                                        "one with `tally account reset-login`");
-  invitations_[configs::hash_token(secret)] = {account, inviter, new_totp_key(), now_ms};
+  invitations_[configs::hash_token(secret)] = {terms, new_totp_key(), now_ms};
   return {};
 }
 
@@ -110,16 +116,14 @@ result<password_store::invitation*> password_store::find_invitation(std::string_
   const auto found = invitations_.find(configs::hash_token(secret));
   if (found != invitations_.end() && now_ms < found->second.created_ms + invitation_lifetime_ms)
     return &found->second;
-  return error{errc::unauthenticated,
-               "this invitation was used or has expired; ask an administrator for a new one",
-               "invalid_invitation"};
+  return invalid_invitation();
 }
 
-result<std::string> password_store::invited_account(std::string_view secret,
-                                                    std::int64_t now_ms) {
+result<invitation_terms> password_store::terms_of(std::string_view secret,
+                                                  std::int64_t now_ms) {
   const std::lock_guard lock(mutex_);
   TALLYMESH_TRY(const auto* invited, find_invitation(secret, now_ms));
-  return invited->account;
+  return invitation_terms(*invited);
 }
 
 result<std::string> password_store::renew_totp_key(std::string_view secret,
@@ -131,7 +135,8 @@ result<std::string> password_store::renew_totp_key(std::string_view secret,
 }
 
 result<void> password_store::enrol(const api::enrolment& request, std::int64_t now_ms) {
-  TALLYMESH_TRY(const auto account, invited_account(request.secret, now_ms));
+  TALLYMESH_TRY(const auto terms, terms_of(request.secret, now_ms));
+  const auto& account = terms.account;
   TALLYMESH_CHECK(check_strength(request.password, account));
   TALLYMESH_TRY(const auto encoded, hash_of(request.password));
   const std::lock_guard lock(mutex_);
@@ -141,8 +146,8 @@ result<void> password_store::enrol(const api::enrolment& request, std::int64_t n
     return error{errc::refused,
                  "the code is wrong; check the key in the app and the clock of its device",
                  "wrong_code"};
-  passwords_[account] = {
-      {account, encoded, invited->totp_key, invited->inviter, now_ms, now_ms, *step}};
+  passwords_[account] = {{account, encoded, invited->totp_key, invited->inviter, now_ms, now_ms,
+                          *step, invited->is_by_session}};
   auto saved = save();
   if (saved)
     invitations_.erase(configs::hash_token(request.secret));

@@ -19,15 +19,23 @@ struct password_settings {
   std::function<bool(const configs::token_hash&)> is_void = [](const auto&) { return false; };
 };
 
+/// Who has invited whom. It is checked again when the invitation is used.
+struct invitation_terms {
+  std::string account, inviter;
+  std::uint32_t account_times_disabled = 0, inviter_times_disabled = 0;
+  bool is_by_session = false; ///< which may have been stolen
+};
+
 /// An entry of the file.
 struct stored_password {
   std::string account, hash, totp_key, invited_by;
   std::int64_t created_ms = 0, last_used_ms = 0;
   std::int64_t last_step = 0; ///< codes up to this step are used up
+  bool invited_by_session = false;
 };
 BOOST_DESCRIBE_STRUCT(stored_password, (),
-                      (account, hash, totp_key, invited_by, created_ms, last_used_ms,
-                       last_step))
+                      (account, hash, totp_key, invited_by, created_ms, last_used_ms, last_step,
+                       invited_by_session))
 
 class password_store {
 public:
@@ -41,15 +49,15 @@ public:
   result<void> load();
 
   /// Replaces the account's password or invitation. Errors: too_large, and those of `remove`.
-  result<void> invite(const std::string& account, const std::string& inviter,
-                      std::string_view secret, std::int64_t now_ms);
+  result<void> invite(const invitation_terms& terms, std::string_view secret,
+                      std::int64_t now_ms);
   /// Removes both. Errors: storage, and those of `make_void`.
   result<void> remove(const std::string& account);
   /// They may be those of a thief.
   void cancel_invitations_by(const std::string& inviter);
 
   // Errors of these three: "invalid_invitation".
-  result<std::string> invited_account(std::string_view secret, std::int64_t now_ms);
+  result<invitation_terms> terms_of(std::string_view secret, std::int64_t now_ms);
   /// A new TOTP key each time, so whoever has seen the link before does not know it.
   result<std::string> renew_totp_key(std::string_view secret, std::int64_t now_ms);
   /// Uses up the invitation. Further errors: "weak_password", "wrong_code", storage.
@@ -58,12 +66,12 @@ public:
   /// Uses up the code. Errors: "wrong_login", storage.
   result<void> verify(const api::password_login& attempt, std::int64_t now_ms);
 
-  bool has_password(const std::string& account) const { return find(account).has_value(); }
+  std::optional<stored_password> find(const std::string& account) const;
   api::credential_list list(std::int64_t now_ms) const;
 
 private:
-  struct invitation {
-    std::string account, inviter, totp_key;
+  struct invitation : invitation_terms {
+    std::string totp_key;
     std::int64_t created_ms = 0;
   };
   struct password : stored_password {
@@ -71,7 +79,6 @@ private:
     std::int64_t locked_until_ms = 0;
   };
 
-  std::optional<stored_password> find(const std::string& account) const;
   result<std::string> hash_of(const std::string& clear) const;
   // The caller of these holds the mutex.
   result<invitation*> find_invitation(std::string_view secret, std::int64_t now_ms);
@@ -86,5 +93,6 @@ private:
 
 /// Does not say which of account, password and code is wrong.
 error wrong_login();
+error invalid_invitation();
 
 } // namespace tallymesh::gateway::login

@@ -154,14 +154,16 @@ result<std::string> oidc_provider::client_authorization() const {
 /// Some providers leave the claims of scopes out of the ID token.
 result<void> oidc_provider::add_user_info(boost::json::value& claims, const std::string& url,
                                           const std::string& access_token) const {
-  const auto has_claim = [&](const configs::claim_rule& rule) {
-    return text::member(claims, rule.claim)
-           && (rule.claim != "email" || text::member(claims, "email_verified"));
-  };
-  if (url.empty() || std::ranges::all_of(config_.rules, has_claim)) return {};
+  if (url.empty() || !config_.asks_user_info || !lacks_claims(config_, claims)) return {};
   if (std::ranges::any_of(access_token, [](char letter) { return letter <= ' '; }))
     return provider_failed("the access token is malformed");
-  TALLYMESH_TRY(const auto user_info, fetch(url, "Bearer " + access_token));
+  auto fetched = fetch(url, "Bearer " + access_token);
+  if (!fetched) { // a later rule must not decide instead
+    fetched.error().context += ". A rule needs a claim that the ID token lacks; to use only "
+                               "that token, set login.oidc.user_info = false";
+    return fetched.error();
+  }
+  const auto& user_info = *fetched;
   if (text::text_at(user_info, "sub") != text::text_at(claims, "sub"))
     return provider_failed(url + ": describes another user");
   auto& merged = claims.get_object();
@@ -195,9 +197,12 @@ result<boost::json::value> oidc_provider::finish(const api::oidc_return& returne
   TALLYMESH_TRY(const auto tokens, fetch(urls.token, authorization, form_with(grant)));
   // Not cached, so new and withdrawn keys count at once. Only a valid code gets this far.
   TALLYMESH_TRY(const auto key_set, fetch(urls.keys));
-  const expected_claims expected{config_.issuer, config_.client_id, derive("nonce", ticket),
+  const expected_claims expected{config_.issuer,
+                                 config_.client_id,
+                                 derive("nonce", ticket),
                                  now_ms / 1000,
-                                 (now_ms - ticket_lifetime_ms) / 1000 - max_age_.count()};
+                                 (now_ms - ticket_lifetime_ms) / 1000 - max_age_.count(),
+                                 config_.requires_auth_time};
   TALLYMESH_TRY(auto claims,
                 verify_id_token(text::text_at(tokens, "id_token"), key_set, expected));
   TALLYMESH_CHECK(add_user_info(claims, urls.user_info, text::text_at(tokens, "access_token")));

@@ -15,6 +15,7 @@ result<api::session> get_session(const call& handled) {
                        .tier = std::string(to_string(caller.tier)),
                        .admin = caller.is_admin,
                        .roles = texts_of(caller.roles),
+                       .scopes = caller.scopes.texts(),
                        .node = node.name,
                        .chain = node.chain.hex()};
   if (const auto rules = node.rules(); node.lane < rules->mesh().nodes.size())
@@ -39,6 +40,7 @@ result<api::account_list> get_accounts(const call& handled) {
                         .active = account.is_active,
                         .key = if_set(account.key ? account.key->hex() : ""),
                         .roles = texts_of(account.roles),
+                        .scopes = account.scopes().texts(),
                         .admitted = texts_of(account.admitted),
                         .bytes_per_day = account.limits.bytes_per_day,
                         .gas_per_second = account.limits.gas_per_second,

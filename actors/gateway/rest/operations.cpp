@@ -114,7 +114,7 @@ result<unchanged_rows> unchanged_among(const query_context& context,
                                        const operation_lines& lines, std::size_t max_found) {
   if (std::ranges::none_of(lines.operations, has_clear_values))
     return find_unchanged(context, lines.operations, max_found);
-  auto encrypted = encrypted_for_dry_run(context, lines.operations);
+  TALLYMESH_TRY(auto encrypted, encrypted_for_dry_run(context, lines.operations));
   // An operation that could not be tried may still change a row that a later one names.
   for (std::size_t i = 0; i < encrypted.size(); ++i)
     if (!encrypted[i].content && lines.operations[i].content) encrypted.resize(i);
@@ -149,8 +149,8 @@ result<void> submit_changed_lines(const call_ptr& handled, operation_lines lines
 
 result<response> try_out(const call& handled, const operation_lines& lines) {
   const auto context = handled.context();
-  TALLYMESH_TRY(const auto effects,
-                try_operations(context, encrypted_for_dry_run(context, lines.operations)));
+  TALLYMESH_TRY(const auto encrypted, encrypted_for_dry_run(context, lines.operations));
+  TALLYMESH_TRY(const auto effects, try_operations(context, encrypted));
   response out{200, ndjson_type};
   for (std::size_t i = 0; i < effects.size(); ++i) {
     const auto& [content, client_id, encrypted_values] = lines.operations[i];

@@ -1,7 +1,9 @@
 // The reports of `tally sync` and the decisions on their entries, which stay at this node.
 #include "actors/gateway/rest/forms.hpp"
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/text/json_fields.hpp"
+#include "storage/ledger/ledger.hpp"
 
 namespace tallymesh::gateway::rest {
 
@@ -19,14 +21,26 @@ api::sync_choice choice_of(const node::sync_decision& decision) {
 
 std::string name_or_empty(const std::string& text) { return is_name(text, true) ? text : ""; }
 
+/// A process can report a row before it has learnt of its erasure.
+result<bool> is_erased(const query_context& context, const contracts::table& table,
+                       const value_map& row) {
+  const auto key = contracts::key_of(table, row);
+  if (!key) return false;
+  const auto& erased_rows = *context.rules->find_table(contracts::erased_rows_table);
+  const auto id = contracts::key_of(
+      erased_rows, value_list{contracts::erased_row_id(table.full_name, *key)});
+  TALLYMESH_TRY(const auto erasure, context.node.ledger.row(erased_rows.full_name, *id));
+  return erasure.row.has_value();
+}
+
 /// Keeps the values that fit their fields.
-node::sync_state::stuck_entry stuck_entry_of(const contracts::contract_set& rules,
-                                             const api::sync_entry& reported) {
+result<node::sync_state::stuck_entry> stuck_entry_of(const query_context& context,
+                                                     const api::sync_entry& reported) {
   node::sync_state::stuck_entry entry{.number = reported.number,
                                       .status = name_or_empty(reported.status),
                                       .reason = name_or_empty(reported.reason),
                                       .version = name_or_empty(reported.version)};
-  const auto* table = rules.find_table(reported.table);
+  const auto* table = context.rules->find_table(reported.table);
   if (table == nullptr || reported.row.json.is_null()) return entry;
   entry.table = table->full_name;
   for (const auto& field : table->fields)
@@ -34,6 +48,8 @@ node::sync_state::stuck_entry stuck_entry_of(const contracts::contract_set& rule
         cell && cell->is_string())
       if (auto typed = contracts::value_from_text(field, cell->get_string()))
         put(entry.row, field.name, std::move(*typed));
+  TALLYMESH_TRY(const bool was_erased, is_erased(context, *table, entry.row));
+  if (was_erased) entry.row.clear();
   return entry;
 }
 
@@ -54,10 +70,11 @@ result<node::sync_state> sync_state_of(const call& handled, const api::sync_repo
                          .retained_log_bytes = report.retained_log_bytes,
                          .instance = name_or_empty(report.instance),
                          .location = name_or_empty(report.location)};
-  const auto rules = handled.api.node.rules();
-  for (const auto& entry : report.entries)
-    if (state.entries.size() < node::sync_state::max_entries)
-      state.entries.push_back(stuck_entry_of(*rules, entry));
+  const auto context = handled.context();
+  for (const auto& entry : report.entries) {
+    if (state.entries.size() == node::sync_state::max_entries) break;
+    TALLYMESH_TRY(state.entries.emplace_back(), stuck_entry_of(context, entry));
+  }
   for (const auto& outcome : report.decisions) {
     TALLYMESH_TRY(auto decision, sync_decision_of(outcome));
     decision.state = outcome.state;
@@ -72,7 +89,8 @@ std::optional<value_map> visible_values(const query_context& context,
                                         const node::sync_state::stuck_entry& entry,
                                         bool is_reporter) {
   const auto* table = context.rules->find_table(entry.table);
-  if (table == nullptr || !context.rights.may_read_all(*table, entry.row)) return std::nullopt;
+  if (table == nullptr || entry.row.empty() || !context.rights.may_read_all(*table, entry.row))
+    return std::nullopt;
   value_map visible;
   for (contracts::field_number i = 0; i < table->fields.size(); ++i)
     if (const auto* cell = find(entry.row, table->fields[i].name);

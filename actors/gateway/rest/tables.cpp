@@ -253,6 +253,7 @@ result<api::access_report> get_access(const call& handled) {
                           .only_where = if_set(right.only_where),
                           .only_values = only_values_of(right),
                           .needs_role = if_set(right.needs_role),
+                          .needs_scope = if_set(right.needs_scope),
                           .by = if_set(right.granted_by),
                           .line = right.line});
   return out;

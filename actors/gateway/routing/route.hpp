@@ -156,6 +156,8 @@ struct access_rule {
   bool takes_certificates = false; ///< for systems that cannot send a bearer token
   bool is_diagnostic = false;      ///< also works while the node bootstraps
   bool is_read = false; ///< its handler runs when the tables are as fresh as the query asks
+  /// What an account needs for any contract. Handlers check the tables and operations.
+  std::optional<contracts::permission> needs = contracts::permission::read;
 };
 
 /// What the audit log says of a route. It has no default, so each route must choose.

@@ -182,9 +182,24 @@ private:
         granted.gas > 0
         && run_metered(ordered.get_operation(), answer, granted, ordered.size_bytes());
     // Afterwards, so that its rows are paid from the budget that has allowed it to run.
-    tables_.scheduler->charge_bytes(answer.author, size_bytes);
+    charge_bytes(ordered.get_operation(), answer.author, size_bytes);
     if (!has_run) tables_.scheduler->defer(answer.author, ordered, granted.is_reserved);
     return has_run;
+  }
+
+  void charge_bytes(const operation& operation, const account_id& author, std::uint64_t bytes) {
+    const auto payer = quotas::payer_of(operation, author.home, in_force_->mesh());
+    tables_.scheduler->charge_bytes({std::string(payer), author.home}, bytes,
+                                    quotas::is_answer(operation));
+  }
+
+  /// S34.5. Returns the price of the answers that the last operation has asked for.
+  std::uint64_t prepay_answers() {
+    std::uint64_t price = 0;
+    for (node_index i = 0; i < expected_answers_.size(); ++i)
+      if (const auto [count, size_bytes] = expected_answers_[i]; count > 0)
+        price += tables_.scheduler->prepay(i, count, size_bytes);
+    return price;
   }
 
   /// False if the operation has changed nothing, and can succeed with more gas or in an emptier
@@ -193,11 +208,13 @@ private:
                    std::uint64_t size_bytes, block_height deferred_since = 0) {
     const bool is_limited = granted.gas < contracts::default_operation_gas;
     const auto bytes_before = tables_.newer.change_bytes();
+    const auto entries_before = tables_.newer.mark().entries;
     const auto written = [&] { return tables_.newer.change_bytes() - bytes_before; };
     perform(operation, answer, granted.gas, deferred_since, [&](std::uint64_t gas) {
       return !is_limited
              || gas + quotas::storing_gas(written(), size_bytes, granted.rows) <= granted.gas;
     });
+    const auto answer_bytes = prepay_answers();
     // A quorum has asked for a step or an activation, so the last voter does not pay for all of
     // it. Steps pace themselves (S33.7, S42.3).
     if (operation.contract == "mesh" && answer.changes > 0
@@ -217,9 +234,12 @@ private:
         || (answer.result == outcome::block_full
             && bytes_before > limits::max_block_change_bytes / 8))
       return false;
-    tables_.scheduler->charge_bytes(
-        answer.author, (1 + unwritten_rows) * quotas::receipt_bytes
-                           + answer.changes * quotas::change_overhead_bytes + written());
+    const auto entry_bytes =
+        tables_.newer.added_entry_bytes(entries_before, quotas::entry_overhead_bytes);
+    charge_bytes(operation, answer.author,
+                 (1 + unwritten_rows) * quotas::receipt_bytes
+                     + answer.changes * quotas::change_overhead_bytes + written()
+                     + quotas::entry_factor * entry_bytes + answer_bytes);
     return true;
   }
 
@@ -239,6 +259,7 @@ private:
       if (!answer.ok() && concerns_erased_row(operation, tx)) // S33.8
         answer.events_erased = events_digest({});
     };
+    expected_answers_.clear();
     const auto admitted = admit(operation, answer);
     if (!admitted) return refused(admitted.error(), nullptr);
     // A migration writes no values of its operation.
@@ -283,6 +304,7 @@ private:
       work.rewind();
       refused(verdict.error(), &work);
     }
+    if (verdict) expected_answers_ = work.answers();
     answer.changes = work.changes();
     answer.gas = work.gas_used();
     if (tables_.purse != nullptr) *tables_.purse -= std::min(*tables_.purse, answer.gas);
@@ -446,6 +468,8 @@ private:
   execution execution_;
   std::uint32_t position_ = 0;
   receipt_set seen_;
+  std::vector<contracts::transaction::expected_answers>
+      expected_answers_; ///< by the last operation
 };
 
 executed_block machine::execute(const sealed_block& block,

@@ -13,6 +13,8 @@ constexpr std::size_t max_deferred_of_node = 4096, max_deferred_bytes_of_node = 
 constexpr std::size_t max_queued_behind_deferred = 1024;
 /// In the lane, for a sender that should get only its most urgent operations through.
 constexpr std::size_t few_operations = 8;
+constexpr std::uint64_t reserve_bytes_under_way = 9
+                                                  << 20; ///< a window (S32.1) with its overhead
 
 } // namespace
 
@@ -95,12 +97,20 @@ quota_tracker::room quota_tracker::room_in(node_index lane) const {
   return {backlog_in(lane).reaches(4)                           ? 0
           : own != usage_.end() && !own->second.backlog.empty() ? batches_with_backlog
                                                                 : SIZE_MAX,
-          bytes.budget_left() + bytes.reserve_left()};
+          // What is under way when the budget ends is paid from the reserve, and must spare the
+          // votes.
+          std::min(bytes.room(), reserve_bytes_under_way + bytes.budget_left() / 64)};
 }
 
 bool quota_tracker::is_reserved(const operation& operation) const {
   return !operation.carried && operation.home.value_or(self_) == self_
-         && quotas::is_reserved(operation, self_, *mesh_);
+         && balance_of(self_).is_reserved(operation);
+}
+
+admission quota_tracker::admit_payer(const operation& operation) {
+  const auto payer = quotas::payer_of(operation, self_, *mesh_);
+  if (payer == operation.author) return admission::accepted;
+  return admit({{std::string(payer), self_}}, 0, {});
 }
 
 /// None of the checks depends on the size, so a small operation cannot pass a large one.

@@ -48,6 +48,8 @@ public:
   };
   /// Accepts an operation of this size, or says why it must come later.
   admission admit(const sender& source, std::size_t size_bytes, const pending& before);
+  /// The same for the account that pays for an own operation, if that is not its author.
+  admission admit_payer(const operation& operation);
   /// How many operations of the sender may be in batches that are not final, or in a forwarded
   /// batch. A forwarded batch of another node is not split, so it can exceed a limit above 0.
   std::size_t max_in_lane(const sender& source) const;

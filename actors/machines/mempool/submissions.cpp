@@ -117,6 +117,7 @@ admission submissions::admit(operation& operation, unanswered& request, const am
     author = &account_of({author->id.account, true});
     verdict = ask();
   }
+  if (verdict == admission::accepted) verdict = limits.admit_payer(operation);
   if (verdict != admission::accepted) return verdict;
   auto& entry = enqueue(*author, {std::move(operation), nullptr, now_ms}, size);
   entry.tickets = {request.answer.ticket};

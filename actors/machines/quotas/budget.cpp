@@ -6,30 +6,34 @@ namespace tallymesh::quotas {
 
 constexpr std::uint64_t steps_per_day = 86'400'000 / refill_step_ms;
 
-bool is_reserved(const operation& operation, node_index home,
-                 const contracts::mesh_facts& mesh) {
-  const auto is_one_of = [&](std::initializer_list<std::string_view> actions) {
-    return std::ranges::count(actions, operation.action) > 0;
-  };
-  if (operation.author == contracts::node_account)
-    return operation.contract == "mesh"
-               ? is_one_of({"verdict", "advance", "ready", "started", "checkpoint",
-                            "confirm_checkpoint", "retire"})
-           : operation.contract == "erasure"
-               ? is_one_of({"attest", "finish"})
-               : operation.contract == "reconciliation" && operation.action == "attest";
-  if (operation.contract != "mesh") return false;
-  const auto* author = mesh.find_account(home, operation.author);
-  return author != nullptr && author->is_admin && author->is_active
-         && is_one_of({"add_node", "remove_node", "keep_node", "rekey_node", "move_node",
-                       "set_budget", "upgrade_vm", "approve", "reject", "change_account"});
+static bool is_one_of(const operation& operation, std::string_view contract,
+                      std::initializer_list<std::string_view> actions) {
+  return operation.contract == contract && std::ranges::count(actions, operation.action) > 0;
+}
+
+bool is_answer(const operation& operation) {
+  return operation.author == contracts::node_account
+         && (is_one_of(operation, "mesh", {"verdict", "advance", "retire"})
+             || is_one_of(operation, "erasure", {"attest", "finish"})
+             || is_one_of(operation, "reconciliation", {"attest"})
+             || is_one_of(operation, "distribution", {"confirm"}));
+}
+
+std::string_view payer_of(const operation& operation, node_index home,
+                          const contracts::mesh_facts& mesh) {
+  if (operation.author != contracts::node_account
+      || !is_one_of(operation, "encryption", {"share"}))
+    return operation.author;
+  const auto payer = map_view(operation.arguments).find("payer");
+  const auto name = holds<std::string>(payer) ? as_text(content_of(payer)) : "";
+  return mesh.find_account(home, name) != nullptr ? name : std::string_view(operation.author);
 }
 
 balance::balance(const node_usage& usage, const contracts::mesh_facts& mesh,
                  std::int64_t time_ms)
     : budget(mesh.bytes_per_day(usage.node)), budget_used(usage.budget_used_bytes),
-      reserve_used(usage.reserve_used_bytes), mesh_(mesh), node_(usage.node),
-      since_ms_(usage.time_ms), time_ms_(std::max(time_ms, usage.time_ms)),
+      reserve_used(usage.reserve_used_bytes), prepaid(usage.prepaid_bytes), mesh_(mesh),
+      node_(usage.node), since_ms_(usage.time_ms), time_ms_(std::max(time_ms, usage.time_ms)),
       // One share stays free for an account that has used nothing yet.
       account_bytes_per_day_(budget / (usage.metered_accounts + 1)) {
   // A lower budget must not block the node for more than a day.
@@ -40,6 +44,28 @@ balance::balance(const node_usage& usage, const contracts::mesh_facts& mesh,
     *used -= part;
     amount -= part;
   }
+}
+
+bool balance::is_reserved(const operation& operation) const {
+  if (is_answer(operation)
+      || (operation.author == contracts::node_account
+          && is_one_of(operation, "mesh", {"checkpoint", "confirm_checkpoint"})))
+    return budget_left() > 0 || reserve_used < duty_reserve_bytes
+           || (is_answer(operation) && prepaid > 0);
+  if (operation.contract != "mesh") return false;
+  // A vote on nodes takes effect only with the keys for the next epoch.
+  if (operation.author == contracts::node_account)
+    return is_one_of(operation, "mesh", {"ready", "started"});
+  const auto* author = mesh_.find_account(node_, operation.author);
+  return author != nullptr && author->is_admin && author->is_active
+         && is_one_of(operation, "mesh",
+                      {"add_node", "remove_node", "keep_node", "rekey_node", "move_node",
+                       "set_budget", "upgrade_vm", "approve", "reject", "change_account"});
+}
+
+std::uint64_t balance::room() const {
+  const auto beyond_budget = reserve_bytes + prepaid;
+  return budget_left() + beyond_budget - std::min(beyond_budget, reserve_used);
 }
 
 std::uint64_t balance::refill(std::uint64_t bytes_per_day) const {

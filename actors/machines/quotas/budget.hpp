@@ -9,6 +9,8 @@ namespace tallymesh::quotas {
 
 /// What a node can use beyond its budget, for the operations that `is_reserved` selects.
 constexpr std::uint64_t reserve_bytes = 16 << 20;
+/// The part of it that duties can use. The rest stays for votes.
+constexpr std::uint64_t duty_reserve_bytes = 4 << 20;
 /// Budgets are refilled in steps, so that not each block resumes a single operation.
 constexpr std::int64_t refill_step_ms = 10'000;
 
@@ -17,9 +19,15 @@ constexpr std::uint64_t batch_overhead_bytes = 2048; ///< includes a block with 
 constexpr std::uint64_t receipt_bytes = 160;
 constexpr std::uint64_t change_overhead_bytes = 64;
 
-/// S34.4: votes of administrators, and verdicts, attestations and offers of the node itself.
-bool is_reserved(const operation& operation, node_index home,
-                 const contracts::mesh_facts& mesh);
+/// An index entry counts twice, because random inserts leave the pages of a B-tree half full.
+constexpr std::uint64_t entry_overhead_bytes = 16, entry_factor = 2;
+
+/// S34.5: what a node sends by itself because another operation has asked for it.
+bool is_answer(const operation& operation);
+/// The account of `home` that pays for an operation: its author, or the account for which the
+/// node shares a data key.
+std::string_view payer_of(const operation& operation, node_index home,
+                          const contracts::mesh_facts& mesh);
 
 /// What a node and its accounts have used of its budget, at one time.
 class balance {
@@ -32,6 +40,10 @@ public:
     return reserve_bytes - std::min(reserve_bytes, reserve_used);
   }
   bool allows_reserved() const { return budget_left() > 0 || reserve_left() > 0; }
+  /// S34.4: votes always are; duties only while they take nothing from the room for votes.
+  bool is_reserved(const operation& operation) const;
+  /// What the node can still add to the chain, by any operations.
+  std::uint64_t room() const;
 
   // `account` is from the same record.
   std::uint64_t used_by(const account_usage& account) const;
@@ -42,7 +54,7 @@ public:
   std::int64_t wait_ms(const account_usage& account) const;
   std::int64_t reserved_wait_ms() const;
 
-  std::uint64_t budget, budget_used, reserve_used; ///< bytes
+  std::uint64_t budget, budget_used, reserve_used, prepaid; ///< bytes
 
 private:
   std::optional<std::uint64_t> limit_of(const account_usage& account) const;

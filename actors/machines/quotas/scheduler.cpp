@@ -67,6 +67,12 @@ void scheduler::begin_block(block_height height, std::int64_t time_ms,
   busy_.clear();
   recent_.clear();
   blocked_.clear();
+  asked_.clear();
+  // Enough for a day of the richest node, and for the operation with which it exceeds that.
+  max_prepaid_bytes_ = 0;
+  for (const auto& node : mesh.nodes)
+    max_prepaid_bytes_ = std::max<std::uint64_t>(
+        max_prepaid_bytes_, node.bytes_per_day + 4 * limits::max_block_change_bytes);
   for (const auto& [number, node] : nodes_) {
     if (node.usage.busy_until_us > clock_us_ - burst_us) busy_.insert(number);
     if (node.usage.active_ms > time_ms - recent_ms) recent_.insert(number);
@@ -107,8 +113,8 @@ grant scheduler::grant_for(const account_id& author, const operation& operation)
   const balance bytes(node.usage, *mesh_, time_ms_);
   const bool has_bytes = bytes.allows(account);
   // S33.1: it passes other operations of its account only if these wait for bytes.
-  const bool reserved = is_reserved(operation, author.home, *mesh_)
-                        && (!has_bytes || !node.queues.contains(author.name));
+  const bool reserved =
+      bytes.is_reserved(operation) && (!has_bytes || !node.queues.contains(author.name));
   if (reserved ? !bytes.allows_reserved() : !has_bytes) return {0, reserved};
   const auto rows = rows_in(operation);
   if (node.usage.backlog.empty() && node.usage.busy_until_us <= clock_us_
@@ -263,12 +269,29 @@ void scheduler::charge_gas(const account_id& author, std::uint64_t gas, const gr
   if (const auto base = base_gas * granted.rows; gas > base) use_credit(node, gas - base);
 }
 
-void scheduler::charge_bytes(const account_id& author, std::uint64_t bytes) { // S34.2
-  auto& node = active(author.home);
-  auto& account = account_of(node, author.name);
-  account.bytes += bytes;
-  if (!author.name.empty()) account.used_bytes += bytes;
+std::uint64_t scheduler::prepay(node_index answering, std::uint64_t count,
+                                std::uint64_t size_bytes) {
+  constexpr std::uint64_t operation_bytes = 256;
+  auto price = size_bytes + count * (operation_bytes + receipt_bytes);
+  // The answers to one block share a batch. The node's records of usage take as much again.
+  if (asked_.insert(answering).second) price += 2 * batch_overhead_bytes;
+  auto& prepaid = active(answering).usage.prepaid_bytes;
+  prepaid = std::min(prepaid + price, std::max(prepaid, max_prepaid_bytes_));
+  return price;
+}
+
+void scheduler::charge_bytes(const account_id& payer, std::uint64_t bytes,
+                             bool is_answer) { // S34.2
+  auto& node = active(payer.home);
   auto& usage = node.usage;
+  auto& account = account_of(node, payer.name);
+  if (is_answer || payer.name.empty()) {
+    const auto paid = std::min(bytes, usage.prepaid_bytes);
+    usage.prepaid_bytes -= paid;
+    bytes -= paid;
+  }
+  account.bytes += bytes;
+  if (!payer.name.empty()) account.used_bytes += bytes;
   const bool has_budget = usage.budget_used_bytes < usage.bytes_per_day;
   (has_budget ? usage.budget_used_bytes : usage.reserve_used_bytes) += bytes;
 }

@@ -90,8 +90,12 @@ public:
   void remove(const deferred_operation& done, std::uint64_t gas);
 
   void charge_gas(const account_id& author, std::uint64_t gas, const grant& granted);
-  /// An empty name stands for the node itself.
-  void charge_bytes(const account_id& author, std::uint64_t bytes);
+  /// An empty name stands for the node itself. What it owes, and an answer, is paid from
+  /// prepaid bytes first.
+  void charge_bytes(const account_id& payer, std::uint64_t bytes, bool is_answer = false);
+  /// S34.5: lets a node send `count` answers, whose rows and arguments have `size_bytes` in
+  /// all. Returns the price.
+  std::uint64_t prepay(node_index answering, std::uint64_t count, std::uint64_t size_bytes);
 
 private:
   using queue = std::deque<deferred_operation>;
@@ -124,6 +128,8 @@ private:
   block_height height_ = 0;
   std::int64_t time_ms_ = 0, clock_us_ = 0;
   std::uint64_t block_gas_used_ = 0;
+  std::uint64_t max_prepaid_bytes_ = 0;
+  std::set<node_index> asked_;  ///< for answers
   std::set<node_index> active_; ///< whose records have changed
   std::set<node_index> busy_;   ///< that use their share of gas
   std::set<node_index> recent_; ///< that have run an operation lately

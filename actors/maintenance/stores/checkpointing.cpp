@@ -2,6 +2,7 @@
 
 #include "actors/runtime/log.hpp"
 #include "contracts/builtin/mesh/checkpoints.hpp"
+#include "contracts/execution/change_steps.hpp"
 #include "contracts/execution/members.hpp"
 #include "storage/checkpoints/checkpoint_store.hpp"
 
@@ -12,6 +13,12 @@ namespace {
 namespace checkpoints = contracts::checkpoints;
 
 constexpr std::int64_t checkpoint_turn_ms = 100;
+
+bool has_steps(const auto& changes) {
+  return std::ranges::any_of(changes, [](const auto& each) {
+    return contracts::is_taking_steps(contracts::stored_row(each.row));
+  });
+}
 
 /// The row of mesh.checkpoints.
 result<value_map> checkpoint_row(const node::context& context, block_height height) {
@@ -114,8 +121,9 @@ private:
       due_ms_ = last_ms + checkpoints::interval_ms;
       return false;
     }
-    TALLYMESH_TRY(const auto changing, context_.ledger->rows("mesh.changes", {}, 1));
-    return changing.empty();
+    TALLYMESH_TRY(const auto changing,
+                  context_.ledger->rows(contracts::changes_table, {}, SIZE_MAX));
+    return !has_steps(changing);
   }
 
   /// The newest one, unless it is void (S39.1), and those that are certified. 0: none.
@@ -125,9 +133,10 @@ private:
     for (const auto& each : recent.entries) {
       if (each.own.chunks > 0 || (!each.certified && &each != &recent.entries.front()))
         continue;
-      TALLYMESH_TRY(const auto changing,
-                    context_.ledger->rows_at("mesh.changes", each.own.height, {}, SIZE_MAX));
-      if (changing.rows.empty()) return each.own.height;
+      TALLYMESH_TRY(
+          const auto changing,
+          context_.ledger->rows_at(contracts::changes_table, each.own.height, {}, SIZE_MAX));
+      if (!has_steps(changing.rows)) return each.own.height;
     }
     return 0;
   }
@@ -164,7 +173,8 @@ result<void> publish_checkpoints(node::context& context) {
 duty checkpointing(node::context& context) {
   const auto state = std::make_shared<checkpointer>(context);
   return {.name = "checkpoints",
-          .tables = {std::string(checkpoints::checkpoints_table), "mesh.changes"},
+          .tables = {std::string(checkpoints::checkpoints_table),
+                     std::string(contracts::changes_table)},
           .look = std::bind_front(&checkpointer::look, state),
           .is_unfinished = std::bind_front(&checkpointer::is_unfinished, state),
           .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },

@@ -202,9 +202,10 @@ result<block_height> next_refusals(const storage::ledger& ledger, bytes subject,
 /// pages of the files. After a restart, the round begins again.
 class erasure_round {
 public:
-  erasure_round(const node::context& context, block_height erased_through,
-                storage::ledger_head head, const std::vector<node_usage>& usage)
-      : context_(context), head_(std::move(head)), through_(erased_through),
+  erasure_round(const node::context& context, node::sync_registry& syncs,
+                block_height erased_through, storage::ledger_head head,
+                const std::vector<node_usage>& usage)
+      : context_(context), syncs_(syncs), head_(std::move(head)), through_(erased_through),
         affected_(context.in_force.look(), *context.ledger, usage) {}
 
   bool is_done() const { return step_ == nullptr; }
@@ -298,6 +299,9 @@ private:
     places_.erase(places_.begin(), std::next(places_.begin(), done));
     if (!places_.empty()) return {};
     TALLYMESH_CHECK(context_.ledger->set_erased_through(through_, rows_));
+    std::set<std::string> tables;
+    for (const auto& [row, x] : affected_.orders())
+      if (tables.insert(x.table).second) syncs_.forget_values(x.table);
     for (const auto& [row, x] : affected_.orders())
       spdlog::info("erased a row of {} and its history, as ordered by {}@{} at height {}",
                    x.table, x.author, x.node, x.height);
@@ -306,6 +310,7 @@ private:
   }
 
   const node::context& context_;
+  node::sync_registry& syncs_;
   const storage::ledger_head head_; ///< later orders wait for the next round
   block_height through_;            ///< the orders up to this height are collected
   operations_to_erase affected_;
@@ -687,8 +692,8 @@ private:
 /// each.
 class eraser {
 public:
-  explicit eraser(node::guarded<introspection::erasure_report>& registry)
-      : registry_(registry) {
+  eraser(node::guarded<introspection::erasure_report>& registry, node::sync_registry& syncs)
+      : registry_(registry), syncs_(syncs) {
     registry_.set({}); // no rewrite of an earlier actor is left
   }
 
@@ -755,7 +760,7 @@ private:
       TALLYMESH_TRY(const auto erased_through, context.ledger->erased_through());
       TALLYMESH_TRY(auto head, context.ledger->head());
       TALLYMESH_TRY(const auto usage, context.ledger->usage()); // not older than the head
-      round_.emplace(context, erased_through, std::move(head), usage);
+      round_.emplace(context, syncs_, erased_through, std::move(head), usage);
     }
     do {
       TALLYMESH_CHECK(round_->advance());
@@ -798,6 +803,7 @@ private:
   }
 
   node::guarded<introspection::erasure_report>& registry_;
+  node::sync_registry& syncs_;
   std::optional<erasure_round> round_;
   int rounds_ = 0; ///< since the last rewrite has ended
   file_cleaner cleaner_;
@@ -813,7 +819,7 @@ private:
 } // namespace
 
 duty erasing(node::context& context) {
-  const auto state = std::make_shared<eraser>(context.erasures);
+  const auto state = std::make_shared<eraser>(context.erasures, context.syncs);
   return {.name = "erasing",
           .tables = {std::string(chain::orders_table), std::string(chain::attestations_table),
                      std::string(contracts::members_table)},

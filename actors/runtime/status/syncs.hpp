@@ -126,6 +126,16 @@ public:
     const std::lock_guard guard(lock_);
     all_.erase({account, name});
   }
+  /// After an erasure. A process that runs reports again what is still true.
+  void forget_values(const std::string& table) {
+    const std::lock_guard guard(lock_);
+    for (auto& [key, sync] : all_) {
+      sync.problem.clear();
+      for (auto& entry : sync.entries)
+        if (entry.table == table) entry.row.clear();
+    }
+  }
+
   std::vector<sync_state> all() const {
     const std::lock_guard guard(lock_);
     std::vector<sync_state> reports;

@@ -51,8 +51,34 @@ result<void, refusal> grant(account& account, std::span<const value> roles) {
   return {};
 }
 
+result<void, refusal> grant_scopes(account& account, std::span<const value> scopes) {
+  for (const auto& each : scopes) {
+    const auto granted = account_scope::from_text(each.to_text());
+    if (!granted) return refused("bad_scope");
+    account.granted.add(*granted);
+  }
+  if (account.granted.texts().size() > scope_set::max_scopes) return refused("too_many_scopes");
+  return {};
+}
+
+/// Grants last, so that one operation can replace "write" by "write:crm".
+result<void, refusal> change_scopes(account& account, const value_map& arguments) {
+  std::vector<account_scope> revoked;
+  for (const auto& each : list_in(arguments, "revoke_scopes")) {
+    const auto parsed = account_scope::from_text(each.to_text());
+    if (!parsed) return refused("bad_scope");
+    if (!account.granted.remove(*parsed) && !account.scopes().includes(*parsed))
+      return refused("no_such_scope");
+    revoked.push_back(*parsed);
+  }
+  TALLYMESH_CHECK(grant_scopes(account, list_in(arguments, "grant_scopes")));
+  for (const auto& each : revoked)
+    if (account.scopes().includes(each)) return refused("scope_is_included");
+  return {};
+}
+
 /// Null if there are none, which removes the former value.
-value names_value(const std::set<std::string, std::less<>>& names) {
+value names_value(const auto& names) {
   std::string text;
   for (const auto& each : names)
     text += (text.empty() ? "" : ", ") + each;
@@ -83,7 +109,7 @@ result<void, refusal> store(transaction& tx, node_index home, const std::string&
   auto mesh = tx.rules().mesh();
   auto copied = mesh.nodes[home].accounts->size();
   for (const auto& [other, each] : *mesh.nodes[home].accounts)
-    copied += each.admitted.size() + each.roles.size();
+    copied += each.admitted.size() + each.roles.size() + each.granted.named_contracts();
   TALLYMESH_CHECK(tx.charge(copying_gas(mesh) + prices.visited * copied));
   auto row = make_row({{"active", account.is_active},
                        {"admin", account.is_admin},
@@ -91,6 +117,9 @@ result<void, refusal> store(transaction& tx, node_index home, const std::string&
                        {"node", mesh.nodes[home].name}});
   put(row, "admitted", names_value(account.admitted));
   put(row, "roles", names_value(account.roles));
+  put(row, "scopes", names_value(account.granted.texts()));
+  if (account.times_disabled > 0)
+    put(row, "times_disabled", std::int64_t{account.times_disabled});
   put(row, "key",
       account.key ? value(bytes(account.key->raw.begin(), account.key->raw.end())) : value());
   for (const auto& [field, limit] : limit_fields) {
@@ -122,6 +151,8 @@ result<void, refusal> add(transaction& tx, const value_map& arguments) {
   account.key = key_in(arguments);
   account.is_admin = flag_in(arguments, "admin").value_or(false);
   TALLYMESH_CHECK(grant(account, list_in(arguments, "roles")));
+  if (find(arguments, "scopes") != nullptr) account.granted = {};
+  TALLYMESH_CHECK(grant_scopes(account, list_in(arguments, "scopes")));
   return store(tx, home, name, std::move(account));
 }
 
@@ -134,6 +165,7 @@ result<void, refusal> change(transaction& tx, const value_map& arguments) {
   auto next = at->second;
   next.is_admin = flag_in(arguments, "admin").value_or(next.is_admin);
   next.is_active = flag_in(arguments, "active").value_or(next.is_active);
+  next.times_disabled += at->second.is_active && !next.is_active;
   if (const auto key = key_in(arguments)) next.key = key;
   if (const auto& node = text_in(arguments, "admit"); !node.empty()) {
     const auto other = mesh.index_of(node);
@@ -145,6 +177,9 @@ result<void, refusal> change(transaction& tx, const value_map& arguments) {
   for (const auto& each : list_in(arguments, "revoke"))
     if (next.roles.erase(each.to_text()) == 0) return refused("no_such_role");
   TALLYMESH_CHECK(grant(next, list_in(arguments, "grant")));
+  TALLYMESH_CHECK(tx.charge(prices.visited * scope_set::max_scopes
+                            * list_in(arguments, "revoke_scopes").size()));
+  TALLYMESH_CHECK(change_scopes(next, arguments));
   for (const auto& [field, limit] : limit_fields) {
     if (find(arguments, field) == nullptr) continue;
     next.limits.*limit = number_in(arguments, field);

@@ -1,5 +1,6 @@
 #include "contracts/builtin/mesh/checkpoints.hpp"
 
+#include "contracts/execution/change_steps.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/execution/members.hpp"
 
@@ -37,8 +38,9 @@ result<void, refusal> begin(transaction& tx) {
     if (text_in(each, "ordered_by") == facts.author.node)
       return refuse(outcome::refused_by_contract, "too_often");
   }
-  TALLYMESH_TRY(const auto changing, tx.range("mesh.changes", {}, 1));
-  if (!changing.empty()) return refuse(outcome::wrong_state, "changes");
+  TALLYMESH_TRY(const auto changes, tx.range(changes_table, {}, SIZE_MAX));
+  if (std::ranges::any_of(changes, is_taking_steps))
+    return refuse(outcome::wrong_state, "changes");
   if (!earlier.empty() && number_in(earlier.back(), "time_ms") <= forgotten_ms) // S42.1
     TALLYMESH_CHECK(
         tx.put(horizon_table,

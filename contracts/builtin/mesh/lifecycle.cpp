@@ -199,6 +199,8 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   put(row, "time_ms", facts.time_ms);
   put(row, "until_ms", facts.time_ms + proposal_days * day_ms);
   TALLYMESH_CHECK(tx.put("mesh.proposals", row));
+  constexpr std::uint64_t verdict_bytes = 10'000; // with the longest findings
+  if (verified) TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::votes, verdict_bytes));
   return tx.emit("proposed", make_row({{"contract", std::string(contract)},
                                        {"kind", std::string(kind)},
                                        {"proposal", id}}));
@@ -327,7 +329,8 @@ result<count, refusal> count_verdicts(transaction& tx, std::string_view proposal
 
 /// Counts only accounts that may vote now, since rules and accounts may have changed.
 result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
-                                   const approval_rules& rules) {
+                                   const approval_rules& rules,
+                                   std::string_view question = "approve") {
   TALLYMESH_TRY(auto rows, tx.range("mesh.approvals", value_list{std::string(proposal)},
                                     limits::max_members));
   TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
@@ -339,7 +342,7 @@ result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
     const auto* known = mesh.find_account(name);
     if (known != nullptr && known->is_active && is_voter(mesh, text_in(each, "node"))
         && is_named(rules.approve, *party_named(mesh, name), known->is_admin))
-      ++(flag_in(each, "approve") ? counted.yes : counted.no);
+      ++(flag_in(each, question) ? counted.yes : counted.no);
   }
   return counted;
 }
@@ -420,8 +423,9 @@ result<void, refusal> decide(transaction& tx, value_map proposal);
 
 /// The migration runs on behalf of the proposer, not of the account that voted last.
 actor proposer_of(const transaction& tx, const value_map& proposal) {
-  const auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
+  auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
   TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
+  proposer->scopes = &scope_set::all();      // the voters have approved what it does
   return *proposer;
 }
 
@@ -514,13 +518,16 @@ private:
     if (const auto* next = next_table_to_visit(entry().declared, table))
       return save({{"cursor", value()}, {"table", next->full_name}});
     if (change().phase != change_phase::building) return end();
-    return has_misfits ? save(make_row({{"phase", std::string(waiting_phase)}}))
-                       : switch_versions();
+    if (!has_misfits) return switch_versions();
+    TALLYMESH_CHECK(
+        tx_.put(changes_table, make_row({{"contract", contract_}, {"waits", true}})));
+    return save(make_row({{"phase", std::string(waiting_phase)}}));
   }
 
   /// `table` and `cursor` stay where building has ended, for `abandon`.
   result<void, refusal> check_misfits(const value_map& progress) {
-    TALLYMESH_TRY(auto left, recheck_misfits(tx_, progress));
+    TALLYMESH_TRY(auto left,
+                  as_migration(tx_, proposal_, [&] { return recheck_misfits(tx_, progress); }));
     TALLYMESH_CHECK(
         save_step(number_in(progress, "step") + 1,
                   make_row({{"first_misfit", std::move(left.first)}, {"misfits", left.count}}),
@@ -693,6 +700,19 @@ result<void, refusal> verdict(transaction& tx, const value_map& arguments) {
   return is_open(*proposal) ? decide(tx, *proposal) : result<void, refusal>();
 }
 
+/// After each vote. Deleting takes as many votes as the version itself. Only a change that
+/// waits accepts them, so that the voters have seen the rows.
+result<void, refusal> decide_on_misfits(transaction& tx, const std::string& proposal,
+                                        const approval_rules& rules, bool is_asked) {
+  TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, proposal));
+  if (!progress || text_in(*progress, "phase") != waiting_phase)
+    return is_asked ? refused("not_waiting") : result<void, refusal>();
+  TALLYMESH_TRY(const auto votes, count_votes(tx, proposal, rules, "delete_misfits"));
+  return tx.put(progress_table,
+                {{"deletes_misfits", votes.yes >= rules.approvals ? value(true) : value()},
+                 {"proposal", proposal}});
+}
+
 result<void, refusal> vote(transaction& tx, bool approve, const value_map& arguments) {
   TALLYMESH_TRY(auto proposal, open_proposal_of(tx, arguments));
   TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
@@ -707,7 +727,10 @@ result<void, refusal> vote(transaction& tx, bool approve, const value_map& argum
                        {"proposal", text_in(arguments, "proposal")},
                        {"time_ms", facts.time_ms}});
   put(row, "reason", or_null(arguments, "reason"));
+  put(row, "delete_misfits", or_null(arguments, "delete_misfits"));
   TALLYMESH_CHECK(tx.put("mesh.approvals", row));
+  TALLYMESH_CHECK(decide_on_misfits(tx, text_in(proposal, "id"), rules,
+                                    flag_in(arguments, "delete_misfits")));
   return decide(tx, std::move(proposal));
 }
 
@@ -749,6 +772,7 @@ result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   }
   TALLYMESH_CHECK(tx.allow_long_work());
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::votes, 0)); // they ask for the next step
   TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
   return stepwise_change(tx, *proposal).step(*progress);
 }

@@ -15,6 +15,7 @@ local proof   = bytes{max=64, min=64}
 local budget  = int64{min=1048576, max=1125899906842624} -- bytes: 1 MiB to 1 PiB
 local limit   = int64{min=0, max=1125899906842624}
 local roles   = list{ name, max=32 }
+local scopes  = list{ text{max=72, min=1}, max=64 } -- such as "read" or "write:crm"
 local natural = int64{min=0}
 local row_key = bytes{max=255}
 local shown   = text{max=64, min=1}
@@ -82,7 +83,8 @@ return {
                  since_height = natural, since_index = natural, -- the phase's first change
                  -- While undoing: where building began, and how far it had come.
                  built_height = optional(natural), built_index = optional(natural),
-                 built_table = optional(party), built_cursor = optional(row_key) },
+                 built_table = optional(party), built_cursor = optional(row_key),
+                 waits = optional(bool) }, -- building has ended, and some rows do not fit
       read   = anyone,
       hide   = { built_cursor = {} },
     },
@@ -93,6 +95,7 @@ return {
                  phase = one_of{"building", "waiting", "finishing", "undoing", "done"},
                  misfits = optional(natural), -- its rows in that table
                  first_misfit = optional(row_key), -- it has none before this key
+                 deletes_misfits = optional(bool), -- the voters have decided this
                  table = optional(party), cursor = optional(row_key), rows = natural,
                  step = natural, ready = optional(voters), -- that have asked for this step
                  height = natural, phase_ms = int64, time_ms = int64 },
@@ -122,7 +125,7 @@ return {
     approvals = {
       key    = { "proposal", "node" },
       fields = { proposal = id, node = name, account = party, approve = bool,
-                 reason = optional(why), time_ms = int64 },
+                 delete_misfits = optional(bool), reason = optional(why), time_ms = int64 },
       index  = { {"proposal"} },
       read   = anyone,
     },
@@ -140,6 +143,8 @@ return {
       fields = { node = name, name = name, admin = bool, active = bool, key = optional(digest),
                  bytes_per_day = optional(limit), gas_per_second = optional(limit),
                  roles = optional(text{max=2200}), -- separated by commas
+                 scopes = optional(text{max=4800}), -- the same; an administrator has all
+                 times_disabled = optional(natural),
                  admitted = optional(parties) }, -- nodes that also accept its operations
       read   = anyone,
     },
@@ -246,11 +251,13 @@ return {
     started = { may = anyone, doc = "Report that an invited observer has caught up; by nodes only.",
       params = {} },
     add_account = { may = anyone, doc = "Add an account to one's node; for its administrators.",
-      params = { name = name, admin = optional(bool), key = optional(digest), roles = optional(roles) } },
+      params = { name = name, admin = optional(bool), key = optional(digest), roles = optional(roles),
+                 scopes = optional(scopes) } }, -- left out: read
     change_account = { may = anyone, doc = "Change an account of one's node; for its administrators.",
       params = { name = name, admin = optional(bool), active = optional(bool),
                  key = optional(digest), admit = optional(name), dismiss = optional(name),
                  grant = optional(roles), revoke = optional(roles),
+                 grant_scopes = optional(scopes), revoke_scopes = optional(scopes),
                  bytes_per_day = optional(limit), gas_per_second = optional(limit) } }, -- 0: none
     void_token = { may = anyone, doc = "Record that an access token was replaced; by nodes only.",
       params = { digest = digest } },
@@ -283,7 +290,8 @@ return {
     retire = { may = anyone, doc = "Retire the next old rows of a table; by voters only.",
       params = { table = party, step = natural } },
     approve = { may = anyone, doc = "Vote for a proposal in the name of one's node.",
-      params = { proposal = id, reason = optional(why) } },
+      params = { proposal = id, reason = optional(why),
+                 delete_misfits = optional(bool) } }, -- while its change waits for rows that do not fit
     reject = { may = anyone, doc = "Vote against a proposal in the name of one's node, or to cancel its steps.",
       params = { proposal = id, reason = optional(why) } },
     withdraw = { may = anyone, doc = "Take one's own proposal back.",

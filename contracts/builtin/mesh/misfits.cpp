@@ -25,9 +25,30 @@ result<std::vector<activation_refusal>, refusal> present_misfits(transaction& tx
   return misfits_of(tx, *subject, key, *stored.row, fits.error());
 }
 
+/// Deletes rows until this one is resolved, or the step has used its gas. Of two duplicates, it
+/// takes the one that was written last. Returns whether it has deleted any.
+result<bool, refusal> delete_misfit(transaction& tx, const value_map& recorded,
+                                    std::uint64_t end_gas) {
+  bool has_deleted = false;
+  while (tx.gas_used() < end_gas) {
+    TALLYMESH_TRY(const auto present, present_misfits(tx, recorded));
+    if (present.empty()) break;
+    const auto& subject = *tx.rules().find_table(text_in(recorded, "table"));
+    std::pair<change_place, bytes> newest;
+    for (const auto& each : present) {
+      TALLYMESH_TRY(const auto stored, tx.held(subject, *each.row_key));
+      newest = std::max(newest, {stored.last_change, *each.row_key});
+    }
+    const auto removed = tx.remove_last_referrer(subject, std::move(newest.second));
+    if (!removed && removed.error().why == outcome::referenced) break;
+    TALLYMESH_CHECK(removed);
+    has_deleted = true;
+  }
+  return has_deleted;
+}
+
 /// Returns by how much the number of misfits has changed.
-result<std::int64_t, refusal> recheck_misfit(transaction& tx, bytes_view encoded) {
-  TALLYMESH_TRY(const auto recorded, tx.decoded(encoded));
+result<std::int64_t, refusal> recheck_misfit(transaction& tx, const value_map& recorded) {
   const auto& proposal = text_in(recorded, "proposal");
   TALLYMESH_TRY(const auto present, present_misfits(tx, recorded));
   if (!present.empty()) return record_misfits(tx, proposal, present);
@@ -74,7 +95,12 @@ result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_
     if (!as_text(key).starts_with(as_text(prefix))) break;
     if (is_resolved_so_far) left.first = key;
     if (!stored.row) continue;
-    TALLYMESH_TRY(const auto added, recheck_misfit(tx, *stored.row));
+    TALLYMESH_TRY(const auto recorded, tx.decoded(*stored.row));
+    if (find(progress, "deletes_misfits") != nullptr) {
+      TALLYMESH_TRY(const bool has_deleted, delete_misfit(tx, recorded, end_gas));
+      left.has_changed = left.has_changed || has_deleted;
+    }
+    TALLYMESH_TRY(const auto added, recheck_misfit(tx, recorded));
     left.count += added;
     left.has_changed = left.has_changed || added != 0;
     is_resolved_so_far = is_resolved_so_far && added < 0;

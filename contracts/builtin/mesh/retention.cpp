@@ -99,7 +99,9 @@ private:
 std::string due_floor(const contract_set& rules, const table& table, std::int64_t time_ms) {
   if (!table.retire && table.full_name != deliveries_table) return {};
   const auto& owner = rules.owner_of(table);
-  if (owner.change || rules.is_frozen(owner.declared.name)) return {};
+  // Building has no time limit, because it can wait for rows that do not fit.
+  const bool is_rewritten = owner.change && owner.change->phase != change_phase::building;
+  if (is_rewritten || rules.is_frozen(owner.declared.name)) return {};
   const auto days = table.retire ? table.retire->days : checkpoints::id_days;
   return day_of(time_ms - days * checkpoints::day_ms);
 }
@@ -127,6 +129,7 @@ result<void, refusal> step(transaction& tx, const value_map& arguments) {
   }
   TALLYMESH_CHECK(tx.allow_long_work());
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
+  TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::votes, 0)); // all ask for each step
   TALLYMESH_TRY(const auto next, retiring_step(tx, *table, progress).run(std::move(from)));
   put(progress, "cursor", next ? value(*next) : value());
   put(progress, "height", height);

@@ -68,10 +68,13 @@ public:
       : lines_(contract.source), actor_(actor), is_author_(is_author) {}
 
   void add(std::string right, const std::string& path, const std::vector<grantee>& list,
-           const value_map& row) {
+           const value_map& row, const account_scope& needed) {
     explained_right explained{.right = std::move(right), .line = lines_.line_of(path)};
     if (const auto* entry = granting(list, row)) {
-      explained.given = true;
+      explained.given = needed.kind == permission::read && !needed.contract.empty()
+                            ? actor_.scopes->allows_reading(needed.contract)
+                            : actor_.scopes->allows(needed.kind, needed.contract);
+      if (!explained.given) explained.needs_scope = needed.to_text();
       explained.granted_by = text_of(*entry);
       explained.line = lines_.line_of(path + "[" + std::to_string(entry->place + 1) + "]");
       if (row.empty() && entry->type == grantee::kind::node_in) {
@@ -110,18 +113,23 @@ std::vector<explained_right> explain_access(const contract_entry& contract, cons
                                             const actor& actor, bool is_author,
                                             const value_map& row) {
   explanation explained(contract, actor, is_author);
+  const auto& name = contract.declared.name;
+  const account_scope reading{permission::read, name};
   const auto path = "tables." + about.name + ".";
-  explained.add("read", path + "read", about.readers, row);
-  explained.add("store", path + "store", about.storers, row);
-  explained.add("delete", path + "delete", about.deleters, row);
-  explained.add("erase", path + "erase", about.erasers, row);
-  explained.add("distribute", path + "distribute", about.distributors, row);
+  explained.add("read", path + "read", about.readers, row, reading);
+  explained.add("store", path + "store", about.storers, row, scope_of_action(name, "store"));
+  explained.add("delete", path + "delete", about.deleters, row,
+                scope_of_action(name, "delete"));
+  explained.add("erase", path + "erase", about.erasers, row, scope_of_action(name, "erase"));
+  explained.add("distribute", path + "distribute", about.distributors, row,
+                scope_of_action(name, "distribute"));
   for (const auto& [field, list] : about.hidden) {
-    const auto& name = about.fields[field].name;
-    explained.add("see " + name, path + "hide." + name, list, row);
+    const auto& hidden = about.fields[field].name;
+    explained.add("see " + hidden, path + "hide." + hidden, list, row, reading);
   }
   for (const auto& each : contract.declared.actions)
-    explained.add("call " + each.name, "actions." + each.name + ".may", each.may, {});
+    explained.add("call " + each.name, "actions." + each.name + ".may", each.may, {},
+                  scope_of_action(name, each.name));
   return explained.take();
 }
 

@@ -18,6 +18,7 @@ struct explained_right {
   std::string only_where = {};
   values_by_field only_values = {}; ///< the same for programs
   std::string needs_role = {};      ///< that would give the right, if it is not given
+  std::string needs_scope = {};     ///< if the contract gives the right, but no scope allows it
 };
 
 /// Lists rights on the table, then hidden fields, then actions. `is_author`: `actor` created

@@ -392,7 +392,7 @@ late_commits_and_frozen_contracts_wait() {
   db "insert into orders values ('much', 1000, 'SECRET', 0)"
   soon reported '.[0].refused == 1' erp
   reported '.[0].entries[0].row.note == "SECRET"' admin || fail "no values in the report: $(cat "$scratch/out")"
-  expect 0 "$tally" account add stranger --save
+  expect 0 "$tally" account add stranger --scope "$all_scopes" --save
   reported 'length == 0' stranger || fail 'another account sees the report'
   expect 0 curl -sf -H "Authorization: Bearer $(< "$mesh/hq/erp.token")" "$(url_of hq)/v1/syncs/z" \
     -d '{"state": "failing", "problem": "SECRET", "instance": "", "location": "", "decisions": [], "lag_blocks": 0, "pending": 0,

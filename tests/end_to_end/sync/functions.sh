@@ -135,7 +135,7 @@ share_items() {
 new_mesh() {
   make_mesh hq:level1
   up
-  expect 0 "$tally" account add erp --role clerk --save
+  expect 0 "$tally" account add erp --scope "$all_scopes" --role clerk --save
 }
 
 # These write as another organisation.

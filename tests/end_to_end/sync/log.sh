@@ -10,7 +10,7 @@ share_log() {
 # join_log SCHEMA [OPTION...]
 join_log() {
   new_database partner
-  expect 0 "$tally" account add partner --role clerk --save
+  expect 0 "$tally" account add partner --scope "$all_scopes" --role clerk --save
   as_partner db "$1"
   expect 0 "$tally" sync join app --file partner.toml --db "$(as_partner postgresql_target)" --as partner "${@:2}"
   as_partner once

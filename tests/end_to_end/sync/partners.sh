@@ -5,7 +5,7 @@
 at_partner() { db_name=partner file=partner.toml "$@"; }
 # add_partner OPTION...: for `init`.
 add_partner() {
-  expect 0 "$tally" account add partner --role clerk --save
+  expect 0 "$tally" account add partner --scope "$all_scopes" --role clerk --save
   expect 0 "$tally" sync init partner.toml --db "$(at_partner "${database}_target")" --as partner "$@"
   at_partner once
 }

@@ -14,7 +14,9 @@ inline mesh_facts five_nodes() {
                 {"desk", tier::service}};
   for (node_index home = 0; home < mesh.nodes.size(); ++home)
     for (const auto* account : {"clerk", "second", "third", "fourth", "guest"})
-      mesh.put_account(home, account, {.is_admin = account != std::string_view("guest")});
+      mesh.put_account(home, account,
+                       {.is_admin = account != std::string_view("guest"),
+                        .granted = contracts::scope_set::all()});
   return mesh;
 }
 

@@ -66,7 +66,7 @@ struct idle_node {
   static contracts::mesh_facts hq() {
     contracts::mesh_facts mesh{{{"hq", contracts::tier::level1}}};
     mesh.put_account(0, "clerk", {.is_admin = true});
-    mesh.put_account(0, "guest", {});
+    mesh.put_account(0, "guest", {.granted = contracts::scope_set::all()});
     return mesh;
   }
 

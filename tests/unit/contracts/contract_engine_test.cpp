@@ -112,7 +112,7 @@ genesis_facts facts() {
   genesis_facts x;
   x.mesh.nodes = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
   x.mesh.put_account(0, "clerk", {.is_admin = true});
-  x.mesh.put_account(0, "guard", {});
+  x.mesh.put_account(0, "guard", {.granted = contracts::scope_set::all()});
   x.mesh.put_account(1, "importer", {.is_admin = true});
   for (const auto* source : {orders_source, desk_source, broker_source, staff_source})
     x.contracts.push_back(entry(source));

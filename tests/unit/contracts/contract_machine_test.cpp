@@ -59,8 +59,8 @@ genesis_facts facts() {
   clerk.key = clerk_key().public_part();
   clerk.is_admin = true;
   x.mesh.put_account(hq, "clerk", clerk);
-  x.mesh.put_account(coop, "importer", {});
-  x.mesh.put_account(coop, "reader", {});
+  x.mesh.put_account(coop, "importer", {.granted = contracts::scope_set::all()});
+  x.mesh.put_account(coop, "reader", {.granted = contracts::scope_set::all()});
   x.contracts = {contract_from(stock_source), contract_from(notary_source),
                  contract_from(errand_source), contract_from(office_source)};
   return x;

@@ -14,7 +14,9 @@ using namespace tallymesh::contract_executor;
 namespace {
 
 constexpr char source[] = R"(return { contract = "work", version = 1,
-  tables = { notes = { key = {"id"}, fields = { id = int64, text = text{max=200000}, count = optional(int64) }, store = {"anyone"}, erase = {"anyone"} } },
+  tables = { notes = { key = {"id"}, fields = { id = int64, text = text{max=200000}, count = optional(int64) }, store = {"anyone"}, erase = {"anyone"} },
+    tags = { key = {"id"}, fields = { id = text{max=200}, a = optional(int64), b = optional(int64) }, index = { {"a"}, {"b"}, {"a", "b"} }, store = {"anyone"} },
+    plain = { key = {"id"}, fields = { id = text{max=200} }, store = {"anyone"} } },
   actions = {
     spin = { may = {"anyone"}, params = { rounds = int64 }, run = function(ctx, p)
       for i = 1, p.rounds do end end },
@@ -30,7 +32,7 @@ machine make_machine(std::uint64_t bytes_per_day) {
   for (node_index node = 0; node < 3; ++node) {
     facts.mesh.nodes[node].bytes_per_day = bytes_per_day;
     for (int i = 0; i < 50; ++i) {
-      contracts::account user;
+      contracts::account user{.granted = contracts::scope_set::all()};
       user.is_admin = i == 1;
       facts.mesh.put_account(node, "user" + std::to_string(i), user);
     }
@@ -457,6 +459,18 @@ BOOST_AUTO_TEST_CASE(s33_a_node_that_restarts_after_each_block_computes_the_same
     }
     BOOST_TEST(steady.ids.size() == ordered);
   }
+}
+
+BOOST_AUTO_TEST_CASE(s34_index_entries_are_charged) {
+  const auto price_in = [](const char* table) {
+    chain mesh;
+    mesh.run(
+        {{0,
+          {mesh.call(0, "store",
+                     {{"row", value_map{{"id", std::string(200, 'k')}}}, {"table", table}})}}});
+    return mesh.usage[0].budget_used_bytes;
+  };
+  BOOST_TEST(price_in("tags") >= price_in("plain") + 3 * 2 * 200); // each entry has the key
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -42,7 +42,7 @@ contract_executor::machine four_voters() {
     facts.mesh.newest.voters.push_back(
         {i, name_of(i), {}, link, key_named("first " + name_of(i)).public_part()});
     facts.mesh.put_account(i, "admin", {.is_admin = true});
-    facts.mesh.put_account(i, "clerk", {});
+    facts.mesh.put_account(i, "clerk", {.granted = contracts::scope_set::all()});
   }
   const std::string shop = R"(return { contract = "shop", version = 1, tables = {
     items = { key = {"id"}, fields = { id = text{max=8} }, read = {"anyone"}, store = {"anyone"},

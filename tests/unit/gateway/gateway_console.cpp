@@ -37,7 +37,7 @@ BOOST_AUTO_TEST_SUITE(browser_console)
 BOOST_AUTO_TEST_CASE(a_session_ends_when_it_is_idle_or_old) {
   console::secrets all(2h, 3h);
   const auto now = console::secrets::clock::now();
-  const auto idle = *all.add("a", "token", now), busy = *all.add("a", "token", now);
+  const auto idle = *all.add("a", "token", {}, now), busy = *all.add("a", "token", {}, now);
   all.use(busy, now + 90min);
   BOOST_TEST(all.find(idle, now + 90min).has_value());
   all.use(idle, now + 2h);
@@ -49,9 +49,9 @@ BOOST_AUTO_TEST_CASE(a_session_ends_when_it_is_idle_or_old) {
 BOOST_AUTO_TEST_CASE(many_log_ins_end_only_sessions_of_the_same_account) {
   console::secrets all(1h, 1h);
   const auto now = console::secrets::clock::now();
-  const auto other = *all.add("b", "token", now), first = *all.add("a", "token", now);
+  const auto other = *all.add("b", "token", {}, now), first = *all.add("a", "token", {}, now);
   for (std::size_t i = 0; i < console::secrets::max_per_account; ++i)
-    all.add("a", "token", now + 1s);
+    all.add("a", "token", {}, now + 1s);
   BOOST_TEST(!all.find(first, now + 2s));
   BOOST_TEST(all.find(other, now + 2s).has_value());
 }

@@ -73,9 +73,9 @@ public:
     contracts::account administrator;
     administrator.is_admin = true;
     facts.mesh.put_account(0, "operator", administrator);
-    facts.mesh.put_account(0, "reader", {});
+    facts.mesh.put_account(0, "reader", {.granted = contracts::scope_set::all()});
     for (const auto& name : guests)
-      facts.mesh.put_account(0, name, {});
+      facts.mesh.put_account(0, name, {.granted = contracts::scope_set::all()});
     facts.contracts = {{*parsed, divisions_source, nullptr}};
     for (const auto& source : more) {
       parsed = contracts::parse(source, "more.lua");
@@ -94,11 +94,18 @@ public:
   backend as_backend() {
     backend out{*ledger, nullptr, storage::testing::test_domain().chain, "hq"};
     out.authenticate = [this](std::string_view token) -> std::optional<principal> {
-      const auto level1 = contracts::tier::level1;
-      if (token == operator_token)
-        return principal{"operator", "hq", 0, level1, {}, true, barred};
-      if (token == reader_token) return principal{"reader", "hq", 0, level1};
-      if (token.starts_with("guest-")) return principal{std::string(token), "hq", 0, level1};
+      const auto named = [](std::string_view name, bool is_admin = false,
+                            std::string why_barred = {}) {
+        return principal{.name = std::string(name),
+                         .node = "hq",
+                         .tier = contracts::tier::level1,
+                         .is_admin = is_admin,
+                         .barred = std::move(why_barred),
+                         .scopes = contracts::scope_set::all()};
+      };
+      if (token == operator_token) return named("operator", true, barred);
+      if (token == reader_token) return named("reader");
+      if (token.starts_with("guest-")) return named(token);
       if (token == "throws") throw std::runtime_error("planted");
       return std::nullopt;
     };

@@ -26,7 +26,7 @@ struct enrolled_clerk {
     now_ms += login::totp_step_ms;
   }
   void invite(const std::string& secret) {
-    store->invite(clerk, "admin@hq", secret, now_ms).value();
+    store->invite({clerk, "admin@hq"}, secret, now_ms).value();
     key = store->renew_totp_key(secret, now_ms).value();
   }
   std::string code(int steps_ahead = 0) const {
@@ -122,7 +122,7 @@ BOOST_FIXTURE_TEST_CASE(only_a_recent_session_invites_and_never_an_administrator
                         test_gateway) {
   const auto invite = [&](const std::string& name, std::chrono::minutes age) {
     const auto cookie =
-        sessions->cookies.add("operator@hq", {}, console::secrets::clock::now() - age);
+        sessions->cookies.add("operator@hq", {}, {}, console::secrets::clock::now() - age);
     return ask("POST", "/v1/accounts/" + name + "/invitation", {}, {},
                sessions->prefix + *cookie);
   };
@@ -141,9 +141,34 @@ BOOST_FIXTURE_TEST_CASE(another_site_cannot_send_a_login, test_gateway) {
   BOOST_TEST(dispatcher.screen(attempt).refused.value().status == 403u);
 }
 
+static configs::oidc_config with_rules(std::vector<configs::claim_rule> rules) {
+  configs::oidc_config config;
+  config.rules = std::move(rules);
+  return config;
+}
+
+BOOST_AUTO_TEST_CASE(an_address_without_email_verified_takes_the_setting_that_the_error_names) {
+  auto config = with_rules({{"email", "*@hq.example", "*"}});
+  const boost::json::value claims{{"sub", "u"}, {"email", "li@hq.example"}};
+  BOOST_TEST(login::map_claims(config, claims).error().context.find("login.oidc.trust_email")
+             != std::string::npos);
+  config.trusts_email = true;
+  BOOST_TEST(login::map_claims(config, claims).value().name == "li");
+  BOOST_TEST(
+      !login::map_claims(config, {{"email", "li@hq.example"}, {"email_verified", false}}));
+}
+
+BOOST_AUTO_TEST_CASE(user_info_is_needed_only_for_a_rule_before_the_first_that_matches) {
+  const configs::claim_rule by_upn{"upn", "*@hq.example", "*"},
+      by_email{"email", "boss@hq.example", "admin"};
+  const boost::json::value claims{{"sub", "u"}, {"upn", "li@hq.example"}};
+  BOOST_TEST(!login::lacks_claims(with_rules({by_upn, by_email}), claims));
+  BOOST_TEST(login::lacks_claims(with_rules({by_email, by_upn}), claims));
+}
+
 BOOST_AUTO_TEST_CASE(claims_map_exactly_and_an_address_must_be_verified) {
   const auto account_of = [](const char* email, bool is_verified = true) {
-    const auto mapped = login::map_claims({{"email", "*@hq.example", "staff-*"}},
+    const auto mapped = login::map_claims(with_rules({{"email", "*@hq.example", "staff-*"}}),
                                           {{"email", email}, {"email_verified", is_verified}});
     return mapped ? mapped->name : "";
   };

@@ -76,7 +76,11 @@ void print_misfits(const json::value& proposal) {
     std::cout << "not all are shown; each account gets those that it may read with\n"
               << "  tally list mesh.misfits --where proposal="
               << printable(text_at(proposal, "id")) << '\n';
-  std::cout << "correct or delete them; the change then continues without a new vote\n";
+  std::cout << "correct or delete them; the change then continues without a new vote\n"
+            << "if their authors do not, the voters can delete them, and the rows that refer "
+               "to them:\n"
+            << "  tally contract approve " << printable(text_at(proposal, "id"))
+            << " --delete-misfits\n";
 }
 
 } // namespace

@@ -256,11 +256,13 @@ error undecryptable_error(const table_cursor& cursor, const table_column& column
   std::vector<std::string> key;
   for (const auto each : schema.key)
     key.push_back(schema.columns[each].name + " = " + to_text(cursor.value_of(each)));
-  const std::string reason = why == contracts::encryption::not_a_reader
-                                 ? "your node is not among its readers"
-                             : why == contracts::encryption::no_key
-                                 ? "the node lacks its key (see `tally encryption share`)"
-                                 : "its author has stored an invalid value";
+  const std::string reason =
+      why == contracts::encryption::not_a_reader ? "your node is not among its readers"
+      : why == contracts::encryption::no_scope
+          ? "your account lacks the scope decrypt (see `tally account grant`)"
+      : why == contracts::encryption::no_key
+          ? "the node lacks its key (see `tally encryption share`)"
+          : "its author has stored an invalid value";
   return make_error(
       errc::forbidden,
       "cannot decrypt " + column.name + " of " + schema.source.table + " in the row with "

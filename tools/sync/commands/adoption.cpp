@@ -145,7 +145,9 @@ struct first_options : file_options {
 
   result<examined> open(const std::string& contract) {
     TALLYMESH_CHECK(complete());
-    if (std::filesystem::exists(file.path)) {
+    const auto caller = file.mesh;
+    const bool has_file = std::filesystem::exists(file.path);
+    if (has_file) {
       TALLYMESH_TRY(auto earlier, load_settings(file.path));
       if (earlier.connection != file.connection)
         return make_error(errc::conflict,
@@ -163,7 +165,17 @@ struct first_options : file_options {
     TALLYMESH_TRY(auto both, examined::connect(file));
     TALLYMESH_CHECK(head_height(both.chain.node, true));
     TALLYMESH_CHECK(both.chain.refresh());
+    TALLYMESH_CHECK(has_file ? account.prepare(caller, {}, both.chain)
+                             : prepare_account(contract, both.chain));
     return both;
+  }
+
+  result<void> write(examined& both, findings& found) {
+    TALLYMESH_TRY(const auto note, account.establish(file, both.chain));
+    if (!note.empty()) found.notes.push_back(note);
+    TALLYMESH_CHECK(write_file(file));
+    found.written.push_back(file.path);
+    return {};
   }
 };
 
@@ -552,8 +564,7 @@ outcome adopt(adopt_options options, const invocation& args) {
   append(options.allows_refused_rows ? found.notes : found.decisions, misfits);
   if (found.decisions.empty()) {
     TALLYMESH_CHECK(write_contract(path, source, found));
-    TALLYMESH_CHECK(write_file(file));
-    found.written.push_back(file.path);
+    TALLYMESH_CHECK(options.write(both, found));
     add_run_steps(file, both.planned, found);
     found.next.push_back("tally sync join " + options.contract
                          + " --db CONNECTION   # at each partner");
@@ -730,8 +741,7 @@ outcome join_contract(join_options options, const invocation& args) {
                           "that differ are conflicts (see --on-conflict): "
                           + joined(filled));
   if (found.decisions.empty()) {
-    TALLYMESH_CHECK(write_file(file));
-    found.written.push_back(file.path);
+    TALLYMESH_CHECK(options.write(both, found));
     add_run_steps(file, planned, found);
     if (!created.empty() && planned.grants.empty()) {
       for (const auto& step : planned.set_up)

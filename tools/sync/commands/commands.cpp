@@ -130,9 +130,12 @@ outcome init(init_options options, const invocation& args) {
   TALLYMESH_TRY(auto both,
                 examined::connect(file)); // before a password could get into the file
   TALLYMESH_CHECK(both.chain.refresh());
+  TALLYMESH_CHECK(options.prepare_account(file.name, both.chain));
   for (auto& table : file.tables) {
     TALLYMESH_CHECK(propose_columns(table, both.local, both.chain));
   }
+  TALLYMESH_TRY(const auto note, options.account.establish(file, both.chain));
+  if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   TALLYMESH_TRY(const auto written, write_file(file));
   if (!args.json()) std::cout << "wrote " << printable(file.path) << "\n\n";
   TALLYMESH_TRY(const auto ready, examined::open(written));

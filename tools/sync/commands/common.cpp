@@ -87,7 +87,19 @@ void file_options::declare(command& to) {
                      "The database: postgresql://..., mysql://... or sqlite3://FILE");
   to.option("--db-password-file", password_file,
             "File with its password (default: TALLY_DB_PASSWORD)");
+  declare_mesh(to);
+}
+
+void file_options::declare_mesh(command& to) {
   file.mesh.declare(to, true);
+  to.flag("--keep-account", keeps_account,
+          "Run with the administrator's account, and add none for the synchronisation");
+}
+
+result<void> file_options::prepare_account(const std::string& subject, chain_view& chain) {
+  if (keeps_account || !file.mesh.key_file.empty())
+    return {}; // the key belongs to this account
+  return account.prepare(file.mesh, file.name == "sync" ? subject : file.name, chain);
 }
 
 result<void> file_options::complete() {

@@ -1,6 +1,7 @@
 // What the subcommands of `tally sync` share. Main thread.
 #pragma once
 
+#include "tools/sync/commands/own_account.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
@@ -30,10 +31,15 @@ struct examined {
 struct file_options {
   settings file;
   std::string password_file;
+  bool keeps_account = false;
+  own_account account{};
 
   void declare(command& to);
+  void declare_mesh(command& to);
   /// Errors: those of find_gateway.
   result<void> complete();
+  /// For a new file. `subject`: what it shares, for the name of its account.
+  result<void> prepare_account(const std::string& subject, chain_view& chain);
 };
 
 /// Also writes the token beside it, if `file` has one that is in no file. Returns what it has

@@ -9,15 +9,19 @@ namespace tallymesh::tally::sync {
 namespace {
 
 /// Changes nothing.
-result<void> examine_file_target(const settings& file) {
+static result<void> check_file_target(const settings& file, chain_view& chain) {
   TALLYMESH_TRY(const auto store, files::open_store(file));
   if (file.files->location.is_bucket()) TALLYMESH_CHECK(store->prepare());
   TALLYMESH_TRY(const auto names, store->list(""));
-  TALLYMESH_TRY(auto node, connect_gateway(file));
-  chain_view chain(std::move(node));
   TALLYMESH_CHECK(head_height(chain.node, true));
   TALLYMESH_CHECK(chain.refresh());
   return files::check_target(file, chain, *store, names);
+}
+
+result<void> examine_file_target(const settings& file) {
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  chain_view chain(std::move(node));
+  return check_file_target(file, chain);
 }
 
 void print_file_target(const settings& file, const invocation& args) {
@@ -49,7 +53,13 @@ outcome init_files(file_target_options options, const invocation& args) {
   location.ca_file = absolute_or_empty(options.ca_file);
   file.files = options.target;
   TALLYMESH_CHECK(options.complete());
-  TALLYMESH_CHECK(examine_file_target(file));
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  chain_view chain(std::move(node));
+  TALLYMESH_CHECK(chain.refresh());
+  TALLYMESH_CHECK(options.prepare_account(file.name, chain));
+  TALLYMESH_CHECK(check_file_target(file, chain));
+  TALLYMESH_TRY(const auto note, options.account.establish(file, chain));
+  if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   TALLYMESH_TRY(const auto written, write_file(file));
   if (!args.json()) std::cout << "wrote " << printable(file.path) << '\n';
   print_file_target(written, args);
@@ -94,7 +104,7 @@ void add_files(command& parent) {
                "File with one line ACCESS_KEY:SECRET_KEY");
   added.option("--endpoint-ca", options->ca_file,
                "Certificate authority of the S3 server, in PEM (default: those of the system)");
-  options->file.mesh.declare(added, true);
+  options->declare_mesh(added);
   added.on_run([options](const invocation& args) {
     const auto done = init_files(*options, args);
     return done ? *done : report(done.error());

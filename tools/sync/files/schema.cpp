@@ -78,7 +78,8 @@ std::string visibility_of(const contracts::table& declared, const client::sessio
   for (const auto& [number, readers] : declared.hidden)
     add_field("hidden ", number, readers);
   for (const auto& [number, readers] : declared.encrypted)
-    add_field("encrypted ", number, readers);
+    add_field("encrypted ", number,
+              account.may_decrypt(declared) ? readers : std::vector<contracts::grantee>());
   for (const auto number : declared.key)
     parts.push_back("key " + declared.fields[number].name);
   return plain_sha256(as_bytes(join(parts, std::identity(), "\n"))).hex();
@@ -101,7 +102,7 @@ table_schema schema_of(contract_ptr contract, const std::string& table,
   const auto account = client::principal_of(session);
   const auto* declared =
       contract ? contract->find_table(table.substr(table.find('.') + 1)) : nullptr;
-  if (declared == nullptr || declared->is_dropped || !may_see_some(declared->readers, account))
+  if (declared == nullptr || declared->is_dropped || !may_read_some(*declared, account))
     return {};
   table_schema schema{std::move(contract), declared, {}, {}, visibility_of(*declared, session)};
   for (const auto number : declared->key)

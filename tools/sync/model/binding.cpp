@@ -400,6 +400,9 @@ std::string table_binding::decryption_problem(const value_map& row) const {
         binding.field->is_encrypted ? find(row, binding.field->name) : nullptr;
     const auto why = content ? unreadable_cause(*content) : std::string_view();
     if (why.empty() || why == contracts::encryption::not_a_reader) continue;
+    if (why == contracts::encryption::no_scope)
+      return contracts::missing_scope_text(account.full_name(),
+                                           "decrypt:" + std::string(declared->contract_name()));
     return "the field " + binding.field->name + " cannot be decrypted: "
            + (why == contracts::encryption::no_key
                   ? "the node lacks its key; another reader can run `tally encryption share`"

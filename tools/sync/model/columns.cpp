@@ -39,9 +39,14 @@ std::string usable_name(const std::string& name, const std::vector<contracts::fi
          + derived_name(name).substr(6); // no field has a $
 }
 
-bool may_see_some(const std::vector<contracts::grantee>& readers,
-                  const contracts::principal& account) {
+static bool may_see_some(const std::vector<contracts::grantee>& readers,
+                         const contracts::principal& account) {
   return covered_in_part(readers, account.actor()) || covers_author(readers, account.actor());
+}
+
+bool may_read_some(const contracts::table& declared, const contracts::principal& account) {
+  return account.scopes.allows_reading(declared.contract_name())
+         && may_see_some(declared.readers, account);
 }
 
 bool is_always_hidden(const contracts::table& declared, const contracts::field& field,
@@ -186,7 +191,7 @@ std::vector<const contracts::table*> unlisted_tables(const settings& file,
                                                      const contracts::principal& account) {
   std::vector<const contracts::table*> tables;
   for (const auto& declared : contract.tables)
-    if (may_see_some(declared.readers, account)
+    if (may_read_some(declared, account)
         && std::ranges::count(file.local_tables, local_name_of(declared)) == 0
         && std::ranges::count(file.tables, declared.full_name, &table_settings::chain) == 0)
       tables.push_back(&declared);

@@ -21,8 +21,7 @@ std::string column_name_of(const contracts::table& declared, const contracts::fi
 std::string usable_name(const std::string& name,
                         const std::vector<contracts::field>& others = {});
 
-bool may_see_some(const std::vector<contracts::grantee>& readers,
-                  const contracts::principal& account);
+bool may_read_some(const contracts::table& declared, const contracts::principal& account);
 bool is_always_hidden(const contracts::table& declared, const contracts::field& field,
                       const contracts::principal& account);
 bool is_never_decrypted(const contracts::table& declared, const contracts::field& field,

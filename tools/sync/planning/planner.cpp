@@ -408,7 +408,7 @@ const contracts::table* chain_snapshot::table(const std::string& target) const {
 
 std::string account_identity(const client::session& self) {
   return joined({self.chain, std::to_string(self.recoveries.size()), self.account, self.tier,
-                 self.admin ? "admin" : "", joined(self.roles)});
+                 self.admin ? "admin" : "", joined(self.roles), joined(self.scopes)});
 }
 
 result<plan> make_plan(const settings& file, const dialect& sql, const plan_input& input) {

@@ -18,7 +18,7 @@ public:
     binding_.table =
         (table.is_mirror() ? catalog_.own_tables : catalog_.application_tables).at(name_);
     binding_.receives = table.receives() && binding_.declared != nullptr
-                        && may_see_some(binding_.declared->readers, builder.account);
+                        && may_read_some(*binding_.declared, builder.account);
     binding_.sends_by_log = table.sends() && builder.file.reads_log();
     if (binding_.sends_by_log && binding_.declared != nullptr)
       binding_.own_values = owned_values(*binding_.declared, builder.account.node);
@@ -68,6 +68,10 @@ private:
     const auto& chain = binding_.settings.chain;
     if (binding_.declared == nullptr)
       return {missing_table, "the mesh has no table " + chain + "; `tally tables` lists them"};
+    if (const auto allowed = builder_.account.require(contracts::permission::read,
+                                                      binding_.declared->contract_name());
+        !allowed)
+      return {missing_right, allowed.error().context};
     return {missing_right,
             account_name() + " may not read " + chain + "; see `tally account explain`"};
   }
@@ -288,9 +292,25 @@ private:
     return {};
   }
 
+  /// Without `decrypt`, it would copy rows without some of their values.
+  result<void> check_scopes() const {
+    using enum contracts::permission;
+    const auto& declared = *binding_.declared;
+    const auto& account = builder_.account;
+    const bool writes =
+        binding_.settings.sends() && covered_in_part(declared.storers, account.actor());
+    TALLYMESH_CHECK(account.require(writes ? write : read, declared.contract_name()));
+    const bool decrypts = std::ranges::any_of(declared.encrypted, [&](const auto& field) {
+      return covered_in_part(field.readers, account.actor());
+    });
+    return decrypts ? account.require(decrypt, declared.contract_name()) : result<void>();
+  }
+
   first_problem check_rights() {
     const auto& declared = *binding_.declared;
     const auto actor = builder_.account.actor();
+    if (const auto allowed = check_scopes(); !allowed)
+      return problem{missing_right, allowed.error().context};
     if (binding_.settings.sends() && !covered_in_part(declared.storers, actor)) {
       const auto text = account_name() + " may not store in " + binding_.settings.chain;
       if (!binding_.receives)

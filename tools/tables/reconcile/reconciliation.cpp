@@ -32,10 +32,10 @@ constexpr std::uint64_t sampled_rows = 10'000, sample_step = 10;
 /// The sample is conclusive when this many more rows differ than are equal.
 constexpr std::size_t conclusive_lead = 30;
 
-/// A value of which the node is no reader counts as hidden. Other markers stay, and differ.
+/// A value that the account may not decrypt counts as hidden. Other markers stay, and differ.
 value_map with_hidden_as_null(value_map row) {
   for (auto& each : row)
-    if (unreadable_cause(each.second) == contracts::encryption::not_a_reader)
+    if (contracts::encryption::is_withheld(unreadable_cause(each.second)))
       each.second = value();
   return row;
 }

@@ -118,7 +118,9 @@ result<hidden_parts> hidden_parts_of(client::connection& client,
   const auto reader_rows = own_rows_of(table, table.readers, reader);
   auto limits = table.hidden;
   for (const auto& each : table.encrypted)
-    limits.emplace_back(each.number, each.readers);
+    limits.emplace_back(each.number, out.reader.may_decrypt(table)
+                                         ? each.readers
+                                         : std::vector<contracts::grantee>());
   std::set<std::string> in_all, in_some;
   for (const auto& [number, readers] : limits) {
     if (covered(readers, reader)) continue;

@@ -143,6 +143,8 @@ result<digest> rights_digest(const query_context& context, const std::string& ta
   std::string roles(context.reader.is_admin ? contracts::admin_role : "");
   for (const auto& each : context.reader.roles)
     roles += "," + each;
+  for (const auto& each : context.reader.scopes.texts())
+    roles += " " + each;
   if (context.reader.gets_masked_values) roles += " masked";
   const auto* contract = context.rules->find_contract(table.substr(0, table.find('.')));
   TALLYMESH_TRY(const auto counts, context.node.ledger.tables());

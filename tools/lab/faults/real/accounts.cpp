@@ -38,7 +38,8 @@ result<account_gateways> add_shared_account(const real_mesh& mesh, const std::st
   const auto key = (mesh.directory() / (name + ".key")).string();
   const auto home_name = real_mesh::name_of(home), account = name + "@" + home_name;
   TALLYMESH_CHECK(account_command(mesh, {"key", key}));
-  TALLYMESH_CHECK(account_command(mesh, {"add", account, "--key", key + ".pub"}));
+  TALLYMESH_CHECK(account_command(
+      mesh, {"add", account, "--key", key + ".pub", "--scope", "write,decrypt,settle,erase"}));
   account_gateways gateways;
   for (const auto node : nodes) {
     tally::place where;

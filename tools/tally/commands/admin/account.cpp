@@ -1,5 +1,6 @@
 // `tally account ...`: the accounts of a node, their tokens and their keys.
 #include "configs/tokens.hpp"
+#include "contracts/execution/builtin_rows.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/common/public_key_file.hpp"
@@ -18,7 +19,7 @@ struct account_options {
   std::string name, key_file, other_node, tokens_file, display_name;
   std::uint64_t days = 0; ///< 0: the token does not end
   std::string bytes_per_day, gas_per_second;
-  std::vector<std::string> roles;
+  std::vector<std::string> roles, scopes;
   bool admin = false, save = false;
 };
 using options_ptr = std::shared_ptr<account_options>;
@@ -38,6 +39,14 @@ std::string_view advice_on(std::string_view code) {
       {"too_many_roles", "an account can have 32 roles"},
       {"no_such_role",
        "the account does not have this role; `tally account list` shows its roles"},
+      {"bad_scope", "a scope is metrics, read, decrypt, write, settle or erase; the last five "
+                    "can name a contract, as in write:crm"},
+      {"too_many_scopes", "an account can have 64 scopes"},
+      {"no_such_scope",
+       "the account does not have this scope; `tally account list` shows its scopes"},
+      {"scope_is_included",
+       "the account would keep this scope, because it is an administrator, or has a wider "
+       "scope; `tally account list` shows its scopes"},
       {"last_administrator", "the node would have no administrator left"},
       {"unknown_node", "there is no such other node"},
       {"no_key",
@@ -195,6 +204,15 @@ json::array roles_of(const account_options& options) {
   return json::array(options.roles.begin(), options.roles.end());
 }
 
+/// Each --scope can have several, separated by commas.
+json::array scopes_of(const account_options& options) {
+  json::array scopes;
+  for (const auto& given : options.scopes)
+    for (const auto name : contracts::names_in(given))
+      scopes.emplace_back(name);
+  return scopes;
+}
+
 exit_code run_add(const account_options& given, const invocation& args) {
   auto options = given;
   const auto at = own_gateway(given, options.name);
@@ -203,6 +221,7 @@ exit_code run_add(const account_options& given, const invocation& args) {
     return report(possible.error());
   json::object arguments{
       {"name", options.name}, {"admin", options.admin}, {"roles", roles_of(options)}};
+  if (!options.scopes.empty()) arguments["scopes"] = scopes_of(options);
   if (!options.key_file.empty()) {
     const auto key = public_key_in(options.key_file);
     if (!key) return report(key.error());
@@ -226,6 +245,9 @@ exit_code run_add(const account_options& given, const invocation& args) {
   }
   std::cout << "added " << options.name << '@' << at->node << " at height " << receipt->height
             << '\n';
+  if (!options.admin && options.scopes.empty())
+    std::cerr << "It can only read, without decrypting. For more, see `tally account grant "
+                 "--help`.\n";
   print_token(options, *at, *token);
   return confirm_output(options);
 }
@@ -247,6 +269,21 @@ exit_code run_change(const account_options& options, const invocation& args,
     std::cout << done << ' ' << name << '@' << at->node << " at height " << receipt->height
               << '\n';
   return exit_code::ok;
+}
+
+/// `action`: grant or revoke.
+exit_code run_rights(const account_options& options, const invocation& args,
+                     const std::string& action) {
+  auto names = options.roles;
+  for (const auto& scope : options.scopes)
+    names.push_back("the scope " + scope);
+  if (names.empty())
+    return report(
+        make_error(errc::bad_config, "name a role, or a scope such as --scope write:crm"));
+  return run_change(options, args,
+                    {{action, roles_of(options)}, {action + "_scopes", scopes_of(options)}},
+                    action == "grant" ? "gave " + printable(joined(names)) + " to"
+                                      : "took " + printable(joined(names)) + " from");
 }
 
 exit_code run_display_name(const account_options& options, const invocation& args) {
@@ -295,6 +332,17 @@ std::string limits_text(const api::account_summary& account) {
   return joined(limits);
 }
 
+/// Those with which it can erase or move money stand out.
+cell scopes_cell(const api::account_summary& account) {
+  using enum contracts::permission;
+  const auto scopes = contracts::scope_set::from_texts(account.scopes);
+  const auto text =
+      account.admin ? "all, also settle and erase" : printable(joined(account.scopes));
+  if (text.empty()) return cell::missing();
+  return scopes.allows(settle) || scopes.allows(erase) ? cell(text, colour::yellow)
+                                                       : cell(text);
+}
+
 void print_accounts(const api::account_list& accounts) {
   const bool has_display_names =
       std::ranges::any_of(accounts, [](const auto& x) { return x.display_name.has_value(); });
@@ -304,13 +352,14 @@ void print_accounts(const api::account_list& accounts) {
     if (account.admin) roles.insert(roles.begin(), "admin");
     lines.push_back({printable(account.account),
                      roles.empty() ? cell::missing() : printable(joined(roles)),
+                     scopes_cell(account),
                      account.active ? cell("active") : cell("disabled", colour::yellow),
                      account.key ? "yes" : "no", printable(joined(account.admitted)),
                      limits_text(account)});
     if (has_display_names)
       lines.back().emplace_back(printable(account.display_name.value_or("")));
   }
-  std::vector<column> columns{{"account"},          {"roles"}, {"state"}, {"key"},
+  std::vector<column> columns{{"account"},          {"roles"}, {"scopes"}, {"state"}, {"key"},
                               {"also admitted at"}, {"limits"}};
   if (has_display_names) columns.push_back({"display name"});
   print_table(std::cout, columns, lines);
@@ -335,17 +384,24 @@ void add_account(command& program) {
     subcommand.on_run([options, run](const invocation& args) { return run(*options, args); });
     return std::pair<command&, options_ptr>(subcommand, options);
   };
+  static constexpr const char* scope_help =
+      "metrics, read, decrypt, write, settle or erase; write:crm is for one contract";
   const auto of_account = [&](auto& x) {
     x.first.argument("NAME", x.second->name, "Name of the account, such as li-na or li-na@hq");
   };
   {
-    auto add = sub("add", "Add an account to a node and print its token.",
-                   {"tally account add li-na --role clerk",
-                    "tally account add importer --node coop --save",
+    auto add = sub("add",
+                   "Add an account to a node and print its token.\nWithout --scope, it can "
+                   "only read, and not decrypt.",
+                   {"tally account add li-na --role clerk --scope write:crm,decrypt:crm",
+                    "tally account add prometheus --scope metrics",
+                    "tally account add importer --scope write --node coop --save",
                     "tally account add li-na --key li-na.key.pub"},
                    run_add);
     of_account(add);
-    add.first.flag("--admin", add.second->admin, "Let it change the accounts of the node");
+    add.first.flag("--admin", add.second->admin,
+                   "Let it change the accounts of the node; it has all scopes");
+    add.first.option("--scope", add.second->scopes, scope_help);
     add.first.option("--role", add.second->roles,
                      "A role that contracts name; can be repeated");
     add.first.option("--key", add.second->key_file,
@@ -361,23 +417,30 @@ void add_account(command& program) {
     list.second->where.declare(list.first, true);
   }
   {
-    auto grant = sub(
-        "grant",
-        "Give roles to an account.\n`tally account explain` shows which roles a table needs.",
-        {"tally account grant li-na clerk"},
-        [](const account_options& options, const invocation& args) {
-          return run_change(options, args, {{"grant", roles_of(options)}},
-                            "gave " + printable(joined(options.roles)) + " to");
-        });
-    auto revoke =
-        sub("revoke", "Take roles from an account.", {"tally account revoke li-na clerk"},
+    auto grant =
+        sub("grant",
+            "Give roles or scopes to an account.\nContracts give rights to roles, and scopes "
+            "cap these rights:\n"
+            "  metrics  see the state of the node\n  read     read rows; each scope below "
+            "includes this\n  decrypt  see and compare encrypted fields\n"
+            "  write    store, delete and distribute rows, and call actions\n  settle   move "
+            "money, also by an action\n  erase    erase rows with their history, also by an "
+            "action\n"
+            "`tally account explain` shows what a table needs.",
+            {"tally account grant li-na clerk", "tally account grant li-na --scope write:crm"},
             [](const account_options& options, const invocation& args) {
-              return run_change(options, args, {{"revoke", roles_of(options)}},
-                                "took " + printable(joined(options.roles)) + " from");
+              return run_rights(options, args, "grant");
+            });
+    auto revoke =
+        sub("revoke", "Take roles or scopes from an account.",
+            {"tally account revoke li-na clerk", "tally account revoke li-na --scope erase"},
+            [](const account_options& options, const invocation& args) {
+              return run_rights(options, args, "revoke");
             });
     for (auto* each : {&grant, &revoke}) {
       of_account(*each);
-      each->first.arguments("ROLE", each->second->roles, "Names of the roles");
+      each->first.optional_arguments("ROLE", each->second->roles, "Names of the roles");
+      each->first.option("--scope", each->second->scopes, scope_help);
       each->second->where.declare(each->first, true);
     }
   }

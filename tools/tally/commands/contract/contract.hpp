@@ -11,7 +11,7 @@ struct contract_options {
   std::string name, file, other, proposal, reason, version;
   std::string propose = "admins", approve = "admins";
   std::uint64_t approvals = 0, verdicts = 0;
-  bool all = false, wait = false;
+  bool all = false, wait = false, deletes_misfits = false;
   row_source source; ///< rows that a new contract is for
 };
 using contract_options_ptr = std::shared_ptr<contract_options>;

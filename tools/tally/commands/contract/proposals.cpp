@@ -30,6 +30,8 @@ std::string_view meaning_of(std::string_view code) {
       {"bad_threshold", "the number must be higher than the number of nodes that may be "
                         "faulty, and not higher than the number of nodes that can approve"},
       {"not_open", "the proposal has already been decided, withdrawn or expired"},
+      {"not_waiting", "--delete-misfits is for a change that waits for rows that do not fit; "
+                      "see `tally contract status`"},
       {"not_proposer", "only the proposer can withdraw a proposal"},
   };
   for (const auto& [name, meaning] : known)
@@ -97,7 +99,9 @@ exit_code run_rules(const contract_options& options, const invocation& args) {
 
 exit_code run_vote(const contract_options& options, const invocation& args, const char* action,
                    const char* done) {
-  const auto ended = act(options, args, action, {{"proposal", options.proposal}}, done);
+  json::object arguments{{"proposal", options.proposal}};
+  if (options.deletes_misfits) arguments["delete_misfits"] = true;
+  const auto ended = act(options, args, action, std::move(arguments), done);
   if (ended != exit_code::ok || args.json()) return ended;
   const auto at = find_gateway(options.where);
   if (!at) return report(at.error());
@@ -141,6 +145,10 @@ void add_votes(command& group) {
                                             options, vote.run);
     subcommand.argument("PROPOSAL", options->proposal,
                         "ID of the proposal; see `tally contract status`");
+    if (std::string_view(vote.name) == "approve")
+      subcommand.flag(
+          "--delete-misfits", options->deletes_misfits,
+          "Vote to delete the rows for which its change waits, and those that refer to them");
     if (std::string_view(vote.name) != "withdraw")
       subcommand.option("--reason", options->reason, "Reason; stays on the chain");
   }

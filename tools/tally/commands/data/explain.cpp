@@ -31,6 +31,8 @@ void print_rights(const api::access_report& answer) {
                                  : contract + ":" + std::to_string(line);
     const auto where = right.only_where.value_or(""), role = right.needs_role.value_or("");
     const auto given = yes ? (where.empty() ? "yes" : "where " + where)
+                       : right.needs_scope
+                           ? "no: needs the scope " + *right.needs_scope
                            : (role.empty() ? "no" : "no: needs the role " + role);
     lines.push_back({printable(right.right), printable(given),
                      yes ? printable(right.by.value_or("")) : "", place});

@@ -1,4 +1,4 @@
-// The accounts of the own node and their roles. administration.cpp limits what a session can change.
+// The accounts of the own node with their roles and scopes. administration.cpp limits what a session can change.
 import { Failure, get } from '../api.js';
 import { list, number, size, t } from '../format.js';
 import { live, useEvent, useLoad } from '../live.js';
@@ -10,7 +10,14 @@ import { DisplayName } from '../parts/party.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
 
-const rolesIn = ({ roles = '', auditor }) => [...new Set([...roles.split(/[\s,，、]+/), auditor && 'auditor'])].filter(Boolean);
+const wordsIn = (text = '') => text.split(/[\s,，、]+/).filter(Boolean);
+const rolesIn = ({ roles, auditor }) => [...new Set([...wordsIn(roles), auditor && 'auditor'])].filter(Boolean);
+/** The ticked scopes, for each of the named contracts. A session cannot grant others. */
+const grantable = ['write', 'decrypt'];
+function scopesIn(values, kinds = grantable.filter((kind) => values[kind])) {
+  const contracts = wordsIn(values.contracts);
+  return kinds.flatMap((kind) => (contracts.length > 0 ? contracts.map((contract) => `${kind}:${contract}`) : [kind]));
+}
 const isName = (text) => /^[a-z][a-z0-9-]{0,63}$/.test(text);
 
 async function loadAccounts() {
@@ -24,6 +31,15 @@ const Roles = ({ of }) => html`
     ${of.admin && html`<${Badge} tone="warn">${t('account.admin')}<//>`}
     ${of.roles.map((role) => html`<${Badge}><${Name}>${role}<//><//>`)}
     ${!of.admin && of.roles.length === 0 && html`<span class="muted">${t('account.none')}</span>`}
+  </span>`;
+
+// Whoever has one of these can erase or move money.
+const isDangerous = (scope) => /^(settle|erase)/.test(scope);
+const Scopes = ({ of }) => html`
+  <span class="badges">
+    ${of.admin ? html`<${Badge} tone="warn">${t('account.scopes.all')}<//>`
+      : of.scopes.map((scope) => html`<${Badge} tone=${isDangerous(scope) ? 'warn' : 'plain'}><${Name}>${scope}<//><//>`)}
+    ${of.scopes.length === 0 && html`<span class="muted">${t('account.none')}</span>`}
   </span>`;
 
 const limitsOf = (x) => list([
@@ -41,18 +57,25 @@ const Input = ({ name, label, hint, set }) => html`
 const Auditor = ({ set }) => html`
   <label class="choice"><input type="checkbox" name="auditor" onChange=${(event) => set('auditor', event.target.checked)} />${t('account.auditor')}</label>`;
 
+const MoreScopes = ({ set }) => html`
+  ${grantable.map((kind) => html`
+    <label class="choice"><input type="checkbox" name=${kind} onChange=${(event) => set(kind, event.target.checked)} />${t(`account.scope.${kind}`)}</label>`)}
+  <${Input} name="contracts" label=${t('account.contracts')} hint=${t('account.contracts.hint')} set=${set} />`;
+
 const NewAccount = ({ set }) => html`
   <${Input} name="account" label=${t('account.name')} hint=${t('account.name.hint')} set=${set} />
   <${Input} name="roles" label=${t('account.roles.optional')} hint=${t('account.roles.hint')} set=${set} />
-  <${Auditor} set=${set} />`;
+  <${Auditor} set=${set} />
+  <${MoreScopes} set=${set} />`;
 
 export function Accounts() {
   const loaded = useLoad(loadAccounts, (all) => all.map((x) => x.name));
   const added = useRef();
   useEvent('performed', () => added.current && (location.hash = to(['account', added.current])));
-  function args({ account = '', ...roles }) {
+  function args({ account = '', ...values }) {
     added.current = account;
-    return [account, ...rolesIn(roles)].every(isName) ? { name: account, roles: rolesIn(roles) } : null;
+    const scopes = [...scopesIn(values, ['read']), ...scopesIn(values)];
+    return [account, ...rolesIn(values)].every(isName) ? { name: account, roles: rolesIn(values), scopes } : null;
   }
   return html`
     <${AdminPage} tab="accounts" actions=${live.session.admin && html`
@@ -63,6 +86,7 @@ export function Accounts() {
           <${Table} rows=${all} columns=${[
             [t('account'), (x) => html`<a href=${to(['account', x.name])} translate=${false}>${x.name}</a><${DisplayName} text=${x.display_name} />`],
             [t('account.roles'), (x) => html`<${Roles} of=${x} />`, 'wrapped'],
+            [t('account.scopes'), (x) => html`<${Scopes} of=${x} />`, 'wrapped'],
             [t('state'), (x) => html`<${State} of=${x} />`],
             [t('account.limits'), limitsOf, 'wide'],
           ]} />
@@ -71,26 +95,37 @@ export function Accounts() {
     <//>`;
 }
 
+const Kept = ({ names, values, set }) => names.map((name) => html`
+  <label class="choice">
+    <input type="checkbox" checked=${!values[`-${name}`]} onChange=${(event) => set(`-${name}`, !event.target.checked)} />
+    <${Name}>${name}<//>
+  </label>`);
+
 /** Only differences are sent, so that the change of a colleague is not undone. */
 function Changes({ of: x }) {
   const Form = ({ values, set }) => html`
-    ${x.roles.map((role) => html`
-      <label class="choice">
-        <input type="checkbox" checked=${!values[`-${role}`]} onChange=${(event) => set(`-${role}`, !event.target.checked)} />
-        <${Name}>${role}<//>
-      </label>`)}
+    <${Kept} names=${x.roles} values=${values} set=${set} />
     <${Input} name="roles" label=${t('account.roles.more')} hint=${t('account.roles.hint')} set=${set} />
     ${!x.roles.includes('auditor') && html`<${Auditor} set=${set} />`}`;
   function roles(values) {
     const [grant, revoke] = [rolesIn(values), x.roles.filter((role) => values[`-${role}`])];
     return grant.length + revoke.length > 0 && grant.every(isName) ? { name: x.name, grant, revoke } : null;
   }
+  const ScopesForm = ({ values, set }) => html`
+    <${Kept} names=${x.scopes} values=${values} set=${set} />
+    <${MoreScopes} set=${set} />`;
+  function scopes(values) {
+    const [granted, revoked] = [scopesIn(values), x.scopes.filter((scope) => values[`-${scope}`])];
+    return granted.length + revoked.length > 0 ? { name: x.name, grant_scopes: granted, revoke_scopes: revoked } : null;
+  }
   const toggle = x.active ? 'account.disable' : 'account.enable';
   return html`
     <${Action} label=${t(toggle)} about=${t(`${toggle}.about`, x)} call="mesh.change_account" signed=${isGuest()}
       args=${() => ({ name: x.name, active: !x.active })} />
     <${Action} label=${t('account.change')} about=${t('account.change.about', x)} call="mesh.change_account" signed=${isGuest()}
-      Form=${Form} args=${roles} />`;
+      Form=${Form} args=${roles} />
+    <${Action} label=${t('account.scopes.change')} about=${t('account.scopes.about', x)} call="mesh.change_account" signed=${isGuest()}
+      Form=${ScopesForm} args=${scopes} />`;
 }
 
 const Commands = ({ of: x }) => html`
@@ -116,6 +151,7 @@ export function Account({ parts: [name] }) {
           <${Facts} of=${[
             [t('state'), html`<${State} of=${x} />`],
             [t('account.roles'), html`<${Roles} of=${x} />`],
+            [t('account.scopes'), html`<${Scopes} of=${x} />`],
             [t('account.limits'), limitsOf(x)],
             [t('account.key'), x.key ? html`<code>${x.key}</code>` : html`<span class="muted">${t('account.none')}</span>`],
             x.admitted.length > 0 && [t('account.admitted'), list(x.admitted)],

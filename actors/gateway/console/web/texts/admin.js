@@ -140,6 +140,14 @@ export default {
   'code.refused_by_contract.unsettled_money': ['The node has unsettled money.', '该节点尚有未结清的款项。'],
 
   // Accounts
+  'account.scopes': ['Scopes', '权限范围'],
+  'account.scopes.all': ['All, also settle and erase', '全部（含结算与擦除）'],
+  'account.scopes.change': ['Change scopes', '修改权限范围'],
+  'account.scopes.about': ['Scopes cap what contracts allow {name}. Only the command line can grant settle and erase.', '权限范围是合约授予 {name} 的权限上限。settle 和 erase 只能通过命令行授予。'],
+  'account.scope.write': ['May write and call actions', '可写入及调用操作'],
+  'account.scope.decrypt': ['May see encrypted fields', '可查看加密字段'],
+  'account.contracts': ['Only in these contracts (optional)', '仅限以下合约（可选）'],
+  'account.contracts.hint': ['Separate names with commas. Empty means all contracts.', '多个名称用逗号分隔，留空表示全部合约。'],
   'accounts.about': ['The people and programs of {home}. Contracts give rights to their roles.', '{home} 的人员和程序账号。合约按角色授予权限。'],
   'account': ['Account', '账号'],
   'account.admin': ['Administrator', '管理员'],

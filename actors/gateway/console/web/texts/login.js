@@ -67,6 +67,7 @@ export default {
     '节点无法使用统一身份认证服务，请重试或联系管理员。'],
   'code.no_account': noAccount,
   'code.no_matching_rule': noAccount,
+  'code.admin_needs_invitation': ['This account has become an administrator. Ask another administrator for a new invitation.', '该账号已成为管理员，请其他管理员重新发送邀请。'],
   'code.admin_needs_rule': ['An administrator or auditor must be named in the login rules of the node. Ask its operator.', '管理员和审计员须在节点的登录规则中单独列出，请联系运维人员。'],
   ...Object.fromEntries(['format', 'algorithm', 'signature', 'issuer', 'audience', 'nonce', 'expiry'].map((part) => [`code.id_token_${part}`, rejectedIdToken])),
 };

@@ -35,6 +35,7 @@ export default {
   'value.empty': ['empty', '空'],
   'value.hidden': ['hidden from you', '无权查看'],
   'value.encrypted': ['encrypted', '已加密'],
+  'value.encrypted.no_scope': ['encrypted; your account lacks the scope decrypt', '已加密；您的账号缺少 decrypt 权限范围'],
   'value.encrypted.no_key': ['encrypted; this node lacks the key', '已加密；本节点缺少密钥'],
   'value.encrypted.invalid': ['encrypted; invalid', '已加密；内容无效'],
   'diff.unknown': ['(may have changed)', '（无法判断是否变更）'],

@@ -16,7 +16,7 @@ import { Verification } from './verification.js';
 
 const readingKinds = ['read', 'search', 'sql', 'export', 'comparison', 'subscription'];
 const searches = {
-  log: { load: loadEntries, Found: Entries, kinds: [...readingKinds, 'login', 'refusal', 'administration', 'shell'] },
+  log: { load: loadEntries, Found: Entries, kinds: [...readingKinds, 'write', 'login', 'refusal', 'administration', 'shell'] },
   activity: { load: loadActivity, Found: Activity, kinds: readingKinds },
 };
 

@@ -1,0 +1,111 @@
+#include "tools/sync/commands/own_account.hpp"
+
+#include "tools/client/declaration.hpp"
+
+#include "tools/common/operations.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// Another synchronisation may use an account that exists, and a new token would stop it.
+result<std::string> unused_account_name(client::connection& node, std::string subject) {
+  constexpr std::size_t max_subject_bytes = 50;
+  std::ranges::replace(subject, '_', '-');
+  const auto stem =
+      subject == "sync" ? subject : "sync-" + subject.substr(0, max_subject_bytes);
+  TALLYMESH_TRY(const auto accounts, node.accounts());
+  auto name = stem;
+  const auto has_name = [&](const auto& each) { return each.account.starts_with(name + "@"); };
+  for (int number = 2; std::ranges::any_of(accounts, has_name); ++number)
+    name = stem + "-" + std::to_string(number);
+  return name;
+}
+
+result<std::vector<contracts::account_scope>> needed_scopes(const settings& file,
+                                                            chain_view& chain) {
+  using enum contracts::permission;
+  std::map<std::string, bool> sends; // by table
+  for (const auto& table : file.tables)
+    sends[table.chain] |= table.sends();
+  for (const auto& table : file.files ? file.files->tables : std::vector<std::string>())
+    sends.try_emplace(table);
+  const auto account = client::principal_of(chain.self);
+  std::vector<contracts::account_scope> needed;
+  for (const auto& [name, is_sent] : sends) {
+    const auto contract = name.substr(0, name.find('.'));
+    TALLYMESH_TRY(const auto* declared, chain.table(name));
+    const bool writes =
+        is_sent && (!declared || covered_in_part(declared->storers, account.actor()));
+    needed.push_back({writes ? write : read, contract});
+    const auto is_readable = [&](const auto& field) {
+      return covered_in_part(field.readers, account.actor());
+    };
+    if (declared && std::ranges::any_of(declared->encrypted, is_readable))
+      needed.push_back({decrypt, contract});
+  }
+  // Those that include `read` come first, so that it is not granted beside them.
+  std::ranges::stable_sort(needed, std::greater(), &contracts::account_scope::kind);
+  return needed;
+}
+
+} // namespace
+
+result<void> own_account::prepare(const place& administrator, const std::string& new_name,
+                                  chain_view& chain) {
+  administrator_.reset();
+  const auto at = find_gateway(administrator);
+  if (!at || (new_name.empty() && chain.self.admin)) return {};
+  client::connection node(at->target);
+  const auto caller = node.whoami();
+  if (!caller || !caller->admin || caller->node != caller->home
+      || caller->chain != chain.self.chain || caller->home != chain.self.home)
+    return {};
+  auto future = chain.self;
+  if (new_name.empty()) {
+    present_scopes_ = contracts::scope_set::from_texts(future.scopes);
+  } else {
+    TALLYMESH_TRY(future.name, unused_account_name(node, new_name));
+    future.account = future.name + "@" + future.home;
+    future.admin = false;
+    future.roles.clear();
+  }
+  future.scopes = {"decrypt", "write"};
+  administrator_ = at->target;
+  name_ = future.name;
+  chain.assume(std::move(future));
+  return {};
+}
+
+result<std::string> own_account::establish(settings& file, chain_view& chain) const {
+  if (!administrator_) return std::string();
+  TALLYMESH_TRY(const auto needed, needed_scopes(file, chain));
+  auto scopes = present_scopes_.value_or(contracts::scope_set());
+  std::vector<std::string> granted;
+  for (const auto& each : needed) {
+    if (scopes.includes(each)) continue;
+    scopes.add(each);
+    granted.push_back(each.to_text());
+  }
+  if (present_scopes_ && granted.empty()) return std::string();
+  client::connection node(*administrator_);
+  TALLYMESH_TRY(const auto receipt,
+                perform(node, {"mesh", present_scopes_ ? "change_account" : "add_account",
+                               json::object{{"name", name_},
+                                            {present_scopes_ ? "grant_scopes" : "scopes",
+                                             json_list(granted)}}}));
+  if (!receipt.ok)
+    return make_error(errc::refused, "cannot set up the account " + name_ + ": "
+                                         + receipt.explanation()
+                                         + "; choose an account with --as or --token");
+  if (present_scopes_)
+    return "the account " + chain.self.account + " has got the scopes " + joined(granted);
+  TALLYMESH_TRY(const auto created, node.new_token(name_, {}));
+  file.mesh.token = created.token;
+  return "added the account " + chain.self.account
+         + " for this synchronisation, with the scopes " + joined(granted);
+}
+
+} // namespace tallymesh::tally::sync

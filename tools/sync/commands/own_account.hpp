@@ -1,0 +1,28 @@
+// The account of a synchronisation. When an administrator writes its file, it gets an account
+// of its own, with only the scopes that its tables need. One thread.
+#pragma once
+
+#include "tools/sync/chain.hpp"
+#include "tools/sync/model/settings.hpp"
+
+namespace tallymesh::tally::sync {
+
+class own_account {
+public:
+  /// Does nothing unless `administrator` is one of the node at which `chain` acts. Otherwise,
+  /// `chain` then plans for the account that the file will have. Nothing changes on the chain.
+  /// `new_name`: what to name the account after; empty if the file has one already.
+  result<void> prepare(const place& administrator, const std::string& new_name,
+                       chain_view& chain);
+
+  /// Adds the account or grants the missing scopes, and puts a new token into `file`. Returns a
+  /// note for the user; empty if nothing was done. Errors: refused, and those of a connection.
+  result<std::string> establish(settings& file, chain_view& chain) const;
+
+private:
+  std::optional<client::http_target> administrator_;
+  std::string name_;
+  std::optional<contracts::scope_set> present_scopes_; ///< none if the account is new
+};
+
+} // namespace tallymesh::tally::sync
