@@ -9,6 +9,7 @@
 #include "contracts/model/table_change.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/encoding/encoding.hpp"
+#include "messages/results/action_result.hpp"
 
 #include <algorithm>
 
@@ -17,7 +18,7 @@ namespace tallymesh::contracts {
 static constexpr std::string_view misfits_table = "mesh.misfits";
 
 bool read_rights::is_in_scope(const table& declared) const {
-  return reader.scopes.allows_reading(declared.contract_name());
+  return reader.scopes.allows(permission::read, declared.contract_name());
 }
 
 bool read_rights::may_read_some(const table& declared) const {
@@ -96,7 +97,8 @@ bool read_rights::may_take(const value_map& delivery) const {
 bool read_rights::may_know_action(const operation& executed, const receipt& result) const {
   if (result.author == reader.id()) return true;
   const auto* entry = rules.find_entry(executed.contract);
-  if (entry == nullptr || !reader.scopes.allows_reading(executed.contract)) return false;
+  if (entry == nullptr || !reader.scopes.allows(permission::read, executed.contract))
+    return false;
   if (entry->native != nullptr) return true;
   // An earlier version may have had other hidden fields.
   return result.height > origins.activation_of(executed.contract).value_or(UINT64_MAX)
@@ -161,6 +163,14 @@ bool read_rights::is_author(change_place change, const actor& account) const {
   const auto author = origins.author_of(change);
   return author && author->name == account.account
          && node_name(rules.mesh(), author->home) == account.node;
+}
+
+void withhold_from(const principal& reader, receipt& executed) {
+  if (executed.author == reader.id()) return;
+  remove_result(executed);
+  if (reader.scopes.includes({permission::read})) return;
+  executed.events.clear();
+  executed.detail.clear();
 }
 
 visible_rows::visible_rows(const read_rights& rights, const contracts::table& declared)
@@ -230,7 +240,7 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   if (is_delivery && text_in(row, "node") == reader_.node
       && (recipient.empty() || recipient == reader_.account)) {
     const std::string_view delivered = text_in(row, "table");
-    return reader_.scopes->allows_reading(delivered.substr(0, delivered.find('.')));
+    return reader_.scopes->allows(permission::read, delivered.substr(0, delivered.find('.')));
   }
   // An entry refers to the row as "contract.table key".
   const std::string_view place = text_in(row, is_entry ? "row" : "table");

@@ -74,6 +74,10 @@ struct read_rights {
   bool is_author(change_place change, const actor& account) const;
 };
 
+/// Removes what only its author may see of a receipt. It does not name its contract, so events
+/// and detail take the scope to read all contracts.
+void withhold_from(const principal& reader, receipt& executed);
+
 /// An earlier row may have had the same key, and another author.
 struct row_identity {
   bytes_view key;

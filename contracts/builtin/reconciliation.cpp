@@ -186,7 +186,7 @@ result<bytes, refusal> certified_prefix(transaction& tx, const table& table,
 /// Of the arguments and the row of one node's signature. For all tables, it has a digest of
 /// each.
 std::uint64_t signature_bytes(const contract_set& rules, std::string_view subject) {
-  constexpr std::uint64_t fixed_bytes = 1024, table_bytes = 512;
+  constexpr std::uint64_t fixed_bytes = 6144, table_bytes = 512; // it takes a batch of its own
   std::uint64_t size = fixed_bytes;
   if (subject == all_tables)
     for (const auto& [name, entry] : rules.contracts())
@@ -207,8 +207,8 @@ result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   } else {
     const auto* table = tx.rules().find_table(name);
     if (table == nullptr) return refuse(outcome::unknown_table, name);
-    if (!facts.author.scopes->allows_reading(table->contract_name()))
-      TALLYMESH_CHECK(tx.require(permission::read, table->contract_name()));
+
+    TALLYMESH_CHECK(tx.require(permission::read, table->contract_name()));
     TALLYMESH_TRY(key_prefix, certified_prefix(tx, *table, prefix));
   }
   const auto now = static_cast<std::int64_t>(facts.height);

@@ -414,7 +414,8 @@ transaction::find_referrer(const table& table, const row_view& row, const bytes*
     TALLYMESH_CHECK(walk_index(
         referrer, reference.index, keys_with(encode_key(referrer, reference.fields, *values)),
         [&](bytes_view, bytes_view key) {
-          if (own_key && &referrer == &table && order_of(key, *own_key) == 0) return true;
+          if (own_key && referrer.full_name == table.full_name && order_of(key, *own_key) == 0)
+            return true;
           found = referring_row{&referrer, to_bytes(key)};
           return false;
         }));
@@ -596,16 +597,28 @@ result<void, refusal> transaction::remove(const table& table, std::span<const va
   return write_deletion(std::move(at));
 }
 
-result<void, refusal> transaction::remove_last_referrer(const table& table, bytes key) {
+result<node_index, refusal> transaction::creator_of(const held_row& stored) {
+  TALLYMESH_CHECK(charge(authorship_gas));
+  return over_.authorship_of(stored.created, below_).author.home;
+}
+
+result<void, refusal> transaction::remove_last_referrer(const table& table, bytes key,
+                                                        node_index creator) {
   constexpr int max_depth = 1000;
   referring_row next{&table, std::move(key)};
   for (int depth = 0; depth < max_depth; ++depth) {
-    TALLYMESH_TRY(auto at, opened(*next.definition, std::move(next.key)));
-    TALLYMESH_TRY(auto referrer, find_referrer(*at.definition, at.row(), &at.key));
+    // A referrer can be the table of a version that is not in force yet.
+    const auto& in_force = *rules().find_table(next.definition->full_name);
+    TALLYMESH_TRY(auto at, opened(in_force, std::move(next.key)));
+    TALLYMESH_TRY(const auto created_by, creator_of(at.before));
+    const bool is_frozen = in_force.contract_name() != table.contract_name()
+                           && rules().is_frozen(in_force.contract_name());
+    if (created_by != creator || is_frozen) break;
+    TALLYMESH_TRY(auto referrer, find_referrer(in_force, at.row(), &at.key));
     if (!referrer) return write_deletion(std::move(at));
     next = std::move(*referrer);
   }
-  return refuse(outcome::referenced, table.name);
+  return refuse(outcome::forbidden, table.name);
 }
 
 result<void, refusal> transaction::write_deletion(opened_row at) {

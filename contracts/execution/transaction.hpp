@@ -189,9 +189,12 @@ public:
     return remove(table, std::span(key.begin(), key.size()));
   }
 
+  /// The node whose account has created the row, which must exist.
+  result<node_index, refusal> creator_of(const held_row& stored);
   /// Deletes the row even if it is settled; or instead, a row that refers to it and to which no
-  /// other refers. Refusals: referenced (the references are a cycle, or too long), block_full.
-  result<void, refusal> remove_last_referrer(const table& table, bytes key);
+  /// other refers. Refusals: block_full; forbidden, if one of these rows is frozen or has
+  /// another creator, or if the references are a cycle or more than 1,000 deep.
+  result<void, refusal> remove_last_referrer(const table& table, bytes key, node_index creator);
 
   /// Gives a row the key of `row`, and keeps the values that `row` lacks. If another row has
   /// that key, this one waits outside of the table for `admit`, so rows can swap their keys. A

@@ -38,8 +38,8 @@ result<const table*, refusal> transaction_host::readable(std::string_view name) 
   if (name.find('.') == std::string_view::npos) return own(name);
   const auto* found = tx_.rules().find_table(name);
   if (found == nullptr) return refuse(outcome::unknown_table, name);
-  if (!reading().scopes->allows_reading(found->contract_name()))
-    TALLYMESH_CHECK(tx_.require(permission::read, found->contract_name()));
+
+  TALLYMESH_CHECK(tx_.require(permission::read, found->contract_name()));
   if (!is_own(*found) && !may_read(*found, reading()))
     return refuse(outcome::forbidden, found->full_name);
   return found;

@@ -130,7 +130,8 @@ bool covers_author(const std::vector<grantee>& list, const actor& actor) {
 }
 
 bool may_read(const table& x, const actor& actor, const value_map& row) {
-  return covered(x.readers, actor, row) && actor.scopes->allows_reading(x.contract_name());
+  return covered(x.readers, actor, row)
+         && actor.scopes->allows(permission::read, x.contract_name());
 }
 
 bool may_store(const table& x, const actor& actor, const value_map& row) {

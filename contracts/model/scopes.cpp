@@ -56,16 +56,15 @@ bool scope_set::allows(permission kind, std::string_view contract) const {
   const auto bits = bits_including(kind);
   if ((everywhere_ & bits) != 0) return true;
   const auto has_it = [&](const auto& entry) { return (entry.second & bits) != 0; };
-  if (contract.empty()) return std::ranges::any_of(by_contract_, has_it);
-  const auto found = by_contract_.find(contract);
-  return found != by_contract_.end() && has_it(*found);
-}
-
-bool scope_set::allows_reading(std::string_view contract) const {
   constexpr std::string_view common[] = {"distribution", "encryption", "erasure", "mesh",
                                          "reconciliation"};
-  return allows(permission::read, contract)
-         || (std::ranges::count(common, contract) > 0 && allows(permission::read));
+  if (contract.empty()
+      || (kind == permission::read && std::ranges::count(common, contract) > 0))
+    return std::ranges::any_of(by_contract_, has_it);
+  if (kind == permission::read && contract == "settlement" && allows(permission::settle))
+    return true;
+  const auto found = by_contract_.find(contract);
+  return found != by_contract_.end() && has_it(*found);
 }
 
 bool scope_set::includes(const account_scope& part) const {
@@ -116,7 +115,10 @@ std::string missing_scope_text(std::string_view account, std::string_view scope_
     return name + " is no administrator; if mesh.rules lets it propose or vote, it needs "
            + remedy;
   return name + " lacks the scope " + needed + "; an administrator of its node grants it with "
-         + remedy;
+         + remedy
+         + (needed == "read" || needed == "write"
+                ? ", or for one contract with " + needed + ":NAME"
+                : "");
 }
 
 } // namespace tallymesh::contracts

@@ -40,11 +40,10 @@ public:
     return scopes;
   }
 
-  /// `contract`: empty asks for the permission in any contract.
+  /// `contract`: empty asks for the permission in any contract. All clients need the tables of
+  /// the built-in contracts, so whoever may read anything may read these, except `settlement`
+  /// and `audit`.
   bool allows(permission kind, std::string_view contract = {}) const;
-  /// All clients need the tables of the built-in contracts, apart from `settlement` and
-  /// `audit`. So the permission to read any contract includes these.
-  bool allows_reading(std::string_view contract) const;
   /// Whether it has this scope, or one that includes it.
   bool includes(const account_scope& part) const;
 

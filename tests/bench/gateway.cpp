@@ -46,7 +46,8 @@ int main() {
   initialise_crypto();
   auto parsed = contracts::parse(source, "divisions.lua");
   TALLYMESH_INVARIANT(parsed.has_value());
-  const principal author{"operator", "hq", 0, contracts::tier::level1};
+  const principal author{
+      .name = "operator", .node = "hq", .scopes = contracts::scope_set::all()};
   std::vector<std::string> texts;
   for (int i = 0; i < lines; ++i)
     texts.push_back(line(i));

@@ -248,7 +248,7 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['admin', 'audit', 'causes', 'codes', 'compare', 'health', 'login', 'screens', 'sums', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
+        texts = browser.run("""return Promise.all(['admin', 'audit', 'codes', 'compare', 'health', 'login', 'screens', 'sums', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
@@ -859,13 +859,15 @@ class Administration(unittest.TestCase):
                                         env={"PATH": mesh.programs, "TALLYMESH_TOKEN": mesh.token()})
         self.assertEqual(mesh.request("GET", "/v1/session", {"Authorization": f"Bearer {token.strip()}"}).status, 200)
         self.check_screen("li-na")
-        browser.find("button", "修改角色").click()
+        browser.find("button", "修改权限").click()
         browser.find("dialog label", "sales").click()
         browser.fill("[name=roles]", "billing")
+        browser.find("[name=write]").click()
+        browser.fill("[name=contracts]", "shop")
         self.submit()
         browser.find("button", "停用").click()
         self.submit()
-        self.assertEqual((account()["roles"], account()["active"]), (["audit", "billing"], False))
+        self.assertEqual((account()["roles"], account()["scopes"], account()["active"]), (["audit", "billing"], ["read", "write:shop"], False))
         browser.go("account/admin")
         self.assertEqual(browser.texts("main button"), ["设置显示名称"])
 

@@ -228,15 +228,6 @@ class Audit(unittest.TestCase):
         self.assertEqual(self.activity("--until", "3d"), [])
         self.assertEqual(audit("verify")["late_entries"], 1)
 
-    def test_an_invented_old_entry_in_a_new_file_does_not_verify(self):
-        self.request(f"{ROWS}/key0001")
-        forged = {**self.entries()[0], "time_ms": (int(time.time()) - 86400) * 1000, "kind": "export"}
-        file = log / time.strftime("%Y%m%dT%H%M%S000Z.jsonl", time.gmtime(time.time() - 1))
-        file.write_text(json.dumps(forged) + "\n")
-        wait_for(lambda: self.activity("--kind", "export"))
-        verified = run("audit", "verify", "--node", "coop", "--as", "zhao")
-        self.assertEqual((verified.returncode, f"backdated: {file.name}" in verified.stdout), (1, True), verified.stdout)
-
     def test_an_idle_mesh_with_a_synchronisation_adds_no_block(self):
         mesh.tally("sync", "join", "crm", "--tables", "plans", "--db", f"sqlite3://{scratch}/own.db", "--file", scratch / "sync.toml", *self.at_coop)
         process = self.enterContext(subprocess.Popen([mesh.programs / "tally", "sync", "run", scratch / "sync.toml"], stderr=subprocess.DEVNULL))

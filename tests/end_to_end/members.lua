@@ -1,4 +1,4 @@
--- For members_test.py, which adds `unique` to `cards` in version 2.
+-- For members_test.py, which adds `unique` to `cards` and `references` to `charges` in version 2.
 local anyone, own = { "anyone" }, { node_in("node") }
 
 return {
@@ -17,13 +17,20 @@ return {
     charges = {
       key = { "node", "id" },
       fields = { node = text{max=16}, id = int64, card = int64 },
-      references = { { fields = { "node", "card" }, table = "cards" } },
+      -- REFERENCES { { fields = { "node", "card" }, table = "cards" } },
+      read = anyone, store = own,
+    },
+    disputes = {
+      key = { "node", "id" },
+      fields = { node = text{max=16}, id = int64 },
+      references = { { fields = { "node", "id" }, table = "charges" } },
       read = anyone, store = own,
     },
   },
   actions = {
     pay = { may = anyone, params = {}, run = function(ctx)
       ctx.settle{ from = "hq", to = "coop", amount = "5.00", reference = ctx.operation }
+      ctx.emit("paid", {})
     end },
     forget = { may = anyone, params = { id = int64 }, run = function(ctx, p)
       ctx.erase("people", p.id, "asked for it")

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 from pathlib import Path
 
@@ -121,8 +122,23 @@ class Scopes(WithAccounts):
         for path in ("rows", "rows/1", "rows/1/history", "rows/1/proof", "changes", "snapshot"):
             self.assertEqual(outcome(ask(clerk, "GET", f"/v1/tables/bank.people/{path}")), "missing_scope", path)
         self.assertEqual(outcome(ask(clerk, "GET", "/v1/tables/settlement.entries/rows")), "missing_scope")
-        for path in ("/v1/events/page?after=0-0&contract=bank", "/v1/search?q=1", "/v1/tables"):
+        for path in ("/v1/events/page?contract=bank", "/v1/deliveries?table=bank.people"):
+            self.assertEqual(outcome(ask(clerk, "GET", path)), "missing_scope", path)
+        foreign = f"/v1/operations/{send(mesh.bearer(), step('bank.pay'))['id']}?author=admin@hq"
+        self.assertEqual(["paid" in json.dumps(ask(reader, "GET", foreign)) for reader in (mesh.bearer("hq", "zhao"), clerk)], [True, False])
+        self.assertIn("identical", mesh.tally("compare", "--as", self.name))
+        for path in ("/v1/search?q=1", "/v1/tables"):
             self.assertNotIn('"bank.people"', json.dumps(ask(clerk, "GET", path)), path)
+
+    def test_an_open_import_loses_a_revoked_scope(self):
+        def parts():
+            yield json.dumps(step("bank.store", table="people", row={"id": 3000})).encode() + b"\n" * (2 << 20)
+            wait_for(lambda: "row" in mesh.get("/v1/tables/bank.people/rows/3000"))
+            mesh.tally("account", "revoke", self.name, "--scope", "decrypt")
+            yield json.dumps(step("bank.store", table="people", row={"id": 7}, expect={"phone": "555-0007"})).encode()
+
+        report = mesh.request("POST", "/v1/import", {**self.add("--scope", "write,decrypt"), "Content-Type": "application/x-ndjson"}, parts())
+        self.assertEqual([refused.get("code") for refused in json.load(report)["refusals"]], ["missing_scope"])
 
     def test_a_scope_is_revoked_wholly_or_not_at_all(self):
         clerk = self.add("--scope", "write,write:bank")
@@ -189,10 +205,20 @@ class Traces(WithAccounts):
         for operation in (anchor, *(step(f"audit.{action}", table="anchors", key=["hq", "0" * 25, 0], **more) for action, more in (("delete", {}), ("erase", {"reason": "x"})))):
             self.assertEqual(outcome(send(mesh.bearer(), operation)), "forbidden", operation)
 
+    def test_an_invented_old_entry_in_a_new_file_does_not_verify(self):
+        ask(self.add(), "GET", "/v1/tables/bank.people/rows/1")
+        forged = {**self.entries()[0], "time_ms": (int(time.time()) - 86400) * 1000}
+        file = mesh.directory / "hq/data/audit" / time.strftime("%Y%m%dT%H%M%S000Z.jsonl", time.gmtime(time.time() - 600))
+        file.write_text(json.dumps(forged) + "\n")
+        wait_for(lambda: file.name in json.dumps(rows("audit.anchors")))
+        verified = run("audit", "verify", "--as", "zhao")
+        self.assertEqual((verified.returncode, f"backdated: {file.name}" in verified.stdout), (1, True), verified.stdout)
+
     def test_the_report_of_a_synchronisation_forgets_an_erased_row(self):
         process = self.add()
         report = {"state": "running", "problem": "cannot store 4711", "lag_blocks": 0, "pending": 0, "oldest_pending_ms": 0, "refused": 1, "conflicts": 0,
-                  "rejected": 0, "unverified": 0, "entries": [{"number": 1, "status": "refused", "reason": "conflict", "table": "bank.people", "version": "a",
+                  "rejected": 0, "unverified": 0, "instance": "", "location": "", "decisions": [],
+                  "entries": [{"number": 1, "status": "refused", "reason": "conflict", "table": "bank.people", "version": "a",
                                               "row": {"id": "6", "balance": "4711"}}]}
         shown = lambda: json.dumps([{**sync, "age_ms": 0} for sync in ask(process, "GET", "/v1/syncs")])
         self.assertIn("decisions", ask(process, "POST", "/v1/syncs/erp", report))
@@ -256,8 +282,8 @@ class Logins(WithAccounts):
 
     def test_a_session_neither_removes_its_node_nor_grants_settle_or_erase(self):
         stolen = self.log_in(mesh.bearer())
-        self.add()
-        for operation in (step("mesh.remove_node", name="hq"), step("mesh.approve", proposal="0" * 32, delete_misfits=True),
+        self.add("--scope", "erase")
+        for operation in (step("mesh.change_account", name=self.name, active=True), step("mesh.remove_node", name="hq"), step("mesh.approve", proposal="0" * 32, delete_misfits="coop"),
                           step("mesh.add_account", name="thief", scopes=["erase:bank"]),
                           step("mesh.change_account", name=self.name, grant_scopes=["write", "settle"])):
             refusal = send(stolen, operation)
@@ -278,16 +304,20 @@ class Members(WithAccounts):
     def test_one_row_holds_up_neither_checkpoints_nor_a_version(self):
         card = lambda node, key, number: mesh.call("bank.store", {"table": "cards", "row": {"node": node, "id": key, "number": number}}, node=node)
         card("coop", 1, "a")
-        (scratch / "bank.lua").write_text((HERE / "members.lua").read_text().replace("version = 1", "version = 2").replace("-- UNIQUE", 'unique = { {"number"} },'))
+        (scratch / "bank.lua").write_text((HERE / "members.lua").read_text().replace("version = 1", "version = 2").replace("-- UNIQUE", 'unique = { {"number"} },')
+                                          .replace("-- REFERENCES", "references ="))
         mesh.tally("contract", "propose", scratch / "bank.lua")
         proposal = wait_for(lambda: [row["id"] for row in rows("mesh.proposals") if row["state"] == "voting"])[0]
-        self.assertIn("is for a change that waits", run("contract", "approve", proposal, "--delete-misfits").stderr)
+        self.assertIn("is for a change that waits", run("contract", "approve", proposal, "--delete-misfits", "service").stderr)
         card("service", 1, "a")
-        mesh.call("bank.store", {"table": "charges", "row": {"node": "service", "id": 1, "card": 1}}, node="service")
+        card("coop", 1, "b")
+        card("coop", 1, "a")  # the honest row is the newer one
+        mesh.call("bank.store", {"table": "charges", "row": {"node": "service", "id": 1, "card": 1}},
+                  {"table": "disputes", "row": {"node": "service", "id": 1}}, node="service")
         for node in ("hq", "coop", "platform"):
             mesh.tally("contract", "approve", proposal, "--node", node)
         wait_for(lambda: rows("mesh.progress")[0]["phase"] == "waiting")
-        self.assertIn("--delete-misfits", run("contract", "status", proposal).stdout)
+        self.assertRegex(run("contract", "status", proposal).stdout, "(?s)service,1 +service +not_unique.*--delete-misfits NODE")
 
         height = json.loads(mesh.tally("node", "checkpoint", "--now", "--timeout", "60", "-o", "json"))["height"]
         mesh.tally("down", "--node", "platform")
@@ -296,11 +326,11 @@ class Members(WithAccounts):
         self.assertIn(f"joined from the checkpoint at height {height}", (mesh.directory / "platform/tallyd.log").read_text())
 
         for node in ("hq", "coop"):
-            mesh.tally("contract", "approve", proposal, "--delete-misfits", "--node", node)
+            mesh.tally("contract", "approve", proposal, "--delete-misfits", "service", "--node", node)
         self.assertEqual(len(rows("bank.cards")), 2)
-        mesh.tally("contract", "approve", proposal, "--delete-misfits", "--node", "service")
+        mesh.tally("contract", "approve", proposal, "--delete-misfits", "service", "--node", "service")
         wait_for(lambda: rows("mesh.proposals")[0]["state"] == "accepted")
-        self.assertEqual(([row["node"] for row in rows("bank.cards")], rows("bank.charges")), (["coop"], []))
+        self.assertEqual(([row["node"] for row in rows("bank.cards")], rows("bank.charges"), rows("bank.disputes")), (["coop"], [], []))
         self.assertEqual(len(mesh.get("/v1/tables/bank.cards/rows?number=a&consistency=latest", "platform")["rows"]), 1)
         mesh.tally("compare")
 

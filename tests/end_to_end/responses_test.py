@@ -208,7 +208,8 @@ class Responses(unittest.TestCase):
         unlogged = routes.items() - {(entry["action"], entry["kind"]) for entry in entries}
         self.assertEqual([name for name, rule in unlogged if not rule.startswith("exempt: ")], [])
         self.assertEqual({entry["action"] for entry in entries if routes.get(entry["action"], "").startswith("exempt: ")},
-                         {"submitOperation", "listDeliveries", "listEvents"}, "exempt routes are logged when they show rows")
+                         {"submitOperation", "importOperations", "acknowledgeDeliveries", "listDeliveries", "listEvents"},
+                         "exempt routes are logged when they show or write rows")
 
 
 if __name__ == "__main__":

@@ -32,7 +32,8 @@ const std::vector<contracts::contract>& contract_list() {
 }
 
 void try_operation(std::string_view text) {
-  static const principal author{"a", "hq", 0, contracts::tier::level1};
+  static const principal author{
+      .name = "a", .node = "hq", .scopes = contracts::scope_set::all()};
   const auto find = [](std::string_view name) {
     return name == "c" ? &contract_list().front() : nullptr;
   };

@@ -5,6 +5,7 @@
 #include "actors/machines/mempool/quota_tracker.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "contracts/lua/vm_version.hpp"
 #include "contracts/rows/memory_source.hpp"
 #include "tests/unit/actors/mempool_fixture.hpp"
 
@@ -27,9 +28,11 @@ constexpr std::uint64_t small_budget = 1 << 20, large_budget = 24 << 20;
 
 contract_executor::machine make_machine() {
   contract_executor::genesis_facts facts;
+  facts.mesh.newest = {1, contracts::carried_vms().front(), 5, {}};
   for (node_index i = 0; i < node_names.size(); ++i) {
     facts.mesh.nodes.push_back(
         {.name = node_names[i], .bytes_per_day = i == greedy ? large_budget : small_budget});
+    facts.mesh.newest.voters.push_back({i, node_names[i], {}, {}, {}});
     facts.mesh.put_account(i, "admin", {.is_admin = true});
     facts.mesh.put_account(
         i, "clerk",
@@ -55,6 +58,11 @@ public:
             time_ms_ + limits::max_validity_ms,
             {}};
   }
+  operation vote_for_budget(const char* node, std::int64_t bytes_per_day) {
+    return make("admin", "mesh", "set_budget",
+                make_row({{"bytes_per_day", bytes_per_day}, {"name", node}}));
+  }
+  void send(node_index node, operation sent) { lanes_[node].push_back(std::move(sent)); }
   /// Sends it in the next block, if the mempool of an honest node admits it.
   bool submit(node_index node, operation sent) {
     auto limits = tracker_of(node);
@@ -165,7 +173,8 @@ private:
         if (each.table == "reconciliation.certificates")
           send("reconciliation", "attest",
                make_row({{"content", bytes(32)},
-                         {"digests", std::string(8000, 'x')},
+                         {"digests",
+                          std::string(field("subject") == value("*.*") ? 8000 : 100, 'x')},
                          {"id", field("id")},
                          {"records", std::int64_t{0}},
                          {"signature", bytes(64)}}));
@@ -272,14 +281,41 @@ BOOST_AUTO_TEST_CASE(s34_the_others_pay_for_none_of_its_requests_and_still_write
       BOOST_TEST(mesh.usage_of(node).budget_used_bytes + mesh.usage_of(node).reserve_used_bytes
                  == 0u);
       BOOST_TEST(mesh.submit(node, mesh.make("clerk", "shop", "store", item(10 + node))));
-      BOOST_TEST(
-          mesh.submit(node, mesh.make("admin", "mesh", "set_budget",
-                                      make_row({{"bytes_per_day", std::int64_t{small_budget}},
-                                                {"name", "greedy"}}))));
+      BOOST_TEST(mesh.submit(node, mesh.vote_for_budget("greedy", small_budget)));
     }
     BOOST_TEST(done_in(mesh.run_block()) == 8u);
     BOOST_TEST(mesh.rules->mesh().bytes_per_day(greedy) == small_budget);
   }
+}
+
+BOOST_AUTO_TEST_CASE(s34_requests_take_nothing_from_a_node_with_deferred_operations) {
+  small_mesh mesh(0);
+  mesh.force(mesh.make("clerk", "shop", "store", item(2)));
+  for (std::int64_t id = 10; mesh.usage_of(0).backlog.size() < 20; mesh.run_block())
+    for (int i = 0; i < 100; ++i)
+      mesh.send(0, mesh.make("clerk", "shop", "store", item(++id)));
+  const auto used = [&] {
+    return mesh.usage_of(0).budget_used_bytes + mesh.usage_of(0).reserve_used_bytes;
+  };
+  const auto before = used();
+  for (int block = 0; block < 500; ++block) {
+    if (block % 2 == 0) mesh.force(mesh.request_for_answers(1));
+    mesh.run_block();
+  }
+  BOOST_TEST(used() <= before);
+}
+
+BOOST_AUTO_TEST_CASE(s34_a_lower_budget_ends_what_a_node_has_saved) {
+  small_mesh mesh(0);
+  mesh.force(mesh.make("clerk", "shop", "store", item(2)));
+  for (; mesh.usage_of(greedy).prepaid_bytes < 2 * small_budget; mesh.run_block())
+    BOOST_TEST_REQUIRE(mesh.force(mesh.request_for_answers(1))); // it never confirms its own
+  for (node_index node = 0; node < greedy; ++node)
+    mesh.send(node, mesh.vote_for_budget("greedy", small_budget));
+  mesh.run_block();
+  mesh.send(greedy, mesh.vote_for_budget("a", small_budget));
+  mesh.run_block();
+  BOOST_TEST(mesh.usage_of(greedy).prepaid_bytes <= small_budget);
 }
 
 BOOST_AUTO_TEST_CASE(s34_duties_leave_the_room_for_votes) {
@@ -291,9 +327,7 @@ BOOST_AUTO_TEST_CASE(s34_duties_leave_the_room_for_votes) {
   for (int block = 0; block < 1000 && mesh.submit(0, useless_answer()); ++block)
     mesh.run_block();
   BOOST_TEST(mesh.usage_of(0).reserve_used_bytes >= quotas::duty_reserve_bytes);
-  BOOST_TEST(mesh.submit(
-      0, mesh.make("admin", "mesh", "set_budget",
-                   make_row({{"bytes_per_day", std::int64_t{large_budget}}, {"name", "a"}}))));
+  BOOST_TEST(mesh.submit(0, mesh.vote_for_budget("a", large_budget)));
   BOOST_TEST(done_in(mesh.run_block()) == 1u);
 }
 

@@ -40,7 +40,8 @@ void refuse_for_auditor(const principal& author,
   if (author.is_admin || !author.roles.contains(contracts::audit::auditor_role)) return;
   for (auto& checked : operations)
     if (auto& sent = checked.content;
-        sent && (sent->contract != "reconciliation" || sent->action != "certify"))
+        sent ? sent->contract != "reconciliation" || sent->action != "certify"
+             : sent.error().reason == "missing_scope") // no scope would help
       sent =
           make_error(errc::forbidden,
                      author.full_name()
@@ -188,7 +189,7 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
         complete_receipts(author, *moved);
         for (auto& status : moved->operations) {
           if (!status.receipt) continue;
-          if (author != caller.id()) remove_result(*status.receipt);
+          contracts::withhold_from(caller, *status.receipt);
           if (result_among(status.receipt->events)) caller.trail->add_action_result();
         }
         done(std::move(*moved));

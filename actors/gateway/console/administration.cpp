@@ -34,6 +34,11 @@ result<void> check_account(const query_context& context, const value_map& argume
           return refused("grant the scope " + granted->to_text());
   const auto* account = context.mesh().find_account(context.reader.home, name_in(arguments));
   if (account != nullptr && account->is_admin) return refused("change an administrator");
+  if (const auto* active = find(arguments, "active");
+      account != nullptr && active && *active == value(true)
+      && (account->granted.allows(contracts::permission::settle)
+          || account->granted.allows(contracts::permission::erase)))
+    return refused("enable an account that may settle or erase");
   return {};
 }
 

@@ -115,6 +115,7 @@ result<event_filter> make_event_filter(const query_context& context,
                         "block, separated by commas");
   if (selected.contract) {
     TALLYMESH_CHECK(context.contract(filter.contract));
+    TALLYMESH_CHECK(context.reader.require(contracts::permission::read, filter.contract));
   }
   if (filter.tables.size() > max_filter_tables)
     return make_error(errc::malformed, "more than 64 tables; select their contract instead");

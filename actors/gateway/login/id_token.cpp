@@ -203,11 +203,10 @@ result<mapped_account> map_claims(const configs::oidc_config& config,
 
 bool lacks_claims(const configs::oidc_config& config, const boost::json::value& claims) {
   for (const auto& rule : config.rules) {
-    if (account_by(config, rule, claims)) return false;
     if (!text::member(claims, rule.claim)
-        || (rule.claim == "email" && !config.trusts_email
-            && !text::member(claims, "email_verified")))
+        || (rule.claim == "email" && !text::member(claims, "email_verified")))
       return true;
+    if (account_by(config, rule, claims)) return false;
   }
   return false;
 }

@@ -116,6 +116,9 @@ result<void> check_followed_field(const query_context& context, const contracts:
   if (field == nullptr)
     return make_error(errc::malformed,
                       table.full_name + " has no field '" + name.substr(0, 64) + "'");
+  if (table.find_encrypted(name))
+    TALLYMESH_CHECK(
+        context.reader.require(contracts::permission::decrypt, table.contract_name()));
   if (context.reader.gets_masked_values && table.find_encrypted(name))
     return make_error(errc::forbidden, name + " is masked; send the header Tallymesh-Reveal");
   const auto number = static_cast<contracts::field_number>(field - table.fields.data());
@@ -192,7 +195,7 @@ result<receipt> receipt_named(const query_context& context, const operation_name
     return make_error(errc::not_found, "the block at height " + std::to_string(*name.height)
                                            + " has no such operation");
   if (found.empty()) return no_such_operation(account_name(context.mesh(), author), name.id);
-  if (found.front().author != context.reader.id()) remove_result(found.front());
+  contracts::withhold_from(context.reader, found.front());
   if (found.size() == 1) return std::move(found.front());
   std::string names;
   for (const auto& each : found)

@@ -30,8 +30,7 @@ result<const contracts::table*> query_context::readable_table(const std::string&
   TALLYMESH_TRY(const auto* found, table(name));
   reader.trail->name_table(*found);
   if (rights.may_read_some(*found)) return found;
-  if (!rights.is_in_scope(*found))
-    TALLYMESH_CHECK(reader.require(contracts::permission::read, found->contract_name()));
+  TALLYMESH_CHECK(reader.require(contracts::permission::read, found->contract_name()));
   return make_error(errc::forbidden, reader.full_name() + " may not read " + name);
 }
 

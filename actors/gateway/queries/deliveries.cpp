@@ -92,6 +92,9 @@ result<node_lateness> count_late(const query_context& context, const contracts::
 
 result<inbox_page> read_inbox(const query_context& context, const inbox_query& query) {
   TALLYMESH_TRY(const auto* table, context.table(deliveries_table));
+  if (const auto* selected = context.rules->find_table(query.table))
+    TALLYMESH_CHECK(
+        context.reader.require(contracts::permission::read, selected->contract_name()));
   TALLYMESH_TRY(const auto after, query.after ? result<std::int64_t>(*query.after)
                                               : oldest_open(context, *table));
   const auto start =

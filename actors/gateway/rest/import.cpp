@@ -53,15 +53,16 @@ public:
   explicit importer(bool blank_is_missing) : blank_is_missing_(blank_is_missing) {}
 
   void add_part(const call_ptr& part, const responder& respond) {
-    if (const auto caller = part->api.reauthenticate(part->token); !caller)
-      return respond(report_.to_response(caller.error()));
     unread_ += part->request.body;
     advance(part, respond);
   }
 
 private:
   /// Submits the next slice, asks for the next part, or ends the import.
-  void advance(const call_ptr& part, const responder& respond) {
+  void advance(const call_ptr& received, const responder& respond) {
+    const auto renewed = reauthenticated(*received); // each slice has the rights of its time
+    if (!renewed) return respond(report_.to_response(renewed.error()));
+    const auto& part = *renewed;
     const bool has_more = part->request.is_partial;
     if (has_more && unread_.size() < min_slice_bytes) return respond(response{100});
     auto slice = take_slice(*part);

@@ -83,7 +83,8 @@ public:
       keep(std::move(answer));
     }
     if (tables_.scheduler != nullptr && unpaid > 0)
-      tables_.scheduler->charge_bytes({{}, lane}, unpaid);
+      tables_.scheduler->charge_bytes({{}, lane}, unpaid,
+                                      std::ranges::all_of(operations, quotas::is_answer));
   }
 
   /// S33.4.
@@ -236,10 +237,15 @@ private:
       return false;
     const auto entry_bytes =
         tables_.newer.added_entry_bytes(entries_before, quotas::entry_overhead_bytes);
+    auto row_bytes = answer.changes * quotas::change_overhead_bytes + written()
+                     + quotas::entry_factor * entry_bytes;
+    // S34.6: the last vote or verdict activates a version, but others have chosen the rows.
+    if (operation.contract == "mesh"
+        && (operation.action == "approve" || operation.action == "verdict"))
+      row_bytes =
+          std::min<std::uint64_t>(row_bytes, 2 * size_bytes + quotas::batch_overhead_bytes);
     charge_bytes(operation, answer.author,
-                 (1 + unwritten_rows) * quotas::receipt_bytes
-                     + answer.changes * quotas::change_overhead_bytes + written()
-                     + quotas::entry_factor * entry_bytes + answer_bytes);
+                 (1 + unwritten_rows) * quotas::receipt_bytes + row_bytes + answer_bytes);
     return true;
   }
 

@@ -38,6 +38,8 @@ balance::balance(const node_usage& usage, const contracts::mesh_facts& mesh,
       account_bytes_per_day_(budget / (usage.metered_accounts + 1)) {
   // A lower budget must not block the node for more than a day.
   if (budget < usage.bytes_per_day) budget_used = std::min(budget_used, 2 * budget);
+  // Nor must it be void because the node has saved prepaid bytes.
+  if (budget < usage.bytes_per_day) prepaid = std::min(prepaid, budget);
   auto amount = refill(budget);
   for (auto* used : {&reserve_used, &budget_used}) {
     const auto part = std::min(*used, amount);

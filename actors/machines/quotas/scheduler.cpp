@@ -96,6 +96,7 @@ scheduler::node_state& scheduler::active(node_index number) {
   usage.bytes_per_day = now.budget;
   usage.budget_used_bytes = now.budget_used;
   usage.reserve_used_bytes = now.reserve_used;
+  usage.prepaid_bytes = now.prepaid;
   return node;
 }
 
@@ -273,9 +274,10 @@ std::uint64_t scheduler::prepay(node_index answering, std::uint64_t count,
                                 std::uint64_t size_bytes) {
   constexpr std::uint64_t operation_bytes = 256;
   auto price = size_bytes + count * (operation_bytes + receipt_bytes);
-  // The answers to one block share a batch. The node's records of usage take as much again.
-  if (asked_.insert(answering).second) price += 2 * batch_overhead_bytes;
-  auto& prepaid = active(answering).usage.prepaid_bytes;
+  auto& node = active(answering);
+  // The answers to one block share a batch. The node gets a record in this block and in that.
+  if (asked_.insert(answering).second) price += 2 * (batch_overhead_bytes + record_bytes(node));
+  auto& prepaid = node.usage.prepaid_bytes;
   prepaid = std::min(prepaid + price, std::max(prepaid, max_prepaid_bytes_));
   return price;
 }
@@ -285,7 +287,7 @@ void scheduler::charge_bytes(const account_id& payer, std::uint64_t bytes,
   auto& node = active(payer.home);
   auto& usage = node.usage;
   auto& account = account_of(node, payer.name);
-  if (is_answer || payer.name.empty()) {
+  if (is_answer) {
     const auto paid = std::min(bytes, usage.prepaid_bytes);
     usage.prepaid_bytes -= paid;
     bytes -= paid;
@@ -298,14 +300,23 @@ void scheduler::charge_bytes(const account_id& payer, std::uint64_t bytes,
 
 // --- the end of the block
 
-void scheduler::close_record(node_state& node) {
+std::uint64_t scheduler::record_bytes(const node_state& node) {
   constexpr std::uint64_t entry_bytes = 64;
-  auto& usage = node.usage;
   auto size = entry_bytes * node.accounts.size();
-  if (!usage.backlog.empty()) size += batch_overhead_bytes; // it causes another block
-  for (const auto& each : usage.backlog)
+  if (!node.usage.backlog.empty()) size += batch_overhead_bytes; // it causes another block
+  for (const auto& each : node.usage.backlog)
     size += entry_bytes + each.bitmap.size();
-  charge_bytes({{}, usage.node}, size);
+  return size;
+}
+
+void scheduler::close_record(node_state& node) {
+  auto& usage = node.usage;
+  // Other nodes can cause records, so these never take from the reserve.
+  const auto size = record_bytes(node);
+  const auto paid = std::min(size, usage.prepaid_bytes);
+  usage.prepaid_bytes -= paid;
+  usage.budget_used_bytes += size - paid;
+  account_of(node, {}).bytes += size - paid;
 
   std::vector<account_usage*> metered;
   for (auto& [name, account] : node.accounts)

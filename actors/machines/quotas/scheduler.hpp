@@ -90,8 +90,7 @@ public:
   void remove(const deferred_operation& done, std::uint64_t gas);
 
   void charge_gas(const account_id& author, std::uint64_t gas, const grant& granted);
-  /// An empty name stands for the node itself. What it owes, and an answer, is paid from
-  /// prepaid bytes first.
+  /// An empty name stands for the node itself. An answer is paid from prepaid bytes first.
   void charge_bytes(const account_id& payer, std::uint64_t bytes, bool is_answer = false);
   /// S34.5: lets a node send `count` answers, whose rows and arguments have `size_bytes` in
   /// all. Returns the price.
@@ -114,6 +113,7 @@ private:
                              const deferred_operation& first) const;
   const deferred_operation* next_of(const node_state& node) const;
   void use_credit(node_state& node, std::uint64_t gas);
+  static std::uint64_t record_bytes(const node_state& node);
   void close_record(node_state& node);
 
   std::map<node_index, node_state> nodes_;

@@ -199,7 +199,8 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   put(row, "time_ms", facts.time_ms);
   put(row, "until_ms", facts.time_ms + proposal_days * day_ms);
   TALLYMESH_CHECK(tx.put("mesh.proposals", row));
-  constexpr std::uint64_t verdict_bytes = 10'000; // with the longest findings
+  constexpr std::uint64_t verdict_bytes =
+      16'000; // with the longest findings, in a batch of its own
   if (verified) TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::votes, verdict_bytes));
   return tx.emit("proposed", make_row({{"contract", std::string(contract)},
                                        {"kind", std::string(kind)},
@@ -328,9 +329,9 @@ result<count, refusal> count_verdicts(transaction& tx, std::string_view proposal
 }
 
 /// Counts only accounts that may vote now, since rules and accounts may have changed.
+/// `creator`: if given, a yes must also ask to delete those of this node.
 result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
-                                   const approval_rules& rules,
-                                   std::string_view question = "approve") {
+                                   const approval_rules& rules, std::string_view creator = {}) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.approvals", value_list{std::string(proposal)},
                                     limits::max_members));
   TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
@@ -342,7 +343,10 @@ result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
     const auto* known = mesh.find_account(name);
     if (known != nullptr && known->is_active && is_voter(mesh, text_in(each, "node"))
         && is_named(rules.approve, *party_named(mesh, name), known->is_admin))
-      ++(flag_in(each, question) ? counted.yes : counted.no);
+      ++(flag_in(each, "approve")
+                 && (creator.empty() || text_in(each, "delete_misfits") == creator)
+             ? counted.yes
+             : counted.no);
   }
   return counted;
 }
@@ -700,17 +704,22 @@ result<void, refusal> verdict(transaction& tx, const value_map& arguments) {
   return is_open(*proposal) ? decide(tx, *proposal) : result<void, refusal>();
 }
 
-/// After each vote. Deleting takes as many votes as the version itself. Only a change that
-/// waits accepts them, so that the voters have seen the rows.
+/// After each vote. Deleting the rows of a node takes as many votes as the version itself. Only
+/// a change that waits accepts them, so that the voters have seen the rows.
 result<void, refusal> decide_on_misfits(transaction& tx, const std::string& proposal,
-                                        const approval_rules& rules, bool is_asked) {
+                                        const approval_rules& rules,
+                                        const std::string& asked_for) {
   TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, proposal));
   if (!progress || text_in(*progress, "phase") != waiting_phase)
-    return is_asked ? refused("not_waiting") : result<void, refusal>();
-  TALLYMESH_TRY(const auto votes, count_votes(tx, proposal, rules, "delete_misfits"));
-  return tx.put(progress_table,
-                {{"deletes_misfits", votes.yes >= rules.approvals ? value(true) : value()},
-                 {"proposal", proposal}});
+    return asked_for.empty() ? result<void, refusal>() : refused("not_waiting");
+  if (!asked_for.empty() && !tx.rules().mesh().index_of(asked_for))
+    return refused("unknown_party");
+  value decided;
+  for (const auto& node : {text_in(*progress, "deletes_misfits"), asked_for}) {
+    TALLYMESH_TRY(const auto votes, count_votes(tx, proposal, rules, node));
+    if (!node.empty() && votes.yes >= rules.approvals) decided = node;
+  }
+  return tx.put(progress_table, {{"deletes_misfits", decided}, {"proposal", proposal}});
 }
 
 result<void, refusal> vote(transaction& tx, bool approve, const value_map& arguments) {
@@ -730,7 +739,7 @@ result<void, refusal> vote(transaction& tx, bool approve, const value_map& argum
   put(row, "delete_misfits", or_null(arguments, "delete_misfits"));
   TALLYMESH_CHECK(tx.put("mesh.approvals", row));
   TALLYMESH_CHECK(decide_on_misfits(tx, text_in(proposal, "id"), rules,
-                                    flag_in(arguments, "delete_misfits")));
+                                    text_in(arguments, "delete_misfits")));
   return decide(tx, std::move(proposal));
 }
 

@@ -72,7 +72,7 @@ return {
     misfits = {
       key    = { "proposal", "table", "id" },
       fields = { proposal = id, table = party, id = digest, row = text{max=600}, row_key = row_key,
-                 cause = name, detail = text{max=64} },
+                 cause = name, detail = text{max=64}, creator = optional(name) }, -- a node
       read   = { "author" }, -- read_rights.cpp says who counts as the author
     },
     -- The changes that run in steps now, with the digests of both versions.
@@ -95,7 +95,7 @@ return {
                  phase = one_of{"building", "waiting", "finishing", "undoing", "done"},
                  misfits = optional(natural), -- its rows in that table
                  first_misfit = optional(row_key), -- it has none before this key
-                 deletes_misfits = optional(bool), -- the voters have decided this
+                 deletes_misfits = optional(name), -- of this node, as the voters have decided
                  table = optional(party), cursor = optional(row_key), rows = natural,
                  step = natural, ready = optional(voters), -- that have asked for this step
                  height = natural, phase_ms = int64, time_ms = int64 },
@@ -125,7 +125,7 @@ return {
     approvals = {
       key    = { "proposal", "node" },
       fields = { proposal = id, node = name, account = party, approve = bool,
-                 delete_misfits = optional(bool), reason = optional(why), time_ms = int64 },
+                 delete_misfits = optional(name), reason = optional(why), time_ms = int64 },
       index  = { {"proposal"} },
       read   = anyone,
     },
@@ -291,7 +291,7 @@ return {
       params = { table = party, step = natural } },
     approve = { may = anyone, doc = "Vote for a proposal in the name of one's node.",
       params = { proposal = id, reason = optional(why),
-                 delete_misfits = optional(bool) } }, -- while its change waits for rows that do not fit
+                 delete_misfits = optional(name) } }, -- the node whose rows that do not fit are deleted
     reject = { may = anyone, doc = "Vote against a proposal in the name of one's node, or to cancel its steps.",
       params = { proposal = id, reason = optional(why) } },
     withdraw = { may = anyone, doc = "Take one's own proposal back.",

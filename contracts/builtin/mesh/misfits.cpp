@@ -25,26 +25,32 @@ result<std::vector<activation_refusal>, refusal> present_misfits(transaction& tx
   return misfits_of(tx, *subject, key, *stored.row, fits.error());
 }
 
-/// Deletes rows until this one is resolved, or the step has used its gas. Of two duplicates, it
-/// takes the one that was written last. Returns whether it has deleted any.
+/// Deletes the row with those that refer to it, as far as `creator` has created them and the
+/// step has gas. Returns whether it has deleted any.
 result<bool, refusal> delete_misfit(transaction& tx, const value_map& recorded,
-                                    std::uint64_t end_gas) {
+                                    node_index creator, std::uint64_t end_gas) {
   bool has_deleted = false;
   while (tx.gas_used() < end_gas) {
     TALLYMESH_TRY(const auto present, present_misfits(tx, recorded));
     if (present.empty()) break;
-    const auto& subject = *tx.rules().find_table(text_in(recorded, "table"));
-    std::pair<change_place, bytes> newest;
-    for (const auto& each : present) {
-      TALLYMESH_TRY(const auto stored, tx.held(subject, *each.row_key));
-      newest = std::max(newest, {stored.last_change, *each.row_key});
-    }
-    const auto removed = tx.remove_last_referrer(subject, std::move(newest.second));
-    if (!removed && removed.error().why == outcome::referenced) break;
+    const auto removed =
+        tx.remove_last_referrer(*tx.rules().find_table(text_in(recorded, "table")),
+                                *find(recorded, "row_key")->as<bytes>(), creator);
+    if (!removed && removed.error().why == outcome::forbidden) break;
     TALLYMESH_CHECK(removed);
     has_deleted = true;
   }
   return has_deleted;
+}
+
+/// Null if the row does not exist.
+result<value, refusal> creator_name(transaction& tx, const activation_refusal& misfit) {
+  const auto* subject = tx.rules().find_table(misfit.table);
+  if (subject == nullptr) return value();
+  TALLYMESH_TRY(const auto stored, tx.held(*subject, *misfit.row_key));
+  if (!stored.row) return value();
+  TALLYMESH_TRY(const auto creator, tx.creator_of(stored));
+  return value(tx.rules().mesh().nodes.at(creator).name);
 }
 
 /// Returns by how much the number of misfits has changed.
@@ -67,9 +73,11 @@ result<std::int64_t, refusal> record_misfits(transaction& tx, const std::string&
     TALLYMESH_TRY(const auto known, tx.get(misfits_table_name, {proposal, each.table, id}));
     if (known) continue;
     ++added;
+    TALLYMESH_TRY(const auto creator, creator_name(tx, each));
     TALLYMESH_CHECK(tx.put(
         misfits_table_name,
         make_row({{"cause", each.cause.empty() ? std::string(to_string(each.why)) : each.cause},
+                  {"creator", creator},
                   {"detail", clipped(each.detail, 64)},
                   {"id", id},
                   {"proposal", proposal},
@@ -90,14 +98,15 @@ result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_
   const auto& from = first == nullptr ? prefix : *first->as<bytes>();
   remaining_misfits left{number_in(progress, "misfits"), from};
   TALLYMESH_TRY(const auto page, tx.stored_rows(misfits, from, 4 * max_step_misfits));
+  const auto creator = tx.rules().mesh().index_of(text_in(progress, "deletes_misfits"));
   bool is_resolved_so_far = true;
   for (const auto& [key, stored] : page) {
     if (!as_text(key).starts_with(as_text(prefix))) break;
     if (is_resolved_so_far) left.first = key;
     if (!stored.row) continue;
     TALLYMESH_TRY(const auto recorded, tx.decoded(*stored.row));
-    if (find(progress, "deletes_misfits") != nullptr) {
-      TALLYMESH_TRY(const bool has_deleted, delete_misfit(tx, recorded, end_gas));
+    if (creator) {
+      TALLYMESH_TRY(const bool has_deleted, delete_misfit(tx, recorded, *creator, end_gas));
       left.has_changed = left.has_changed || has_deleted;
     }
     TALLYMESH_TRY(const auto added, recheck_misfit(tx, recorded));

@@ -21,9 +21,9 @@ struct remaining_misfits {
   bool has_changed = false; ///< false: the step would be useless
 };
 /// Checks the first misfits again, for about step_gas, and removes those that fit now or were
-/// deleted. If the voters have decided so, it deletes them, with the rows that refer to them.
-/// `progress`: a row of mesh.progress in waiting_phase. Refusals: block_full; wrong_state if
-/// `tx` has the contracts of another height.
+/// deleted. If the voters have decided so, it deletes those of one node, with its rows that
+/// refer to them. `progress`: a row of mesh.progress in waiting_phase. Refusals: block_full;
+/// wrong_state if `tx` has the contracts of another height.
 result<remaining_misfits, refusal> recheck_misfits(transaction& tx, const value_map& progress);
 
 } // namespace tallymesh::contracts::lifecycle

@@ -94,6 +94,7 @@ static result<settled_row, refusal> row_to_settle(transaction& tx, const transfe
   if (transfer.table.empty()) return settled_row{};
   const auto* where = tx.rules().find_table(transfer.table);
   if (where == nullptr) return refuse(outcome::unknown_table, transfer.table);
+  TALLYMESH_CHECK(tx.require(permission::read, where->contract_name()));
   TALLYMESH_CHECK(tx.charge_rights(where->storers));
   if (!where->settles || !may_close(tx, *where, transfer.key))
     return refuse(outcome::forbidden, transfer.table);

@@ -71,9 +71,7 @@ public:
            const value_map& row, const account_scope& needed) {
     explained_right explained{.right = std::move(right), .line = lines_.line_of(path)};
     if (const auto* entry = granting(list, row)) {
-      explained.given = needed.kind == permission::read && !needed.contract.empty()
-                            ? actor_.scopes->allows_reading(needed.contract)
-                            : actor_.scopes->allows(needed.kind, needed.contract);
+      explained.given = actor_.scopes->allows(needed.kind, needed.contract);
       if (!explained.given) explained.needs_scope = needed.to_text();
       explained.granted_by = text_of(*entry);
       explained.line = lines_.line_of(path + "[" + std::to_string(entry->place + 1) + "]");

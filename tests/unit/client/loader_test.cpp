@@ -101,10 +101,11 @@ BOOST_AUTO_TEST_CASE(a_row_with_an_empty_cell_is_signed) {
   std::string sent;
   server node([&](const received_request& x) -> std::optional<server_answer> {
     if (x.path == "/v1/session")
-      return server_answer{
-          200,
-          api::to_json(api::session{
-              .name = "li-na", .home = "hq", .tier = "level1", .chain = std::string(64, 'a')})};
+      return server_answer{200, api::to_json(api::session{.name = "li-na",
+                                                          .home = "hq",
+                                                          .tier = "level1",
+                                                          .scopes = {"write"},
+                                                          .chain = std::string(64, 'a')})};
     if (x.path == "/v1/contracts/people")
       return server_answer{
           200, api::to_json(api::contract_with_source{

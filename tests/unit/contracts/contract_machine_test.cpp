@@ -488,7 +488,9 @@ operation on_accounts(std::uint32_t id, const char* action, value_map given,
   return x;
 }
 operation add_account(std::uint32_t id, std::string name, std::string author = "clerk") {
-  return on_accounts(id, "add_account", {{"name", std::move(name)}}, std::move(author));
+  return on_accounts(id, "add_account",
+                     {{"name", std::move(name)}, {"scopes", value_list{"write"}}},
+                     std::move(author));
 }
 
 /// An operation of clerk@hq for the lane of coop.

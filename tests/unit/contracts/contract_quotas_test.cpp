@@ -349,7 +349,8 @@ BOOST_AUTO_TEST_CASE(s33_an_operation_of_an_account_that_its_block_adds_can_be_d
   mesh.run({{0,
              {mesh.call(1, "change_account",
                         {{"bytes_per_day", std::int64_t{1}}, {"name", "user2"}}, "mesh")}}});
-  const auto add = mesh.call(1, "add_account", {{"name", "user77"}}, "mesh");
+  const auto add = mesh.call(1, "add_account",
+                             {{"name", "user77"}, {"scopes", value_list{"write"}}}, "mesh");
   const auto first = mesh.spin(77, medium);
   mesh.time_ms += 1000;
   // The calls of user2 are a backlog, although the node has credit.

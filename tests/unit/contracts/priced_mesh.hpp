@@ -132,7 +132,8 @@ private:
     mesh.newest = {1, carried_vms().back(), static_cast<std::uint16_t>(size.voters), {}};
     const auto present = size.voters + size.observers;
     for (node_index i = 0; i <= present; ++i) {
-      account_map accounts{{"admin", {.key = public_key(), .is_admin = true}}, {"guest", {}}};
+      account_map accounts{{"admin", {.key = public_key(), .is_admin = true}},
+                           {"guest", {.granted = scope_set::all()}}};
       for (std::size_t k = 0; i == 0 && k < size.accounts; ++k)
         accounts["account-with-a-long-name-" + std::to_string(k)];
       const auto link_key = key_named(node_name(i)).public_part();

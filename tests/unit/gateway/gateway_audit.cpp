@@ -29,9 +29,14 @@ BOOST_AUTO_TEST_CASE(small_reads_are_summed_and_long_lists_are_written_at_once) 
   BOOST_TEST_REQUIRE(written().size() == 1u);
   BOOST_TEST(written()[0].rows == 101u);
   log.flush();
-  BOOST_TEST_REQUIRE(written().size() == 2u);
-  BOOST_TEST(written()[0].requests == 20u);
-  BOOST_TEST(written()[0].rows == 20u);
+  auto entries = written();
+  BOOST_TEST(
+      std::erase_if(entries,
+                    [](const auto& each) { return each.kind == "write" && each.rows == 101; })
+      == 1u);
+  BOOST_TEST_REQUIRE(entries.size() == 2u);
+  BOOST_TEST(entries[0].requests == 20u);
+  BOOST_TEST(entries[0].rows == 20u);
 }
 
 BOOST_AUTO_TEST_CASE(strangers_from_many_addresses_get_few_entries) {

@@ -238,7 +238,8 @@ BOOST_AUTO_TEST_CASE(a_scan_reads_exactly_the_own_rows_with_any_page_size) {
                                       + t + R"(","i":)" + std::to_string(i) + "}");
   }
   fill(lines);
-  const auto context = query_as({"reader", "hq"});
+  const auto context =
+      query_as({.name = "reader", .node = "hq", .scopes = contracts::scope_set::all()});
   for (const auto* name : {"crm.first", "crm.both"}) {
     const auto& table = *context.rules->find_table(name);
     const auto all = node.ledger->rows(name, {}, SIZE_MAX).value();

@@ -25,8 +25,12 @@ struct database_with_table {
   local_table& table = input.catalog.application_tables["t"];
 
   database_with_table() {
-    input.chain.self = {
-        .account = "erp@hq", .name = "erp", .home = "hq", .tier = "level1", .chain = "mesh"};
+    input.chain.self = {.account = "erp@hq",
+                        .name = "erp",
+                        .home = "hq",
+                        .tier = "level1",
+                        .scopes = {"write"},
+                        .chain = "mesh"};
     input.chain.contracts["c"] = std::make_shared<const contracts::contract>(
         contracts::parse(contract_source, "c.lua").value());
     input.state = {.chain = "mesh", .instance = "abcdef", .format = 4};

@@ -67,20 +67,26 @@ void print_misfits(const json::value& proposal) {
   std::vector<std::vector<cell>> lines;
   for (const auto& each : list_at(proposal, "misfits")) {
     const auto detail = text_at(each, "detail");
-    lines.push_back({text_at(each, "table"), text_at(each, "row"),
+    lines.push_back({text_at(each, "table"), text_at(each, "row"), text_at(each, "creator"),
                      text_at(each, "cause") + (detail.empty() ? "" : " (" + detail + ")")});
   }
   std::cout << "\nrows that do not fit the new version\n";
-  if (!lines.empty()) print_table(std::cout, {{"table"}, {"key"}, {"cause"}}, lines);
+  if (!lines.empty())
+    print_table(std::cout, {{"table"}, {"key"}, {"created by"}, {"cause"}}, lines);
   if (std::ssize(lines) < number_at(proposal.at("progress"), "misfits"))
     std::cout << "not all are shown; each account gets those that it may read with\n"
               << "  tally list mesh.misfits --where proposal="
               << printable(text_at(proposal, "id")) << '\n';
+  const auto decided = text_at(proposal.at("progress"), "deletes_misfits");
+  if (!decided.empty())
+    std::cout << "the voters have decided to delete those of " << printable(decided)
+              << ". One stays if a row of another node refers to it,\nor of a frozen contract, "
+                 "or if references form a cycle or are 1,000 deep\n";
   std::cout << "correct or delete them; the change then continues without a new vote\n"
-            << "if their authors do not, the voters can delete them, and the rows that refer "
+            << "if a node does not, the voters can delete its rows, with its rows that refer "
                "to them:\n"
             << "  tally contract approve " << printable(text_at(proposal, "id"))
-            << " --delete-misfits\n";
+            << " --delete-misfits NODE\n";
 }
 
 } // namespace

@@ -171,7 +171,7 @@ struct first_options : file_options {
   }
 
   result<void> write(examined& both, findings& found) {
-    TALLYMESH_TRY(const auto note, account.establish(file, both.chain));
+    TALLYMESH_TRY(const auto note, account.establish(file, both.chain, both.planned.tables));
     if (!note.empty()) found.notes.push_back(note);
     TALLYMESH_CHECK(write_file(file));
     found.written.push_back(file.path);

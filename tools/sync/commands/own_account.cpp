@@ -24,8 +24,8 @@ result<std::string> unused_account_name(client::connection& node, std::string su
   return name;
 }
 
-result<std::vector<contracts::account_scope>> needed_scopes(const settings& file,
-                                                            chain_view& chain) {
+result<std::vector<contracts::account_scope>>
+needed_scopes(const settings& file, chain_view& chain, std::span<const table_binding> planned) {
   using enum contracts::permission;
   std::map<std::string, bool> sends; // by table
   for (const auto& table : file.tables)
@@ -43,7 +43,11 @@ result<std::vector<contracts::account_scope>> needed_scopes(const settings& file
     const auto is_readable = [&](const auto& field) {
       return covered_in_part(field.readers, account.actor());
     };
-    if (declared && std::ranges::any_of(declared->encrypted, is_readable))
+    const auto decrypts = [&, &table = name](const table_binding& binding) {
+      return binding.settings.chain == table && binding.needs_decrypting();
+    };
+    if (planned.empty() ? declared && std::ranges::any_of(declared->encrypted, is_readable)
+                        : std::ranges::any_of(planned, decrypts))
       needed.push_back({decrypt, contract});
   }
   // Those that include `read` come first, so that it is not granted beside them.
@@ -79,9 +83,10 @@ result<void> own_account::prepare(const place& administrator, const std::string&
   return {};
 }
 
-result<std::string> own_account::establish(settings& file, chain_view& chain) const {
+result<std::string> own_account::establish(settings& file, chain_view& chain,
+                                           std::span<const table_binding> planned) const {
   if (!administrator_) return std::string();
-  TALLYMESH_TRY(const auto needed, needed_scopes(file, chain));
+  TALLYMESH_TRY(const auto needed, needed_scopes(file, chain, planned));
   auto scopes = present_scopes_.value_or(contracts::scope_set());
   std::vector<std::string> granted;
   for (const auto& each : needed) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/sync/chain.hpp"
+#include "tools/sync/model/binding.hpp"
 #include "tools/sync/model/settings.hpp"
 
 namespace tallymesh::tally::sync {
@@ -16,8 +17,10 @@ public:
                        chain_view& chain);
 
   /// Adds the account or grants the missing scopes, and puts a new token into `file`. Returns a
-  /// note for the user; empty if nothing was done. Errors: refused, and those of a connection.
-  result<std::string> establish(settings& file, chain_view& chain) const;
+  /// note for the user; empty if nothing was done. `planned`: if known, it tells which fields
+  /// are shared. Errors: refused, and those of a connection.
+  result<std::string> establish(settings& file, chain_view& chain,
+                                std::span<const table_binding> planned = {}) const;
 
 private:
   std::optional<client::http_target> administrator_;

@@ -394,6 +394,13 @@ value_map table_binding::project(const value_map& row) const {
   return shared;
 }
 
+bool table_binding::needs_decrypting() const {
+  return std::ranges::any_of(fields, [&](const field_binding& shared) {
+    const auto* encrypted = declared->find_encrypted(shared.field->name);
+    return encrypted != nullptr && covered_in_part(encrypted->readers, account.actor());
+  });
+}
+
 std::string table_binding::decryption_problem(const value_map& row) const {
   for (const auto& binding : fields) {
     const auto* content =

@@ -68,6 +68,8 @@ struct table_binding {
   /// The values of a row of the chain that have a column, with null for missing ones. Those
   /// that the account cannot read are left out.
   value_map project(const value_map& row) const;
+  /// Whether it shares an encrypted field of which the account's node is a reader.
+  bool needs_decrypting() const;
   /// Why a row of the chain cannot be applied: a bound value has no key here, or is invalid.
   /// Empty if it can.
   std::string decryption_problem(const value_map& row) const;

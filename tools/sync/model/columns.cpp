@@ -45,7 +45,7 @@ static bool may_see_some(const std::vector<contracts::grantee>& readers,
 }
 
 bool may_read_some(const contracts::table& declared, const contracts::principal& account) {
-  return account.scopes.allows_reading(declared.contract_name())
+  return account.scopes.allows(contracts::permission::read, declared.contract_name())
          && may_see_some(declared.readers, account);
 }
 

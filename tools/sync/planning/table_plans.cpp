@@ -28,7 +28,10 @@ public:
     const auto& table = binding_.settings;
     if (table.receives()) out_.receivers.insert(table.chain);
     const auto earlier_steps = out_.with_load.size();
-    if (auto found = table.is_mirror() ? plan_mirror() : plan_application_table()) {
+    auto found = table.is_mirror() ? plan_mirror() : plan_application_table();
+    if (!found && binding_.needs_decrypting())
+      found = check_scope(contracts::permission::decrypt);
+    if (found) {
       builder_.record(name_, table_events::blocked{builder_.state.local_height.value_or(0)});
       found->table = name_;
       out_.problems.push_back(std::move(*found));
@@ -292,25 +295,18 @@ private:
     return {};
   }
 
-  /// Without `decrypt`, it would copy rows without some of their values.
-  result<void> check_scopes() const {
-    using enum contracts::permission;
-    const auto& declared = *binding_.declared;
-    const auto& account = builder_.account;
-    const bool writes =
-        binding_.settings.sends() && covered_in_part(declared.storers, account.actor());
-    TALLYMESH_CHECK(account.require(writes ? write : read, declared.contract_name()));
-    const bool decrypts = std::ranges::any_of(declared.encrypted, [&](const auto& field) {
-      return covered_in_part(field.readers, account.actor());
-    });
-    return decrypts ? account.require(decrypt, declared.contract_name()) : result<void>();
+  first_problem check_scope(contracts::permission needed) const {
+    const auto allowed = builder_.account.require(needed, binding_.declared->contract_name());
+    return allowed ? first_problem() : problem{missing_right, allowed.error().context};
   }
 
   first_problem check_rights() {
     const auto& declared = *binding_.declared;
     const auto actor = builder_.account.actor();
-    if (const auto allowed = check_scopes(); !allowed)
-      return problem{missing_right, allowed.error().context};
+    const bool writes = binding_.settings.sends() && covered_in_part(declared.storers, actor);
+    if (auto found =
+            check_scope(writes ? contracts::permission::write : contracts::permission::read))
+      return found;
     if (binding_.settings.sends() && !covered_in_part(declared.storers, actor)) {
       const auto text = account_name() + " may not store in " + binding_.settings.chain;
       if (!binding_.receives)

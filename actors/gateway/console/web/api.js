@@ -88,3 +88,10 @@ export async function perform(operation) {
   if (!receipt.ok) throw new Failure({ code: receipt.result, detail: receipt.detail, status: 200 });
   return receipt;
 }
+
+/** Saves a file that the page has made. */
+export function download(parts, name, type) {
+  const href = URL.createObjectURL(new Blob(parts, { type }));
+  Object.assign(document.createElement('a'), { href, download: name }).click();
+  URL.revokeObjectURL(href);
+}

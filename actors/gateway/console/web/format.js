@@ -1,7 +1,6 @@
 // Texts, numbers, money and times in the chosen language.
 import admin from './texts/admin.js';
 import audit from './texts/audit.js';
-import causes from './texts/causes.js';
 import codes from './texts/codes.js';
 import compare from './texts/compare.js';
 import health from './texts/health.js';
@@ -10,7 +9,7 @@ import screens from './texts/screens.js';
 import sums from './texts/sums.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...audit, ...causes, ...codes, ...compare, ...health, ...login, ...screens, ...sums, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...audit, ...codes, ...compare, ...health, ...login, ...screens, ...sums, ...tables }));
 const formats = new Map();
 export let locale;
 

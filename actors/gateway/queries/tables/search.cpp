@@ -218,7 +218,10 @@ result<search_hits> search(const query_context& context, const std::string& text
   TALLYMESH_CHECK(row_search(context, text, hits.rows).run());
   if (const auto id = operation_id::from_hex(text)) {
     TALLYMESH_TRY(hits.operations, context.node.ledger.receipts(*id, max_authors));
-    std::ranges::for_each(hits.operations, remove_result);
+    for (auto& each : hits.operations) {
+      contracts::withhold_from(context.reader, each);
+      remove_result(each);
+    }
   }
   TALLYMESH_TRY(const auto head, context.node.ledger.head());
   block_height height = 0;

@@ -213,7 +213,22 @@ json::array scopes_of(const account_options& options) {
   return scopes;
 }
 
+/// Only a warning, because an account can get its scopes before the contract is approved.
+void warn_of_unknown_contracts(const account_options& options, client::connection& client) {
+  if (options.scopes.empty()) return;
+  const auto known = client.contracts();
+  for (const auto& text : scopes_of(options))
+    if (const auto scope = contracts::account_scope::from_text(text.get_string());
+        known && scope && !scope->contract.empty()
+        && std::ranges::none_of(
+            *known, [&](const auto& each) { return each.contract == scope->contract; }))
+      std::cerr << "warning: the mesh has no contract " << scope->contract << " yet\n";
+}
+
 exit_code run_add(const account_options& given, const invocation& args) {
+  if (given.admin && !given.scopes.empty())
+    return report(make_error(errc::bad_config,
+                             "an administrator has all scopes; leave out --admin or --scope"));
   auto options = given;
   const auto at = own_gateway(given, options.name);
   if (!at) return report(at.error());
@@ -228,6 +243,7 @@ exit_code run_add(const account_options& given, const invocation& args) {
     arguments["key"] = key->hex();
   }
   client::connection client(at->target);
+  warn_of_unknown_contracts(options, client);
   const auto receipt = change(client, "add_account", std::move(arguments));
   if (!receipt) return exit_code::differs;
   const auto token = new_token(options, *at, client);
@@ -261,6 +277,7 @@ exit_code run_change(const account_options& options, const invocation& args,
   if (!at) return report(at.error());
   client::connection client(at->target);
   fields["name"] = name;
+  warn_of_unknown_contracts(options, client);
   const auto receipt = change(client, action, std::move(fields));
   if (!receipt) return exit_code::differs;
   if (args.json())

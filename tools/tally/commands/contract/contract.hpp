@@ -8,10 +8,10 @@ namespace tallymesh::tally {
 
 struct contract_options {
   place where;
-  std::string name, file, other, proposal, reason, version;
+  std::string name, file, other, proposal, reason, version, misfits_of;
   std::string propose = "admins", approve = "admins";
   std::uint64_t approvals = 0, verdicts = 0;
-  bool all = false, wait = false, deletes_misfits = false;
+  bool all = false, wait = false;
   row_source source; ///< rows that a new contract is for
 };
 using contract_options_ptr = std::shared_ptr<contract_options>;

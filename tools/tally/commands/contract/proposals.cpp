@@ -100,7 +100,7 @@ exit_code run_rules(const contract_options& options, const invocation& args) {
 exit_code run_vote(const contract_options& options, const invocation& args, const char* action,
                    const char* done) {
   json::object arguments{{"proposal", options.proposal}};
-  if (options.deletes_misfits) arguments["delete_misfits"] = true;
+  if (!options.misfits_of.empty()) arguments["delete_misfits"] = options.misfits_of;
   const auto ended = act(options, args, action, std::move(arguments), done);
   if (ended != exit_code::ok || args.json()) return ended;
   const auto at = find_gateway(options.where);
@@ -146,9 +146,8 @@ void add_votes(command& group) {
     subcommand.argument("PROPOSAL", options->proposal,
                         "ID of the proposal; see `tally contract status`");
     if (std::string_view(vote.name) == "approve")
-      subcommand.flag(
-          "--delete-misfits", options->deletes_misfits,
-          "Vote to delete the rows for which its change waits, and those that refer to them");
+      subcommand.option("--delete-misfits", options->misfits_of,
+                        "A node: vote to delete its rows for which the change waits");
     if (std::string_view(vote.name) != "withdraw")
       subcommand.option("--reason", options->reason, "Reason; stays on the chain");
   }

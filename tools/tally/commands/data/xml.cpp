@@ -61,7 +61,10 @@ result<std::string> fault_of(const xml_options& options, const std::string& send
   const auto find_contract = [&](std::string_view name) {
     return name == contract.name ? &contract : nullptr;
   };
-  const contracts::principal author{sender, "this-node", 0, *tier};
+  const contracts::principal author{.name = sender,
+                                    .node = "this-node",
+                                    .tier = *tier,
+                                    .scopes = contracts::scope_set::all()};
   const auto checked =
       contracts::operation_reader({find_contract, author, 0, {}, 0}).check(operation).content;
   return checked ? std::string() : checked.error().context;

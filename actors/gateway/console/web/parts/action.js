@@ -6,8 +6,7 @@ import { toOperation } from '../routes.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { Card, Problem, withCode } from './basics.js';
 import { Icon } from './icons.js';
-import { hasReturned, Returned } from './returned.js';
-import { typeOf } from './values.js';
+import { hasReturned, Returned, typeOf } from './values.js';
 
 const contractPauseMs = 30000;
 

@@ -1,10 +1,9 @@
 // Saves the proof of a row's last change.
-import { get, rowPath } from '../api.js';
+import { download, get, rowPath } from '../api.js';
 import { t } from '../format.js';
 import { to } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { Card, Problem, withCode } from './basics.js';
-import { download } from './download.js';
 
 /** The nodes sign a block shortly after it is final. */
 export async function fetchProof(path, attempts = 10) {

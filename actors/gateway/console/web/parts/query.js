@@ -1,12 +1,11 @@
 // Runs queries as jobs, and shows their progress, their failures and the titles of their columns.
-import { Failure } from '../api.js';
+import { download, Failure } from '../api.js';
 import { number, t, time } from '../format.js';
 import { bytesOf, describeJobs, runJob } from '../jobs.js';
 import { useEvent } from '../live.js';
 import { termsOf } from '../sql.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { Problem } from './basics.js';
-import { download } from './download.js';
 import { choiceOf, labelOf, titleOf, typeOf } from './values.js';
 
 // Trying again does not help with these.

@@ -109,3 +109,10 @@ export function inOrder(table, names) {
   const declared = Object.keys(table?.fields ?? {});
   return [...new Set([...declared.filter((name) => names.includes(name)), ...names])];
 }
+
+/** What an action has returned to its author. It has no declared type. */
+export const hasReturned = (receipt) => 'returned' in receipt || Boolean(receipt.returned_erased);
+export const Returned = ({ receipt }) => html`
+  <div class="returned structure" tabindex="0">
+    ${receipt.returned_erased ? html`<i class="muted">${t('change.erased')}</i>` : html`<${Structure} of=${receipt.returned} />`}
+  </div>`;

@@ -95,37 +95,31 @@ export function Accounts() {
     <//>`;
 }
 
-const Kept = ({ names, values, set }) => names.map((name) => html`
+const Kept = ({ names, mark, values, set }) => names.map((name) => html`
   <label class="choice">
-    <input type="checkbox" checked=${!values[`-${name}`]} onChange=${(event) => set(`-${name}`, !event.target.checked)} />
+    <input type="checkbox" checked=${!values[`${mark} ${name}`]} onChange=${(event) => set(`${mark} ${name}`, !event.target.checked)} />
     <${Name}>${name}<//>
   </label>`);
 
 /** Only differences are sent, so that the change of a colleague is not undone. */
 function Changes({ of: x }) {
   const Form = ({ values, set }) => html`
-    <${Kept} names=${x.roles} values=${values} set=${set} />
+    <${Kept} names=${x.roles} mark="role" values=${values} set=${set} />
     <${Input} name="roles" label=${t('account.roles.more')} hint=${t('account.roles.hint')} set=${set} />
-    ${!x.roles.includes('auditor') && html`<${Auditor} set=${set} />`}`;
-  function roles(values) {
-    const [grant, revoke] = [rolesIn(values), x.roles.filter((role) => values[`-${role}`])];
-    return grant.length + revoke.length > 0 && grant.every(isName) ? { name: x.name, grant, revoke } : null;
-  }
-  const ScopesForm = ({ values, set }) => html`
-    <${Kept} names=${x.scopes} values=${values} set=${set} />
+    ${!x.roles.includes('auditor') && html`<${Auditor} set=${set} />`}
+    <${Kept} names=${x.scopes} mark="scope" values=${values} set=${set} />
     <${MoreScopes} set=${set} />`;
-  function scopes(values) {
-    const [granted, revoked] = [scopesIn(values), x.scopes.filter((scope) => values[`-${scope}`])];
-    return granted.length + revoked.length > 0 ? { name: x.name, grant_scopes: granted, revoke_scopes: revoked } : null;
+  function rights(values) {
+    const unticked = (mark, names) => names.filter((name) => values[`${mark} ${name}`]);
+    const changes = { grant: rolesIn(values), revoke: unticked('role', x.roles), grant_scopes: scopesIn(values), revoke_scopes: unticked('scope', x.scopes) };
+    return Object.values(changes).flat().length > 0 && changes.grant.every(isName) ? { name: x.name, ...changes } : null;
   }
   const toggle = x.active ? 'account.disable' : 'account.enable';
   return html`
     <${Action} label=${t(toggle)} about=${t(`${toggle}.about`, x)} call="mesh.change_account" signed=${isGuest()}
       args=${() => ({ name: x.name, active: !x.active })} />
     <${Action} label=${t('account.change')} about=${t('account.change.about', x)} call="mesh.change_account" signed=${isGuest()}
-      Form=${Form} args=${roles} />
-    <${Action} label=${t('account.scopes.change')} about=${t('account.scopes.about', x)} call="mesh.change_account" signed=${isGuest()}
-      Form=${ScopesForm} args=${scopes} />`;
+      Form=${Form} args=${rights} />`;
 }
 
 const Commands = ({ of: x }) => html`

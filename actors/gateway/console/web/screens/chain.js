@@ -5,8 +5,7 @@ import { useLive, useLoad } from '../live.js';
 import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
 import { Change } from '../parts/changes.js';
 import { AccountName, NodeName } from '../parts/party.js';
-import { hasReturned, Returned } from '../parts/returned.js';
-import { keyText, loadTables, Name, Structure, titleOf } from '../parts/values.js';
+import { hasReturned, keyText, loadTables, Name, Returned, Structure, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 

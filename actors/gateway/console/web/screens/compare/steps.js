@@ -1,9 +1,9 @@
 // What the clerk can do with a result: download it, ask a partner, or store the file's values.
+import { download } from '../../api.js';
 import { list, t } from '../../format.js';
 import { bytesOf } from '../../jobs.js';
 import { isReadOnly, live, useLive } from '../../live.js';
 import { Badge, Card, Line } from '../../parts/basics.js';
-import { download } from '../../parts/download.js';
 import { inOrder, Label, Name } from '../../parts/values.js';
 import { to } from '../../routes.js';
 import { html } from '../../ui.js';
