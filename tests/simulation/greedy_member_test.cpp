@@ -281,10 +281,10 @@ BOOST_AUTO_TEST_CASE(s34_the_others_pay_for_none_of_its_requests_and_still_write
       BOOST_TEST(mesh.usage_of(node).budget_used_bytes + mesh.usage_of(node).reserve_used_bytes
                  == 0u);
       BOOST_TEST(mesh.submit(node, mesh.make("clerk", "shop", "store", item(10 + node))));
-      BOOST_TEST(mesh.submit(node, mesh.vote_for_budget("greedy", small_budget)));
+      BOOST_TEST(mesh.submit(node, mesh.vote_for_budget("greedy", 2 * small_budget)));
     }
     BOOST_TEST(done_in(mesh.run_block()) == 8u);
-    BOOST_TEST(mesh.rules->mesh().bytes_per_day(greedy) == small_budget);
+    BOOST_TEST(mesh.rules->mesh().bytes_per_day(greedy) == 2 * small_budget);
   }
 }
 
