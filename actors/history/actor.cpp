@@ -78,7 +78,10 @@ void work(self_ptr self) {
   state.epoch = state.context->epoch();
   const auto now_ms = node::now().monotonic_ms;
   if (state.joiner) continue_joining(self, now_ms);
-  if (state.restorer) state.restorer->work(linked_voters(state), now_ms);
+  if (state.restorer) {
+    state.restorer->work(linked_voters(state), now_ms);
+    state.context->stuck_history = state.restorer->stuck_at(now_ms);
+  }
   for (const auto peer : state.download.take_faulty())
     spdlog::warn("history: {} has sent false data; other nodes are asked instead",
                  state.context->name_of(peer));

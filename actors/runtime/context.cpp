@@ -189,6 +189,8 @@ static void add_disk_gauges(std::vector<named_counter>& out,
       "1 if the archive cannot be read or written.");
   add("archive_missing_blocks", archive.missing_blocks,
       "Blocks that a node which has joined must still fetch.");
+  add("history_stuck", checkpoint.stuck_at == 0 ? 0 : 1,
+      "1 if no voter sends a block that the node lacks.");
   add("checkpoint_height", checkpoint.served, "The newest checkpoint that the node serves.");
   add("checkpoint_differs", checkpoint.differs == 0 ? 0 : 1,
       "1 if the node's state differs from a certified checkpoint.");
@@ -200,7 +202,8 @@ introspection::checkpoint_report context::checkpoints() const {
   const auto [joining_height, percent] = joining.get();
   return {static_cast<std::int64_t>(served.empty() ? 0 : served.back().height),
           static_cast<std::int64_t>(differing_checkpoint),
-          static_cast<std::int64_t>(joining_height), percent};
+          static_cast<std::int64_t>(joining_height), percent,
+          static_cast<std::int64_t>(stuck_history)};
 }
 
 int context::unconverted_stores(mesh_version version) const {

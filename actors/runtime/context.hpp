@@ -151,6 +151,7 @@ struct context {
   /// S40.1: the ledger is empty, and execution waits. Only `history` clears it.
   std::atomic<bool> may_join = false;
   guarded<std::pair<block_height, int>> joining{}; ///< `history`: the checkpoint, and percent
+  std::atomic<block_height> stuck_history = 0;     ///< `history`: a block that no voter sends
   archive_requests archive_queue{};                ///< core actors
   guarded<introspection::disk_report> disk{};      ///< disk monitor
   usage_registry usage{};                          ///< ledger writer

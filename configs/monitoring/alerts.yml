@@ -72,6 +72,13 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.instance }} cannot be used, or is damaged"
           description: Run `tally shell -c why`.
+      - alert: TallymeshHistoryStuck
+        expr: tallymesh_history_stuck > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No voter sends the history that {{ $labels.instance }} lacks, so no erasure completes"
+          description: Run `tally shell -c why`.
       - alert: TallymeshCheckpointDiffers
         expr: tallymesh_checkpoint_differs > 0
         labels: { severity: critical }

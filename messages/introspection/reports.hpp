@@ -419,8 +419,10 @@ struct checkpoint_report {
   std::int64_t served = 0;  ///< the newest one that this node serves
   std::int64_t differs = 0; ///< a quorum has certified another state than this node's
   std::int64_t joining = 0, joined_percent = 0;
+  std::int64_t stuck_at = 0; ///< an old block that this node lacks, and that no voter sends
 };
-BOOST_DESCRIBE_STRUCT(checkpoint_report, (), (served, differs, joining, joined_percent))
+BOOST_DESCRIBE_STRUCT(checkpoint_report, (),
+                      (served, differs, joining, joined_percent, stuck_at))
 
 struct lane_tip_report {
   std::int64_t node = 0, batch = 0;

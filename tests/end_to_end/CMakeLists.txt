@@ -167,7 +167,7 @@ mesh_test(archive $<TARGET_FILE:cut_power> ${faults} SCENARIOS directory EXTENDE
 mesh_test(buckets $<TARGET_FILE:unit_objects> EXTENDED)
 test_size(blocks 100 100 1000)
 mesh_test(checkpoints ${blocks} SCENARIOS joining)
-mesh_test(checkpoints EXTENDED_SCENARIOS repairs)
+mesh_test(checkpoints EXTENDED_SCENARIOS growth repairs)
 test_size(faults 8 8 200)
 mesh_test(checkpoints $<TARGET_FILE:cut_power> ${faults} EXTENDED_SCENARIOS power_losses)
 test_size(rows 24000 24000 200000)

@@ -356,7 +356,9 @@ private:
     else if (checkpoint.joining > 0)
       add(weight::note, x.name, "joining",
           {{"height", checkpoint.joining}, {"percent", checkpoint.joined_percent}});
-    if (archive.missing_blocks > 0)
+    if (const auto height = x.ledger.checkpoint.stuck_at; height > 0)
+      add(weight::harms, x.name, "history_stuck", {{"height", height}});
+    else if (archive.missing_blocks > 0)
       add(weight::note, x.name, "fetching_history", {{"blocks", archive.missing_blocks}});
     if (archive.damaged > 0)
       add(weight::harms, x.name, "archive_damaged",

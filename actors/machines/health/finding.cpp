@@ -79,6 +79,9 @@ constexpr wording wordings[] = {
     {"joining", "is joining from the checkpoint at height {height}: {percent} %"},
     {"fetching_history", "has joined, and is fetching the history: {blocks} blocks are left",
      "until then, old reads fail at this node, and it confirms no erasure"},
+    {"history_stuck", "cannot fetch block {height} from the voters, so it confirms no erasure",
+     "start all voters, and repair their archives; if none has the block, restore one from a "
+     "backup"},
     {"checkpoint_differs", "its tables differ from the certified checkpoint at height {height}",
      "`tally compare` names the table; stop the node, move its data directory away and start "
      "it again"},

@@ -26,22 +26,32 @@ void download::begin(history_item first, std::uint64_t count, std::size_t window
   window_ = window;
   transfers_.clear();
   lacking_.clear();
+  unable_.clear();
 }
 
 void download::avoid(node_index peer, std::int64_t min_pause_ms, std::int64_t now_ms) {
   auto& state = peers_[peer];
   state.pause_ms = std::clamp(2 * state.pause_ms, min_pause_ms, max_pause_ms);
   state.avoided_until_ms = now_ms + state.pause_ms;
+  state.has_failed = min_pause_ms == failed_pause_ms;
   std::erase_if(transfers_, [&](const auto& each) {
     return each.second.source == peer && !each.second.is_complete();
   });
+}
+
+bool download::may_ask(node_index peer, bool is_next, std::int64_t now_ms) {
+  const auto& state = peers_[peer];
+  if (is_next && lacking_.contains(peer)) return false;
+  // Otherwise each item with erased content would wait for the pauses of those that have none.
+  const bool is_awaited = is_next && !lacking_.empty() && !unable_.contains(peer);
+  return state.avoided_until_ms <= now_ms || (is_awaited && !state.has_failed);
 }
 
 /// Each peer gets the same time, so a slow one gets few requests.
 std::optional<node_index> download::choose(bool is_next, std::int64_t now_ms) {
   std::optional<node_index> best;
   for (const auto peer : sources_)
-    if (peers_[peer].avoided_until_ms <= now_ms && !(is_next && lacking_.contains(peer))
+    if (may_ask(peer, is_next, now_ms)
         && (!best || peers_[peer].busy_ms < peers_[*best].busy_ms))
       best = peer;
   if (!best) return best;
@@ -86,11 +96,16 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
     return;
   auto& each = at->second;
   if (each.source != sender || !each.asked_ms) return;
+  if (answer.total_bytes == 0 && at->first == next_.number) unable_.insert(sender);
   if (answer.total_bytes == 0) return avoid(sender, unable_pause_ms, now_ms);
   if (answer.offset != each.content.size()) return;
   if (each.content.empty()) each.total_bytes = answer.total_bytes;
   // It may have erased something between two parts.
-  if (answer.total_bytes != each.total_bytes) return avoid(sender, unable_pause_ms, now_ms);
+  if (answer.total_bytes != each.total_bytes) {
+    avoid(sender, unable_pause_ms, now_ms);
+    peers_[sender].has_failed = true;
+    return;
+  }
   // Only full parts, because a faulty node could send one byte at a time.
   if (answer.part.size() != part_bytes(each.total_bytes, answer.offset)) {
     faulty_.insert(sender);
@@ -106,10 +121,30 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
   each.content.insert(each.content.end(), answer.part.begin(), answer.part.end());
 }
 
-bool download::advance(const std::function<copy_state(bytes_view)>& verify,
-                       std::int64_t now_ms) {
+bool download::have_all_answered() const {
+  return !lacking_.empty() && !voters_.empty()
+         && std::ranges::all_of(voters_, [&](node_index each) {
+              return lacking_.contains(each) || unable_.contains(each);
+            });
+}
+
+bool download::finish_item() {
+  lacking_.clear();
+  unable_.clear();
+  ++next_.number;
+  --left_;
+  return true;
+}
+
+bool download::advance(const std::function<copy_state(bytes_view)>& verify, std::int64_t now_ms,
+                       const std::function<bool()>& is_ordered) {
+  const auto is_best_copy = [&] { return is_ordered && have_all_answered() && is_ordered(); };
   const auto at = transfers_.find(next_.number);
-  if (at == transfers_.end() || !at->second.is_complete()) return false;
+  if (at == transfers_.end() || !at->second.is_complete()) {
+    if (!is_best_copy()) return false;
+    transfers_.erase(next_.number);
+    return finish_item();
+  }
   const auto copy = std::move(transfers_.extract(at).mapped());
   const auto found = verify(copy.content);
   if (found == copy_state::invalid) {
@@ -119,11 +154,9 @@ bool download::advance(const std::function<copy_state(bytes_view)>& verify,
   }
   peers_[copy.source].pause_ms = 0;
   lacking_.insert(copy.source);
-  if (found == copy_state::lacks_content && lacking_.size() < witnesses_) return false; // S40.4
-  lacking_.clear();
-  ++next_.number;
-  --left_;
-  return true;
+  if (found == copy_state::lacks_content && lacking_.size() < witnesses_) // S40.4
+    return is_best_copy() && finish_item();
+  return finish_item();
 }
 
 fetched_history part_of(const fetch_history& asked, bytes_view encoded) {

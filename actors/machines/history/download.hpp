@@ -23,6 +23,8 @@ public:
 
   /// `witnesses`: so many peers must lack some content before it counts as erased.
   void set_sources(const std::set<node_index>& peers, std::size_t witnesses);
+  /// S41.5: all other voters, also those that are down. Without them, only witnesses count.
+  void set_voters(std::set<node_index> others) { voters_ = std::move(others); }
   /// Fetches `first` and the following numbers up to `count` items, `window` at a time. What it
   /// knows of the peers stays.
   void begin(history_item first, std::uint64_t count = 1, std::size_t window = 1);
@@ -33,8 +35,10 @@ public:
   std::vector<request> poll(std::int64_t now_ms);
   void take(node_index sender, fetched_history answer, std::int64_t now_ms);
   /// Passes the copy of the next item to `verify`, if it has arrived. True if the item is
-  /// finished.
-  bool advance(const std::function<copy_state(bytes_view)>& verify, std::int64_t now_ms);
+  /// finished. `is_ordered`: whether the chain has ordered to erase all rows that the
+  /// copies so far lack.
+  bool advance(const std::function<copy_state(bytes_view)>& verify, std::int64_t now_ms,
+               const std::function<bool()>& is_ordered = {});
   /// Peers that have sent invalid copies since the last call.
   std::set<node_index> take_faulty() { return std::exchange(faulty_, {}); }
 
@@ -42,6 +46,7 @@ private:
   struct peer_state {
     std::int64_t busy_ms = 0; ///< the time of its answers; the lowest is asked next
     std::int64_t last_ms = 1, heard_ms = 0, avoided_until_ms = 0, pause_ms = 0;
+    bool has_failed = false; ///< it is avoided for more than lacking an item
   };
   struct transfer {
     node_index source = 0;
@@ -51,15 +56,19 @@ private:
     bool is_complete() const { return total_bytes > 0 && content.size() == total_bytes; }
   };
   std::optional<node_index> choose(bool is_next, std::int64_t now_ms);
+  bool may_ask(node_index peer, bool is_next, std::int64_t now_ms);
+  bool have_all_answered() const;
+  bool finish_item();
   void avoid(node_index peer, std::int64_t min_pause_ms, std::int64_t now_ms);
 
   std::map<node_index, peer_state> peers_;
-  std::set<node_index> sources_, faulty_;
+  std::set<node_index> sources_, voters_, faulty_;
   std::size_t witnesses_ = 1, window_ = 1;
   history_item next_;
   std::uint64_t left_ = 0;
   std::map<std::uint64_t, transfer> transfers_; ///< by number
   std::set<node_index> lacking_; ///< have sent the next item without some content
+  std::set<node_index> unable_;  ///< have answered that they cannot send the next item
 };
 
 /// The part of `encoded` that a peer has asked for; an empty one stands for none.

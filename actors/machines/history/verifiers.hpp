@@ -89,6 +89,7 @@ public:
         keys_(std::move(keys)) {}
   copy_state verify(bytes_view encoded);
   /// The blocks that are complete, or that all valid copies had.
+  const std::vector<verified_block>& gathered() const { return gathered_; }
   std::vector<verified_block> take() { return std::exchange(gathered_, {}); }
 
 private:

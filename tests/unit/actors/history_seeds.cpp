@@ -357,6 +357,31 @@ BOOST_AUTO_TEST_CASE(s40_3_a_slow_peer_gets_few_requests) {
   BOOST_TEST(asked[1] > 100 * asked[0]);
 }
 
+/// Peer 0 alone has the blocks, each with something erased. How many of ten arrive in 5 s.
+static int fetched_from_one_holder(const std::set<node_index>& linked, bool is_ordered) {
+  download fetching;
+  fetching.set_sources(linked, 2);
+  fetching.set_voters({0, 1, 2});
+  int fetched = 0;
+  fetching.begin({});
+  for (std::int64_t now_ms = 0; now_ms < 5000 && fetched < 10; now_ms += 10) {
+    for (const auto& each : fetching.poll(now_ms))
+      fetching.take(each.to, part_of(each.content, bytes(each.to == 0 ? 1 : 0)), now_ms);
+    if (!fetching.advance([](bytes_view) { return copy_state::lacks_content; }, now_ms,
+                          [&] { return is_ordered; }))
+      continue;
+    ++fetched;
+    fetching.begin({});
+  }
+  return fetched;
+}
+
+BOOST_AUTO_TEST_CASE(s41_5_the_only_holder_suffices_if_the_chain_has_ordered_the_erasure) {
+  BOOST_TEST(fetched_from_one_holder({0, 1, 2}, true) == 10);
+  BOOST_TEST(fetched_from_one_holder({0, 1, 2}, false) == 0, "its word proves no erasure");
+  BOOST_TEST(fetched_from_one_holder({0, 1}, true) == 0, "the absent voter can have more");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace history_seeds_tests

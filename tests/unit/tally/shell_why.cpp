@@ -74,6 +74,15 @@ BOOST_AUTO_TEST_CASE(one_member_cannot_make_another_seem_to_run_twice) {
   BOOST_TEST(is_told_by("service").verdict.starts_with("is disturbed because coop runs twice"));
 }
 
+BOOST_AUTO_TEST_CASE(history_that_does_not_arrive_is_a_problem) {
+  auto mesh = good_mesh();
+  mesh[1].ledger.archive.missing_blocks = 100;
+  BOOST_TEST(diagnose(mesh, false, {}).healthy);
+  mesh[1].ledger.checkpoint.stuck_at = 7;
+  const auto found = diagnose(mesh, false, {});
+  BOOST_TEST((!found.healthy && reports(found, "coop", "cannot fetch block 7")));
+}
+
 BOOST_AUTO_TEST_CASE(a_good_mesh_has_no_findings) {
   const auto found = diagnose(good_mesh(), true, {});
   BOOST_TEST(found.healthy);

@@ -135,6 +135,8 @@ export default {
   'advice.joining': ['Nothing needs to be done.', '无需处理。'],
   'finding.fetching_history': ['{node} has joined, and is still fetching the history.', '{node} 已加入，仍在获取历史记录。'],
   'advice.fetching_history': ['Until then, read old changes at another node.', '在此之前，请到其他节点查询历史变更。'],
+  'finding.history_stuck': ['{node} cannot fetch the history.', '{node} 无法获取历史记录。'],
+  'advice.history_stuck': ['Start all voters.', '请启动所有投票节点。'],
   'finding.checkpoint_differs': ['The data of {node} differs from the certified checkpoint.', '{node} 的数据与已认证的检查点不一致。'],
   'advice.checkpoint_differs': ['Its operator must let it join again.', '其运维人员须让该节点重新加入。'],
   'finding.erasure_awaits_archive': ['{node} is removing erased data from its archive.', '{node} 正在从归档中清除已擦除的数据。'],
