@@ -4,10 +4,12 @@
 #include "messages/text/xml.hpp"
 
 #include <atomic>
+#include <condition_variable>
 #include <cstdlib>
 #include <curl/curl.h>
 #include <fstream>
 #include <mutex>
+#include <sodium.h>
 
 namespace tallymesh::objects {
 
@@ -17,6 +19,8 @@ constexpr long connect_timeout_ms = 3000, stall_timeout_s = 10, min_bytes_per_s 
 constexpr std::size_t max_error_bytes = 64 << 10, max_listing_bytes = 4 << 20;
 constexpr std::size_t max_listing_pages = 10'000, max_listing_total_bytes = 512 << 20;
 constexpr std::size_t max_idle_connections = 8;
+/// After "slow down". The pause doubles, so a request waits at most about 6 s.
+constexpr std::uint32_t max_repeats = 5, first_pause_ms = 100;
 
 using curl_handle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
 using curl_headers = std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)>;
@@ -79,6 +83,15 @@ struct s3_response {
     const auto root = text::parse_xml(as_text(body));
     const auto code = root ? child_text(*root, "Code") : "";
     return code.size() <= 64 && is_object_name(code) ? code : "";
+  }
+  bool says_slow_down() const {
+    return status == 429 || (status == 503 && error_code() == "SlowDown");
+  }
+  /// The codes of Alibaba OSS, Tencent COS and Huawei OBS.
+  bool wants_bucket_in_host() const {
+    const auto code = status / 100 == 4 ? error_code() : "";
+    return code == "SecondLevelDomainForbidden" || code == "PathStyleDomainForbidden"
+           || code == "VirtualHostDomainRequired";
   }
 };
 
@@ -217,7 +230,11 @@ public:
     return {};
   }
 
-  void cancel() override { is_cancelled_ = true; }
+  void cancel() override {
+    const std::lock_guard lock(mutex_);
+    is_cancelled_ = true;
+    cancelled_.notify_all();
+  }
 
 private:
   error failure(errc code, const std::string& name, const std::string& problem) const {
@@ -229,6 +246,9 @@ private:
     const auto code = response.error_code();
     const auto problem = where_.endpoint + " answered " + std::to_string(status)
                          + (code.empty() ? "" : " " + code);
+    if (code == "RequestTimeTooSkewed")
+      return failure(errc::unavailable, name,
+                     problem + "; the clock of this host differs from the server's, so set it");
     if (status == 401 || status == 403)
       return failure(errc::forbidden, name,
                      problem + "; check the keys in " + where_.credentials_file.string()
@@ -275,9 +295,11 @@ private:
     return handle;
   }
 
-  void configure(CURL* handle, const s3_request& request,
-                 const std::string& credentials) const {
-    auto url = where_.endpoint + "/" + bucket_;
+  void configure(CURL* handle, const s3_request& request, const std::string& credentials,
+                 bool in_host) const {
+    auto url = where_.endpoint;
+    in_host ? url.insert(url.find("://") + 3, bucket_ + ".") : url.append("/" + bucket_);
+    if (in_host && request.name.empty()) url += "/";
     if (!request.name.empty()) url += "/" + uri_encoded(prefix_ + request.name, true);
     if (!request.query.empty()) url += "?" + request.query;
     curl_easy_setopt(handle, CURLOPT_URL, url.c_str());
@@ -298,14 +320,30 @@ private:
     curl_easy_setopt(handle, CURLOPT_CAPATH, static_cast<const char*>(nullptr));
   }
 
-  /// Any status is a response.
+  /// Any status is a response. Each request can be repeated without harm.
   result<s3_response> send(const s3_request& request) {
+    for (std::uint32_t repeats = 0;; ++repeats) {
+      const bool in_host = is_in_host_;
+      TALLYMESH_TRY(auto response, send_once(request, in_host));
+      if (!in_host && response.wants_bucket_in_host()) {
+        is_in_host_ = true;
+        continue;
+      }
+      if (!response.says_slow_down() || repeats >= max_repeats) return response;
+      const auto least_ms = first_pause_ms << repeats;
+      const std::chrono::milliseconds pause(least_ms + randombytes_uniform(least_ms));
+      std::unique_lock lock(mutex_);
+      cancelled_.wait_for(lock, pause, [&] { return is_cancelled_.load(); });
+    }
+  }
+
+  result<s3_response> send_once(const s3_request& request, bool in_host) {
     const auto credentials = read_credentials(where_.credentials_file);
     if (!credentials)
       return failure(errc::forbidden, request.name, credentials.error().context);
     auto handle = take_handle();
     if (!handle) return failure(errc::unavailable, request.name, "cannot start libcurl");
-    configure(handle.get(), request, *credentials);
+    configure(handle.get(), request, *credentials, in_host);
     s3_transfer transfer{handle.get(), request, is_cancelled_};
     if (const auto code = transfer.perform(); code != CURLE_OK)
       return failure(errc::unavailable, request.name,
@@ -319,7 +357,9 @@ private:
   const location where_;
   const std::string bucket_, prefix_;
   std::atomic<bool> is_cancelled_ = false;
+  std::atomic<bool> is_in_host_ = false; ///< the server has refused the bucket in the path
   std::mutex mutex_;
+  std::condition_variable cancelled_;
   std::vector<curl_handle> idle_; ///< each keeps its connection
 };
 

@@ -7,6 +7,7 @@
 #include <boost/test/unit_test.hpp>
 #include <fstream>
 #include <future>
+#include <poll.h>
 
 using namespace tallymesh;
 using namespace tallymesh::objects;
@@ -62,16 +63,27 @@ struct server_fixture : store_fixture {
 
   void receive_request() {
     pending = std::async(std::launch::async, [&] { return store->get_range("a", 2, 3); });
+    next_request();
+  }
+
+  std::string next_request() {
+    pollfd waiting{listener.get(), POLLIN, 0};
+    BOOST_REQUIRE(::poll(&waiting, 1, 60'000) == 1);
     connection = file_descriptor(::accept(listener.get(), nullptr, nullptr));
     std::array<char, 4096> request{};
-    BOOST_REQUIRE(::read(connection.get(), request.data(), request.size()) > 0);
+    BOOST_REQUIRE(::read(connection.get(), request.data(), request.size() - 1) > 0);
+    return request.data();
+  }
+
+  void answer(const std::string& head, const std::string& body) {
+    const auto response = "HTTP/1.1 " + head + "\r\nConnection: close\r\n\r\n" + body;
+    ::send(connection.get(), response.data(), response.size(), MSG_NOSIGNAL);
+    connection.close();
   }
 
   result<bytes> answered(const std::string& head, const std::string& body) {
     receive_request();
-    const auto response = "HTTP/1.1 " + head + "\r\nConnection: close\r\n\r\n" + body;
-    ::send(connection.get(), response.data(), response.size(), MSG_NOSIGNAL);
-    connection.close();
+    answer(head, body);
     return pending.get();
   }
 };
@@ -159,6 +171,31 @@ BOOST_FIXTURE_TEST_CASE(cancel_ends_a_request_to_a_silent_server, server_fixture
 }
 
 BOOST_FIXTURE_TEST_SUITE(real_bucket, store_fixture, *boost::unit_test::disabled())
+
+BOOST_FIXTURE_TEST_CASE(a_request_is_repeated_after_slow_down, server_fixture) {
+  receive_request();
+  answer("503 Slow Down", "<Error><Code>SlowDown</Code></Error>");
+  next_request();
+  answer("206 Partial Content", "abc");
+  BOOST_TEST(code_of(pending.get()) == "ok");
+}
+
+BOOST_FIXTURE_TEST_CASE(the_bucket_moves_into_the_host_name_if_the_server_demands_it,
+                        server_fixture) {
+  where.endpoint.replace(where.endpoint.find("127.0.0.1"), 9, "localhost");
+  reopen();
+  receive_request();
+  answer("403 Forbidden", "<Error><Code>SecondLevelDomainForbidden</Code></Error>");
+  BOOST_TEST(next_request().starts_with("GET /a HTTP/1.1\r\nHost: bucket.localhost:"));
+  answer("206 Partial Content", "abc");
+  BOOST_TEST(code_of(pending.get()) == "ok");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_wrong_clock_is_not_reported_as_wrong_keys, server_fixture) {
+  const auto found =
+      answered("403 Forbidden", "<Error><Code>RequestTimeTooSkewed</Code></Error>");
+  BOOST_TEST(found.error().context.find("the clock of this host") != std::string::npos);
+}
 
 BOOST_AUTO_TEST_CASE(a_listing_of_several_pages_has_what_several_threads_wrote) {
   const auto write = [&](const std::string& prefix) {
