@@ -115,6 +115,10 @@ struct node_config {
   std::filesystem::path passwords_file() const {
     return link_key_file.parent_path() / "passwords";
   }
+  /// The webhooks with their keys, and how far each has got.
+  std::filesystem::path webhooks_file() const {
+    return link_key_file.parent_path() / "webhooks";
+  }
   /// Opens the encrypted fields of which the node is a reader.
   std::filesystem::path encryption_key_file() const {
     return link_key_file.parent_path() / "encryption.key";

@@ -21,6 +21,15 @@ result<mesh_plan> plan_mesh(const std::string& name,
 result<void> write_contracts(const std::filesystem::path& mesh, const mesh_plan& plan);
 std::string genesis_text(const mesh_plan& plan);
 
+/// `chosen`, or the default if that is 0. The request must have an address. Errors: bad_config.
+result<std::uint16_t> gateway_port_for(const membership::invitation& request,
+                                       std::uint16_t chosen);
+/// Replaces the settings that `prepare` has written: other hosts reach the gateway with TLS,
+/// unless the node's address is one of loopback. Returns its URL. Errors: bad_config, storage.
+result<std::string> configure_gateway(const std::filesystem::path& directory,
+                                      const membership::invitation& own,
+                                      std::uint16_t gateway_port);
+
 /// `tally node prepare --founder`. `gateway_port` can be 0, for the default.
 exit_code prepare_founder(const std::filesystem::path& mesh,
                           const membership::invitation& request, std::uint16_t gateway_port,

@@ -198,7 +198,7 @@ gateway_settings settings_of(const node::context_ptr& context, const tokens_ptr&
   settings.limits.submissions.waiting_operations =
       std::max(config.mempool.queue_operations, min_waiting_operations);
   settings.limits.max_staleness = gateway_config.max_staleness;
-  settings.webhooks = {config.data_directory / "webhooks", config.mesh.mesh,
+  settings.webhooks = {config.webhooks_file(), config.mesh.mesh,
                        gateway_config.webhook_targets};
   settings.hosts = gateway_config.hosts;
   settings.hosts.push_back(gateway_config.listen.host);

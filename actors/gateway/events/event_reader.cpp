@@ -34,6 +34,14 @@ std::string event_place::to_text(std::span<const recovery_plan> recoveries) cons
   return std::to_string(height) + "-" + std::to_string(number) + suffix;
 }
 
+event_place event_place::kept_by(std::span<const recovery_plan> recoveries,
+                                 const digest& known) const {
+  const auto named =
+      std::ranges::find(recoveries, known, [](const auto& x) { return x.block->id; });
+  const auto next = named == recoveries.end() ? recoveries.begin() : named + 1;
+  return next == recoveries.end() ? *this : std::min(*this, start_of(*next));
+}
+
 /// The subscriber has seen the chain up to the recovery after the one that its id names.
 static error lost_event(std::string_view suffix, const event_place& place,
                         std::span<const recovery_plan> recoveries) {

@@ -23,6 +23,9 @@ struct event_place {
   /// Errors: malformed; conflict (the event is not on this chain).
   static result<event_place> from_text(std::string_view text,
                                        std::span<const recovery_plan> recoveries);
+  /// The last place up to this one that is still on the chain. `known`: the block of the last
+  /// recovery when this place was reached; zero if there was none.
+  event_place kept_by(std::span<const recovery_plan> recoveries, const digest& known) const;
   auto operator<=>(const event_place&) const = default;
   template <class Archive>
   void serialize(Archive& a) {

@@ -10,7 +10,7 @@ namespace tallymesh::gateway {
 
 namespace {
 
-constexpr std::uint8_t file_format = 2;
+constexpr std::uint8_t file_format = 3;
 
 struct webhook_file {
   std::uint8_t format = file_format;

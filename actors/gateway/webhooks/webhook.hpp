@@ -50,6 +50,7 @@ struct webhook {
   configs::token_hash token_hash{}; ///< it ends with this token of the account
   event_filter filter;
   event_place at;                       ///< all events up to here were delivered, if wanted
+  digest last_recovery{};               ///< its block, as known when `at` was saved
   std::int64_t oldest_ms = 0;           ///< time of the first undelivered event; 0: none known
   std::vector<webhook_key> keys;        ///< the newest first; the second one is the former one
   std::int64_t former_key_until_ms = 0; ///< until when both sign
@@ -58,8 +59,8 @@ struct webhook {
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, url, account, token_hash, filter, at, oldest_ms, keys, former_key_until_ms, retries,
-      disabled);
+    a(id, url, account, token_hash, filter, at, last_recovery, oldest_ms, keys,
+      former_key_until_ms, retries, disabled);
   }
 };
 

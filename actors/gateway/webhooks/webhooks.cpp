@@ -40,8 +40,16 @@ webhooks::~webhooks() {
 
 result<void> webhooks::start() {
   TALLYMESH_TRY(auto kept, load_webhooks(settings_.file));
-  for (auto& each : kept)
+  for (auto& each : kept) {
+    // A recovery uses the heights of lost blocks again, and their new events must not be
+    // skipped.
+    const auto common = each.at.kept_by(node_.recoveries, each.last_recovery);
+    if (std::exchange(each.at, common) > common)
+      spdlog::warn("webhooks: {} continues at height {}, where the mesh has recovered; later "
+                   "events that it got are not on the chain",
+                   each.id, common.height);
     all_.push_back(std::make_shared<entry>(entry{std::move(each)}));
+  }
   wake();
   return {};
 }
@@ -213,7 +221,8 @@ void webhooks::save_soon() {
 result<void> webhooks::save() {
   std::vector<webhook> kept;
   for (const auto& each : all_)
-    kept.push_back(each->kept);
+    kept.emplace_back(each->kept).last_recovery =
+        node_.recoveries.empty() ? digest() : node_.recoveries.back().block->id;
   return save_webhooks(settings_.file, kept);
 }
 

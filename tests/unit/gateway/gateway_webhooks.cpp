@@ -145,6 +145,16 @@ BOOST_AUTO_TEST_CASE(webhooks_survive_a_restart) {
   BOOST_TEST(next.ask("DELETE", "/v1/webhooks/" + id).get().status == 404u);
 }
 
+BOOST_AUTO_TEST_CASE(a_webhook_goes_back_to_a_recovery_once) {
+  sealed_block base;
+  base.content.height = 9;
+  const std::vector plans{recovery_plan::make(base, {})};
+  const event_place early{5, 1}, lost{12, 3}, recovery{10, 0};
+  BOOST_TEST((early.kept_by(plans, {}) == early));
+  BOOST_TEST((lost.kept_by(plans, {}) == recovery));
+  BOOST_TEST((lost.kept_by(plans, plans[0].block->id) == lost));
+}
+
 BOOST_AUTO_TEST_CASE(only_administrators_change_webhooks) {
   webhook_gateway one;
   BOOST_TEST(one.add("", reader_token).get().status == 403u);

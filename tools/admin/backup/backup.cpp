@@ -54,6 +54,9 @@ result<node_files> files_of(const locations& at, const std::string& node,
                      node_config.archive.place.ca_file});
   out.needed.erase(fs::path());
   out.vote_key_mark = node_config.starts_file();
+  out.optional = {node_config.epochs_file(), node_config.encryption_key_file(),
+                  node_config.passwords_file(), node_config.webhooks_file(),
+                  at.mesh / "operator.key"};
   out.data = !at.data.empty() ? at.data
              : at.mesh == "/etc/tallymesh"
                  ? fs::path("/var/lib/tallymesh") / node // tallyd@.service
@@ -68,9 +71,11 @@ static std::map<fs::path, fs::path> small_files(const locations& at, const node_
   const auto add = [&](const fs::path& file, const fs::path& name) { named[name] = file; };
   auto files = node.needed;
   if (fs::exists(node.vote_key_mark)) files.insert(node.vote_key_mark);
-  for (const auto& each : {node.config.epochs_file(), node.config.encryption_key_file(),
-                           node.config.passwords_file()})
-    if (fs::exists(each)) files.insert(each);
+  for (const auto& each : node.optional)
+    // The operator can keep the key from the user of the node.
+    if (each.filename() == "operator.key" ? ::access(each.c_str(), R_OK) == 0
+                                          : fs::exists(each))
+      files.insert(each);
   for (const auto& each : fs::directory_iterator(node.config.file.parent_path()))
     if (each.path().extension() == ".token") files.insert(each.path());
   for (const auto& each : files)

@@ -36,15 +36,15 @@ result<restored> restore(const locations& at, const decryption_key& key);
 struct node_files {
   configs::node_config config;
   fs::path data;
-  std::set<fs::path> needed; ///< node.toml and all configuration that it refers to
-  fs::path vote_key_mark;    ///< vote.key.used
+  std::set<fs::path> needed;   ///< node.toml and all configuration that it refers to
+  fs::path vote_key_mark;      ///< vote.key.used
+  std::set<fs::path> optional; ///< what else the node and its operator keep, if it exists
 };
 result<node_files> files_of(const locations& at, const std::string& node,
                             const configs::file_source& read);
 
 /// What a backup has of the data directory, besides the stores.
-inline constexpr const char* small_data_files[] = {"webhooks", "evidence.log",
-                                                   "token_history.json"};
+inline constexpr const char* small_data_files[] = {"evidence.log", "token_history.json"};
 
 /// Removes a directory with unfinished work.
 struct work_directory {

@@ -137,8 +137,7 @@ private:
   result<void> choose_files() {
     auto needed_files = node_.needed;
     needed_files.erase(node_.vote_key_mark); // its count is out of date
-    for (const auto& each : {node_.config.epochs_file(), node_.config.encryption_key_file(),
-                             node_.config.passwords_file()})
+    for (const auto& each : node_.optional)
       if (manifest_.files.contains(at_.name_of(each))) needed_files.insert(each);
     for (const auto& each : manifest_.files)
       if (const auto file = home_ / fs::path(each.first).filename();

@@ -277,38 +277,6 @@ bool founders_agree(const invocation& args) {
   return std::getline(std::cin, answer) && answer == "yes";
 }
 
-/// Replaces the settings that `prepare` has written. Returns the URL of the gateway.
-result<std::string> configure_founder(const fs::path& directory,
-                                      const membership::invitation& own,
-                                      std::uint16_t gateway_port) {
-  using membership::toml_quoted;
-  const auto address = *configs::endpoint::from_text(own.address);
-  auto config = membership::node_toml(own.node, gateway_port)
-                + membership::operator_toml("operator", own.operator_key, false);
-  auto url = "http://127.0.0.1:" + std::to_string(gateway_port);
-  if (!address.is_loopback()) {
-    TALLYMESH_TRY(const auto tls, make_tls_identity(address.host));
-    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.key", tls.key));
-    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.pem", tls.certificate));
-    // On all addresses, because behind NAT a host does not have the one that others use.
-    const auto listen = [&](std::uint16_t port) {
-      const bool is_ipv6 = address.host.find(':') != address.host.npos;
-      return toml_quoted(configs::endpoint{is_ipv6 ? "::" : "0.0.0.0", port}.to_text());
-    };
-    const std::array<std::string, 3> settings[] = {
-        {"gateway", "listen", listen(gateway_port)},
-        {"gateway", "hosts", "[" + toml_quoted(address.host) + "]"},
-        {"gateway", "tls_certificate", toml_quoted("gateway.pem")},
-        {"gateway", "tls_key", toml_quoted("gateway.key")},
-        {"link", "listen", listen(address.port)}};
-    for (const auto& [table, key, literal] : settings)
-      config = membership::with_setting(std::move(config), table, key, literal);
-    url = "https://" + configs::endpoint{address.host, gateway_port}.to_text();
-  }
-  TALLYMESH_CHECK(configs::replace_file(directory / membership::next_config, config));
-  return url;
-}
-
 struct found_options {
   std::vector<std::string> invitations, contracts;
   std::string name = "mesh";
@@ -373,15 +341,55 @@ result<void> write_contracts(const fs::path& mesh, const mesh_plan& plan) {
   return {};
 }
 
+result<std::uint16_t> gateway_port_for(const membership::invitation& request,
+                                       std::uint16_t chosen) {
+  const auto link_port = configs::endpoint::from_text(request.address)->port;
+  const int port = chosen != 0 ? chosen : link_port + gateway_port_offset;
+  if (port == link_port || port > 65'535)
+    return make_error(errc::bad_config, "choose another port for clients with --gateway-port");
+  return static_cast<std::uint16_t>(port);
+}
+
+result<std::string> configure_gateway(const fs::path& directory,
+                                      const membership::invitation& own,
+                                      std::uint16_t gateway_port) {
+  using membership::toml_quoted;
+  const auto address = *configs::endpoint::from_text(own.address);
+  TALLYMESH_TRY(const auto key, signing_key::load(directory.parent_path() / "operator.key"));
+  auto config = membership::node_toml(own.node, gateway_port)
+                + membership::operator_toml(
+                    "operator", key.public_part(),
+                    membership::operator_may_act(directory.parent_path(), key.public_part()));
+  auto url = "http://127.0.0.1:" + std::to_string(gateway_port);
+  if (!address.is_loopback()) {
+    TALLYMESH_TRY(const auto tls, make_tls_identity(address.host));
+    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.key", tls.key));
+    TALLYMESH_CHECK(configs::replace_file(directory / "gateway.pem", tls.certificate));
+    // On all addresses, because behind NAT a host does not have the one that others use.
+    const auto listen = [&](std::uint16_t port) {
+      const bool is_ipv6 = address.host.find(':') != address.host.npos;
+      return toml_quoted(configs::endpoint{is_ipv6 ? "::" : "0.0.0.0", port}.to_text());
+    };
+    const std::array<std::string, 3> settings[] = {
+        {"gateway", "listen", listen(gateway_port)},
+        {"gateway", "hosts", "[" + toml_quoted(address.host) + "]"},
+        {"gateway", "tls_certificate", toml_quoted("gateway.pem")},
+        {"gateway", "tls_key", toml_quoted("gateway.key")},
+        {"link", "listen", listen(address.port)}};
+    for (const auto& [table, name, literal] : settings)
+      config = membership::with_setting(std::move(config), table, name, literal);
+    url = "https://" + configs::endpoint{address.host, gateway_port}.to_text();
+  }
+  TALLYMESH_CHECK(configs::replace_file(directory / membership::next_config, config));
+  return url;
+}
+
 exit_code prepare_founder(const fs::path& mesh, const membership::invitation& request,
                           std::uint16_t gateway_port, const invocation& args) {
   if (const auto valid = request.check(); !valid) return report(valid.error());
   if (const auto valid = check_name(request); !valid) return report(valid.error());
-  const auto link_port = configs::endpoint::from_text(request.address)->port;
-  const int port = gateway_port != 0 ? gateway_port : link_port + gateway_port_offset;
-  if (port == link_port || port > 65'535)
-    return report(
-        make_error(errc::bad_config, "choose another port for clients with --gateway-port"));
+  const auto port = gateway_port_for(request, gateway_port);
+  if (!port) return report(port.error());
   // Otherwise its keys and settings would be replaced. `prepare` refuses a genesis itself.
   if (const auto directory = mesh / request.node;
       exists(directory / "node.toml") && !exists(mesh / "genesis.toml"))
@@ -391,7 +399,7 @@ exit_code prepare_founder(const fs::path& mesh, const membership::invitation& re
                        + " has a node of another mesh; choose another name, or move it away"));
   const auto own = membership::prepare(mesh, request);
   if (!own) return report(own.error());
-  const auto url = configure_founder(mesh / own->node, *own, static_cast<std::uint16_t>(port));
+  const auto url = configure_gateway(mesh / own->node, *own, *port);
   if (!url) return report(url.error());
   const auto file = membership::invitation_file(mesh, own->node).string();
   if (args.json())

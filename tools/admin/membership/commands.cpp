@@ -466,12 +466,27 @@ command& declare_change(command& to, const options_ptr& options,
   return to;
 }
 
+/// Gives a node on a new host the gateway of a founder. Returns its URL; empty if it stays as
+/// it is.
+result<std::string> prepare_gateway(const change_options& options, const invitation& own) {
+  const auto directory = fs::path(options.where.mesh) / own.node;
+  const auto address = configs::endpoint::from_text(own.address);
+  const auto chosen = static_cast<std::uint16_t>(options.gateway_port);
+  if (!address || !exists(directory / next_config)) {
+    if (chosen == 0) return "";
+    return make_error(errc::bad_config,
+                      "--gateway-port is only for a new host, with --address; otherwise change "
+                      "gateway.listen in node.toml");
+  }
+  if (address->is_loopback() && chosen == 0) return "";
+  TALLYMESH_TRY(const auto port, gateway_port_for(own, chosen));
+  return configure_gateway(directory, own, port);
+}
+
 exit_code run_prepare(const change_options& options, const invocation& args) {
-  if (options.founder ? options.rekey || options.observer : options.gateway_port != 0)
+  if (options.founder && (options.rekey || options.observer))
     return report(make_error(errc::bad_config,
-                             options.founder
-                                 ? "a founder is a new voter; add observers when the mesh runs"
-                                 : "--gateway-port needs --founder"));
+                             "a founder is a new voter; add observers when the mesh runs"));
   if (options.founder)
     return prepare_founder(options.where.mesh,
                            {"", "founder", options.name, options.tier, options.address},
@@ -483,6 +498,9 @@ exit_code run_prepare(const change_options& options, const invocation& args) {
                                                       : "voter",
                                    options.name, options.tier, options.address});
   if (!invitation) return report(invitation.error());
+  const auto url = prepare_gateway(options, *invitation);
+  if (!url) return report(url.error());
+  if (!url->empty() && !args.json()) std::cout << "Gateway:     " << *url << '\n';
   const auto file = invitation_file(options.where.mesh, options.name).string();
   if (args.json())
     print_json({{"node", options.name},
@@ -634,10 +652,9 @@ void add_node(command& program) {
   preparing.argument("NAME", options->name, "Name of the node");
   preparing.flag("--rekey", options->rekey, "New keys for a node of the mesh");
   preparing.flag("--founder", options->founder, "For a new mesh; see `tally node found`");
-  preparing.option(
-      "--gateway-port", options->gateway_port,
-      "With --founder: port for clients (0: that of --address plus 1300, such as 8700)", 0,
-      65'535);
+  preparing.option("--gateway-port", options->gateway_port,
+                   "Port for clients (0: that of --address plus 1300, such as 8700)", 0,
+                   65'535);
   preparing.on_run([options](const invocation& args) { return run_prepare(*options, args); });
 
   add_found(node);

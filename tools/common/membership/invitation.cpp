@@ -86,8 +86,7 @@ static result<signing_key> load_or_generate(const fs::path& file) {
   return signing_key::load(file);
 }
 
-/// The operator has the same role at all nodes of a mesh directory.
-static bool operator_may_act(const fs::path& mesh, const public_key& key) {
+bool operator_may_act(const fs::path& mesh, const public_key& key) {
   const auto names = nodes_here(mesh);
   if (!names) return false;
   const auto config = configs::load_node(mesh / names->front() / "node.toml");
@@ -198,7 +197,8 @@ result<void> join(const fs::path& mesh, const json::value& welcome,
   // A node that exists keeps its number, whatever the file says.
   text = with_setting(text, "", "number",
                       std::to_string(before ? before->self : number_at(welcome, "number", -1)));
-  if (is_new) text = with_setting(text, "link", "listen", toml_quoted(sent.address));
+  if (is_new && text.find("[link]") == text.npos)
+    text = with_setting(text, "link", "listen", toml_quoted(sent.address));
   TALLYMESH_TRY(const auto config, configs::parse_node(text, file));
   const auto first = config.mesh.first_voter_set();
   const auto proven = read_handovers(epochs, first, config.mesh.chain, config.mesh.recoveries);

@@ -35,6 +35,8 @@ fs::path invitation_file(const fs::path& mesh, const std::string& node);
 /// of this is used before `join`. A second call keeps the keys.
 result<invitation> prepare(const fs::path& mesh, invitation request);
 bool is_prepared(const fs::path& node_directory);
+/// The operator has the same role at all nodes of a mesh directory.
+bool operator_may_act(const fs::path& mesh, const public_key& key);
 /// What `prepare` leaves in the directory of the node.
 constexpr const char* next_key = "link.key.next";
 constexpr const char* next_config = "node.toml.next";
