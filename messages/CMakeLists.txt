@@ -49,7 +49,7 @@ target_link_libraries(tallymesh_audit_files PUBLIC tallymesh_text)
 # Files in a directory or an S3 bucket.
 add_library(tallymesh_objects STATIC objects/bucket.cpp objects/directory.cpp objects/object_store.cpp)
 tallymesh_target(tallymesh_objects)
-target_link_libraries(tallymesh_objects PUBLIC tallymesh_messages PRIVATE tallymesh_text PkgConfig::curl)
+target_link_libraries(tallymesh_objects PUBLIC tallymesh_messages PRIVATE tallymesh_text PkgConfig::curl PkgConfig::sodium)
 
 # Connections with or without TLS, and the client's side of HTTP.
 add_library(tallymesh_http STATIC http/client_connection.cpp http/transport.cpp)

@@ -133,7 +133,9 @@ void restorer::work(const std::set<node_index>& voters, std::int64_t now_ms) {
 }
 
 block_height restorer::stuck_at(std::int64_t now_ms) const {
-  return verifier_ && now_ms - begun_ms_ > patience_ms ? item_.number : 0;
+  return verifier_ && now_ms - begun_ms_ > patience_ms && !download_.is_receiving()
+             ? item_.number
+             : 0;
 }
 
 } // namespace tallymesh::history

@@ -34,12 +34,21 @@ std::string event_place::to_text(std::span<const recovery_plan> recoveries) cons
   return std::to_string(height) + "-" + std::to_string(number) + suffix;
 }
 
+/// A plan can replace an earlier one, and so begin below it (S30.4).
+static event_place before_plans_after(std::span<const recovery_plan>::iterator known,
+                                      event_place place,
+                                      std::span<const recovery_plan> recoveries) {
+  for (auto each = known == recoveries.end() ? recoveries.begin() : known + 1;
+       each != recoveries.end(); ++each)
+    place = std::min(place, start_of(*each));
+  return place;
+}
+
 event_place event_place::kept_by(std::span<const recovery_plan> recoveries,
                                  const digest& known) const {
   const auto named =
       std::ranges::find(recoveries, known, [](const auto& x) { return x.block->id; });
-  const auto next = named == recoveries.end() ? recoveries.begin() : named + 1;
-  return next == recoveries.end() ? *this : std::min(*this, start_of(*next));
+  return before_plans_after(named, *this, recoveries);
 }
 
 /// The subscriber has seen the chain up to the recovery after the one that its id names.
@@ -48,7 +57,7 @@ static error lost_event(std::string_view suffix, const event_place& place,
   const auto named = std::ranges::find(recoveries, suffix, id_suffix);
   const auto next = named == recoveries.end() ? recoveries.begin() : named + 1;
   const auto common =
-      next == recoveries.end() ? event_place() : std::min(place, start_of(*next));
+      next == recoveries.end() ? event_place() : before_plans_after(named, place, recoveries);
   return make_error(errc::conflict, "this event is not on the chain, because a recovery has "
                                     "used its height again. Treat the events after "
                                         + common.to_text(recoveries)

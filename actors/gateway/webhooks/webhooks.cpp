@@ -95,6 +95,10 @@ void webhooks::read(const entry_ptr& hook) {
   auto found = erased_through ? source_.read(owner, hook->kept.filter, at, max_ready_bytes)
                               : erased_through.error();
   if (const auto logged = trail->commit(); !logged) found = logged.error();
+  if (!found && storage::is_archived(found.error())) { // no failure of the target
+    hook->problem = found.error().context;
+    return pause(hook, std::chrono::seconds(10));
+  }
   if (!found) return failed(hook, found.error().context, {});
   hook->ready = std::move(*found);
   hook->next = 0;

@@ -96,7 +96,12 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
     return;
   auto& each = at->second;
   if (each.source != sender || !each.asked_ms) return;
-  if (answer.total_bytes == 0 && at->first == next_.number) unable_.insert(sender);
+  if (at->first == next_.number && answer.total_bytes > 0) unable_.erase(sender);
+  if (at->first == next_.number && answer.total_bytes == 0) {
+    unable_.insert(sender);
+    // It was asked during its pause, which therefore does not grow.
+    if (peers_[sender].avoided_until_ms > now_ms) return void(transfers_.erase(at));
+  }
   if (answer.total_bytes == 0) return avoid(sender, unable_pause_ms, now_ms);
   if (answer.offset != each.content.size()) return;
   if (each.content.empty()) each.total_bytes = answer.total_bytes;
@@ -119,6 +124,11 @@ void download::take(node_index sender, fetched_history answer, std::int64_t now_
   peer.busy_ms += taken_ms - (each.content.empty() ? peer.last_ms : 0);
   peer.last_ms = taken_ms;
   each.content.insert(each.content.end(), answer.part.begin(), answer.part.end());
+}
+
+bool download::is_receiving() const {
+  const auto at = transfers_.find(next_.number);
+  return at != transfers_.end() && !at->second.content.empty();
 }
 
 bool download::have_all_answered() const {
@@ -153,6 +163,7 @@ bool download::advance(const std::function<copy_state(bytes_view)>& verify, std:
     return false;
   }
   peers_[copy.source].pause_ms = 0;
+  if (lacking_.empty()) unable_.clear(); // only answers from now on count
   lacking_.insert(copy.source);
   if (found == copy_state::lacks_content && lacking_.size() < witnesses_) // S40.4
     return is_best_copy() && finish_item();

@@ -29,6 +29,8 @@ public:
   /// knows of the peers stays.
   void begin(history_item first, std::uint64_t count = 1, std::size_t window = 1);
   bool is_done() const { return left_ == 0; }
+  /// Some parts of the next item have arrived.
+  bool is_receiving() const;
   const history_item& next_item() const { return next_; }
 
   /// The requests that are due. Call it after the other functions, and now and then.

@@ -153,6 +153,9 @@ BOOST_AUTO_TEST_CASE(a_webhook_goes_back_to_a_recovery_once) {
   BOOST_TEST((early.kept_by(plans, {}) == early));
   BOOST_TEST((lost.kept_by(plans, {}) == recovery));
   BOOST_TEST((lost.kept_by(plans, plans[0].block->id) == lost));
+  base.content.height = 6;
+  const std::vector replaced{plans[0], recovery_plan::make(base, {})};
+  BOOST_TEST(lost.kept_by(replaced, {}).height == 7u);
 }
 
 BOOST_AUTO_TEST_CASE(only_administrators_change_webhooks) {

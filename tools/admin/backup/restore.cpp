@@ -4,6 +4,8 @@
 #include "tools/common/membership/directory.hpp"
 #include "tools/common/processes.hpp"
 
+#include <unistd.h>
+
 namespace tallymesh::tally::backup {
 
 namespace {
@@ -147,7 +149,9 @@ private:
       const auto name = at_.name_of(file);
       const auto listed = manifest_.files.find(name);
       if (fs::exists(file)) {
-        if (listed == manifest_.files.end() || !fs::is_regular_file(file)) continue;
+        if (listed == manifest_.files.end() || !fs::is_regular_file(file)
+            || ::access(file.c_str(), R_OK) != 0)
+          continue;
         TALLYMESH_TRY(const auto present, checksum_of(file, {}, [](std::size_t) {}));
         if (present != listed->second)
           notes_.push_back("Kept " + file.string() + ", which differs from the backup.");

@@ -96,8 +96,12 @@ exit_code run_backup(const invocation& args, const backup_options& options) {
   const auto manifest =
       backup::create(options.locations(), *node, recipient, !options.without_archive);
   if (!manifest) return report(manifest.error());
-  return print_backup(args, "Created", *manifest, recipient.has_value(),
-                      what_it_reveals(options, recipient));
+  auto notes = what_it_reveals(options, recipient);
+  if (const auto key = std::filesystem::path(options.mesh) / "operator.key";
+      exists(key) && !manifest->files.contains("mesh/operator.key"))
+    notes.push_back("It lacks " + key.string()
+                    + ", which this user cannot read. Keep a copy, for `tally shell`.");
+  return print_backup(args, "Created", *manifest, recipient.has_value(), notes);
 }
 
 exit_code run_restore(const invocation& args, const backup_options& options) {

@@ -467,18 +467,15 @@ command& declare_change(command& to, const options_ptr& options,
 }
 
 /// Gives a node on a new host the gateway of a founder. Returns its URL; empty if it stays as
-/// it is.
-result<std::string> prepare_gateway(const change_options& options, const invitation& own) {
+/// it is. `earlier`: the address of the last call, whose settings the operator may have
+/// changed.
+result<std::string> prepare_gateway(const change_options& options, const invitation& own,
+                                    const std::string& earlier) {
   const auto directory = fs::path(options.where.mesh) / own.node;
   const auto address = configs::endpoint::from_text(own.address);
   const auto chosen = static_cast<std::uint16_t>(options.gateway_port);
-  if (!address || !exists(directory / next_config)) {
-    if (chosen == 0) return "";
-    return make_error(errc::bad_config,
-                      "--gateway-port is only for a new host, with --address; otherwise change "
-                      "gateway.listen in node.toml");
-  }
-  if (address->is_loopback() && chosen == 0) return "";
+  if (!address || !exists(directory / next_config)) return "";
+  if (chosen == 0 && (address->is_loopback() || own.address == earlier)) return "";
   TALLYMESH_TRY(const auto port, gateway_port_for(own, chosen));
   return configure_gateway(directory, own, port);
 }
@@ -491,6 +488,13 @@ exit_code run_prepare(const change_options& options, const invocation& args) {
     return prepare_founder(options.where.mesh,
                            {"", "founder", options.name, options.tier, options.address},
                            static_cast<std::uint16_t>(options.gateway_port), args);
+  if (options.gateway_port != 0
+      && (options.address.empty()
+          || exists(fs::path(options.where.mesh) / options.name / "node.toml")))
+    return report(make_error(errc::bad_config,
+                             "--gateway-port is only for a new host, with --address; "
+                             "otherwise change gateway.listen in node.toml"));
+  const auto earlier = read_invitation(invitation_file(options.where.mesh, options.name));
   const auto invitation =
       prepare(options.where.mesh, {"",
                                    options.rekey      ? "rekey"
@@ -498,7 +502,7 @@ exit_code run_prepare(const change_options& options, const invocation& args) {
                                                       : "voter",
                                    options.name, options.tier, options.address});
   if (!invitation) return report(invitation.error());
-  const auto url = prepare_gateway(options, *invitation);
+  const auto url = prepare_gateway(options, *invitation, earlier ? earlier->address : "");
   if (!url) return report(url.error());
   if (!url->empty() && !args.json()) std::cout << "Gateway:     " << *url << '\n';
   const auto file = invitation_file(options.where.mesh, options.name).string();
