@@ -127,7 +127,8 @@ result<void> check_claims(const boost::json::value& claims, const expected_claim
       || start_s > expected.now_s + max_clock_skew_s)
     return bad_id_token("expiry", "is not valid now; check the clocks of node and provider");
   // Whoever sits at the browser can remove max_age from the URL.
-  const bool has_auth_time = text::member(claims, "auth_time") != nullptr;
+  const auto* auth_time = text::member(claims, "auth_time");
+  const bool has_auth_time = auth_time != nullptr && !auth_time->is_null();
   if (!has_auth_time && expected.requires_auth_time)
     return bad_id_token("expiry",
                         "has no auth_time, so the node cannot tell that the login is recent; "
