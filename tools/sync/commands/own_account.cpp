@@ -1,8 +1,8 @@
 #include "tools/sync/commands/own_account.hpp"
 
 #include "tools/client/declaration.hpp"
-
 #include "tools/common/operations.hpp"
+#include "tools/sync/commands/screens.hpp"
 
 #include <algorithm>
 
