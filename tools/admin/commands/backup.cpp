@@ -101,6 +101,8 @@ exit_code run_backup(const invocation& args, const backup_options& options) {
       exists(key) && !manifest->files.contains("mesh/operator.key"))
     notes.push_back("It lacks " + key.string()
                     + ", which this user cannot read. Keep a copy, for `tally shell`.");
+  if (manifest->files.contains("mesh/operator.key"))
+    notes.emplace_back("It also has operator.key, which can inspect all nodes that admit it.");
   return print_backup(args, "Created", *manifest, recipient.has_value(), notes);
 }
 
