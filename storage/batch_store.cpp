@@ -236,24 +236,26 @@ result<bool> batch_store::contains(const lane_tip& tip) const {
     return now.get(key_of(tip)).has_value();
   }));
   if (is_live || chain_ == nullptr) return is_live;
-  return chain_->env_->read([&](const read_transaction& t) {
+  return chain_->files().file.read([&](const read_transaction& t) {
     return segment_with(t, tip.lane, tip.seq).has_value();
   });
 }
 
-std::optional<std::pair<bytes, bytes>>
-batch_store::archived_at(const batch_place& place) const {
+std::optional<std::pair<bytes, bytes>> batch_store::archived_at(const batch_place& place,
+                                                                bool if_held) const {
   std::optional<std::pair<bytes, bytes>> found;
   if (chain_ == nullptr || is_in_ledger_view) return found;
-  or_fail(archive_read(*chain_->archive_).run(*chain_->env_, [&](const read_transaction& t) {
-    const auto entry = segment_with(t, place.first, place.second);
-    if (!entry) return;
-    field_reader in{archive_read::find(t, *entry, archived_batch_key(place.first, place.second))
+  or_fail(archive_read(chain_->files().old)
+              .run(chain_->files().file, [&](const read_transaction& t) {
+                const auto entry = segment_with(t, place.first, place.second);
+                if (!entry || (if_held && !entry->has_object())) return;
+                field_reader in{
+                    archive_read::find(t, *entry, archived_batch_key(place.first, place.second))
                         .value_or(bytes_view())};
-    lane_tip tip{place.first, place.second, {}};
-    in.array(tip.batch.raw);
-    found = {key_of(tip), to_bytes(in.rest)};
-  }));
+                lane_tip tip{place.first, place.second, {}};
+                in.array(tip.batch.raw);
+                found = {key_of(tip), to_bytes(in.rest)};
+              }));
   return found;
 }
 
@@ -288,9 +290,10 @@ digest batch_store::parent_of(const lane_tip& tip, bytes_view value) {
   return to_stored(key_of(tip), value).parent;
 }
 
-void batch_store::prune(std::span<const copied_batch> archived) {
+void batch_store::prune(std::span<const copied_batch> archived, bool is_erasure) {
   const std::lock_guard one_at_a_time(writing_);
   or_fail(records_->commit([&](write_transaction& t) {
+    if (is_erasure) t.note_erased();
     for (const auto& [tip, checksum] : archived) {
       const auto key = key_of(tip), place = key_of(batch_place(tip.lane, tip.seq));
       if (const auto now = t.get(batches, key); now && checksum_of(*now) == checksum)
@@ -372,9 +375,28 @@ result<std::vector<batch_place>> batch_store::forks_after(batch_place after,
   });
 }
 
+result<bool> batch_store::has_batch_without_block() const {
+  return environment::guarded([&] {
+    const auto gap = or_fail(chain_->files().file.read([](const read_transaction& t) {
+      const auto last = last_of_gap(t);
+      return last == 0 ? std::nullopt : segment_at(t, last);
+    }));
+    const auto missing =
+        gap ? or_fail(chain_->catalogue.missing_from(gap->first)) : std::nullopt;
+    if (!missing) return false;
+    or_fail(empty_journal());
+    bool is_found = false;
+    for (const auto& tip : gap->cut)
+      walk_live(tip.lane, seq_in(missing->cut_before, tip.lane), tip.seq,
+                [&](const lane_tip&, bytes_view) { return !(is_found = true); });
+    return is_found;
+  });
+}
+
 result<std::size_t> batch_store::erase(std::span<const batch_place> places, const picker& which,
-                                       std::size_t max_bytes) {
-  // Without a lock, so that new batches need not wait for the decoding.
+                                       std::size_t max_bytes, bool only_live) {
+  // Not `writing_`, so that new batches need not wait for the decoding.
+  const std::lock_guard no_other_erasure(erasing_);
   std::map<bytes, bytes> edited;
   std::size_t done = 0;
   for (std::size_t taken = 0; done < places.size() && taken <= max_bytes; ++done) {
@@ -382,7 +404,7 @@ result<std::size_t> batch_store::erase(std::span<const batch_place> places, cons
       return batches_at(now, key_of(places[done]));
     }));
     TALLYMESH_CHECK(environment::guarded([&] {
-      if (const auto archived = archived_at(places[done]))
+      if (const auto archived = only_live ? std::nullopt : archived_at(places[done], true))
         stored.emplace(archived->first, bytes_view(archived->second)); // unless it is live
       for (const auto& [key, value] : stored) {
         const auto whole = open_stored(key, value);

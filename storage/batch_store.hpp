@@ -62,13 +62,17 @@ public:
   /// Up to `limit` places after `after` that have had more than one batch.
   result<std::vector<batch_place>> forks_after(batch_place after, std::size_t limit) const;
 
+  /// Whether it has a batch of a block in the gap that is not fetched yet, so that no index
+  /// leads to it: a deferred one from the checkpoint, or one whose block a crash has lost.
+  result<bool> has_batch_without_block() const;
+
   /// Erases the arguments of the operations that `which` selects, in all batches at these
   /// places. Ends after the place that exceeds `max_bytes`, and returns how many are done. Can
-  /// be repeated. One thread at a time. Errors: damaged, storage.
+  /// be repeated. `only_live`: it reads no segment. Errors: damaged, storage.
   result<std::size_t>
   erase(std::span<const batch_place> places,
         const std::function<bool(const batch& batch, const operation& operation)>& which,
-        std::size_t max_bytes);
+        std::size_t max_bytes, bool only_live = false);
   /// Removes erased data from the journal, and begins to remove it from the file; see
   /// rewrite.hpp.
   result<std::unique_ptr<rewrite>> begin_rewrite(std::optional<mesh_version> version = {});
@@ -89,10 +93,12 @@ private:
                  const std::function<bool(const lane_tip&, bytes_view value)>& visit) const;
   /// Also checks the value.
   static digest parent_of(const lane_tip& tip, bytes_view value);
-  /// Deletes those that have not changed since they were copied.
-  void prune(std::span<const copied_batch> archived);
-  /// Key and value.
-  std::optional<std::pair<bytes, bytes>> archived_at(const batch_place& place) const;
+  /// Deletes those that have not changed since they were copied. `is_erasure`: they must also
+  /// leave the file.
+  void prune(std::span<const copied_batch> archived, bool is_erasure = false);
+  /// Key and value. `if_held`: it is no error if the node lacks the block.
+  std::optional<std::pair<bytes, bytes>> archived_at(const batch_place& place,
+                                                     bool if_held = false) const;
   std::optional<bytes> copy_of(const lane_tip& tip) const;
 
   batch_store(std::unique_ptr<environment> env, const std::filesystem::path& directory,
@@ -109,6 +115,7 @@ private:
   mutable std::size_t recent_bytes_ = 0;
   mutable std::mutex recent_mutex_;
   mutable std::mutex writing_; ///< also so that no batch enters `recent_` after it was erased
+  std::mutex erasing_;
 };
 
 } // namespace tallymesh::storage

@@ -1,6 +1,7 @@
 #include "storage/format.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace tallymesh::storage {
 
@@ -17,12 +18,29 @@ std::uint32_t store_formats::of(mesh_version version) const {
 
 std::optional<bytes> store_formats::convert(stored_record record, std::uint32_t from,
                                             std::uint32_t to) const {
-  std::optional<bytes> converted;
+  std::optional<bytes> value, key;
   while (from != to) {
-    const auto step = from < to ? changes[from++ - first].up : changes[--from - first].down;
-    if (auto next = step(record)) record.value = *(converted = std::move(next));
+    const auto next = from < to ? from + 1 : from - 1;
+    const auto& change = changes[std::min(from, next) - first];
+    if (auto changed = (from < to ? change.up : change.down)(record))
+      record.value = *(value = std::move(changed));
+    if (auto changed = convert_key(record, std::exchange(from, next), next))
+      record.key = *(key = std::move(changed));
   }
-  return converted;
+  return value;
+}
+
+std::optional<bytes> store_formats::convert_key(stored_record record, std::uint32_t from,
+                                                std::uint32_t to) const {
+  std::optional<bytes> key;
+  record.value = {};
+  while (from != to) {
+    const auto step =
+        from < to ? changes[from++ - first].key_up : changes[--from - first].key_down;
+    if (auto changed = step ? step(record) : std::nullopt)
+      record.key = *(key = std::move(changed));
+  }
+  return key;
 }
 
 } // namespace tallymesh::storage

@@ -16,11 +16,15 @@ struct stored_record {
   bytes_view key, value;
 };
 
-/// Leads from one format to the next. It changes values, but no keys.
+/// Leads from one format to the next. A function gets the record in the format that it leaves.
 struct format_change {
   mesh_version since = 0;
   /// They return the value in the next and in the previous format; none if it stays as it is.
   std::optional<bytes> (*up)(const stored_record&), (*down)(const stored_record&);
+  /// The same for the key; they get no value. If the database is read in ranges, they must keep
+  /// the order, and `key_down` must also convert any bound of a range.
+  std::optional<bytes> (*key_up)(const stored_record&) = nullptr;
+  std::optional<bytes> (*key_down)(const stored_record&) = nullptr;
 };
 
 struct store_formats {
@@ -32,6 +36,8 @@ struct store_formats {
   /// None if the value stays as it is.
   std::optional<bytes> convert(stored_record record, std::uint32_t from,
                                std::uint32_t to) const;
+  std::optional<bytes> convert_key(stored_record record, std::uint32_t from,
+                                   std::uint32_t to) const;
 };
 
 /// Those of all releases up to this one.

@@ -73,7 +73,7 @@ block_height pass_ledger(const fs::path& directory, const snapshot_reader& read,
   dump.walk("ledger", "segments", [&](bytes_view key, bytes_view value) {
     catalogue.push_back(to_segment(key, value));
   });
-  const auto last_block = dump.last_key("blocks");
+  const auto last_block = dump.last_key("ledger", "blocks");
   return field_reader{last_block}.integer<block_height>();
 }
 
@@ -110,7 +110,7 @@ result<block_height> take_snapshot(const fs::path& from, const snapshot_reader& 
     pass_batches(from / "batches", read);
     if (!archive_at) return height;
     for (const auto& entry : catalogue)
-      pass_segment(old, entry, read);
+      if (!entry.is_given_up()) pass_segment(old, entry, read);
     return height;
   });
 }

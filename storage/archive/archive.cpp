@@ -15,17 +15,25 @@ constexpr std::size_t max_page_chunk_bytes = 16 << 20, max_page_chunks = 32;
 /// The archiver ends an outage earlier, unless it is switched off.
 constexpr std::chrono::seconds max_outage{60};
 constexpr const char* archived_reason = "archived";
+constexpr const char* given_up_reason = "given_up";
+constexpr std::string_view cannot_wait = "for which this request cannot wait";
 
-thread_local bool may_read_archive = false;
+thread_local auto allowed_access = archive_access::none;
 
 [[noreturn]] void fail_to_read(const segment& entry, const std::string& why) {
   fail_archived("heights " + std::to_string(entry.first) + " to " + std::to_string(entry.last)
                 + " are in this node's archive, " + why + "; use another node");
 }
 
-[[noreturn]] void fail_in_gap(block_height last) {
-  fail_archived("this node has joined at height " + std::to_string(last)
-                + ", and is still fetching the history before it; use another node, or wait");
+[[noreturn]] void fail_lacking(block_height last, bool is_gap) {
+  const auto height = std::to_string(last);
+  throw lacking_block{{{errc::unavailable,
+                        is_gap ? "this node has joined at height " + height
+                                     + ", and is still fetching the history before it; use "
+                                       "another node, or wait"
+                               : "the voters have given up the history up to height " + height
+                                     + "; read only later blocks",
+                        is_gap ? archived_reason : given_up_reason}}};
 }
 
 } // namespace
@@ -34,8 +42,14 @@ void fail_archived(std::string why) {
   throw failure{{errc::unavailable, std::move(why), archived_reason}};
 }
 
-void allow_archive_reads() { may_read_archive = true; }
-bool is_archived(const error& failed) { return failed.reason == archived_reason; }
+void allow_archive_reads(archive_access allowed) { allowed_access = allowed; }
+bool is_archived(const error& failed) {
+  return failed.reason == archived_reason || failed.reason == given_up_reason;
+}
+
+bool would_wait(const error& failed) {
+  return is_archived(failed) && failed.context.find(cannot_wait) != std::string::npos;
+}
 
 archive::archive(const std::filesystem::path& ledger_directory, objects::location elsewhere)
     : directory(absolute(ledger_directory).parent_path() / "archive"),
@@ -44,7 +58,7 @@ archive::archive(const std::filesystem::path& ledger_directory, objects::locatio
       lock_file_(ledger_directory / "archive.lock") {}
 
 bytes archive::read_part(const segment& entry, std::uint64_t offset, std::uint64_t size) {
-  if (entry.is_gap()) fail_in_gap(entry.last);
+  if (!entry.has_object()) fail_lacking(entry.last, entry.is_gap());
   auto part = local->get_range(entry.name, offset, size);
   if (!part && part.error().code == errc::not_found && remote) {
     if (const auto cause = outage()) throw failure{*cause};
@@ -122,16 +136,17 @@ file_descriptor archive::lock(int operation) const {
 
 std::optional<bytes_view> archive_read::find(const transaction& tx, const segment& entry,
                                              const bytes& key) {
-  if (entry.is_gap()) fail_in_gap(entry.last);
-  if (tx.archived == nullptr || !may_read_archive)
-    fail_to_read(entry, "for which this request cannot wait");
+  if (!entry.has_object()) fail_lacking(entry.last, entry.is_gap());
+  if (tx.archived == nullptr || allowed_access == archive_access::none)
+    fail_to_read(entry, std::string(cannot_wait));
   const auto& records = tx.archived->chunk(entry, entry.chunk_of(key));
   const auto at = records.find(key);
   return at == records.end() ? std::nullopt : std::optional<bytes_view>(at->second);
 }
 
 void archive_read::require_no_gap(const transaction& tx, block_height height) {
-  if (const auto last = last_of_gap(tx); last >= height) fail_in_gap(last);
+  if (const auto last = last_incomplete(tx); last >= height)
+    fail_lacking(last, last == last_of_gap(tx));
 }
 
 bool archive_read::is_full(const transaction& tx) {
@@ -146,6 +161,8 @@ const segment_records& archive_read::chunk(const segment& entry, std::size_t num
   if (at == chunks_.end()) {
     const auto cached = archive_.cached(id);
     if (!cached) {
+      if (archive_.remote && allowed_access != archive_access::all)
+        fail_to_read(entry, std::string(cannot_wait));
       missing_ = {entry, number};
       fail_to_read(entry, "which is being read");
     }

@@ -44,9 +44,8 @@ public:
   const objects::location location;                           ///< of `remote`
   const std::unique_ptr<objects::object_store> local, remote; ///< `remote` can be null
 
-  // The archiver writes these for erased_from_archive.
-  std::atomic<bool> is_writing = false;
-  std::atomic<block_height> erased_through = 0;
+  std::atomic<bool> is_writing = false; ///< the archiver has a draft; see archiver::is_current
+  std::mutex restoring;                 ///< see catalogue_store::lock_for_restoring
 
 private:
   bytes read_part(const segment& entry, std::uint64_t offset, std::uint64_t size);
@@ -87,7 +86,7 @@ public:
   /// Valid until `run` returns. Fails with an error for which is_archived holds.
   static std::optional<bytes_view> find(const transaction& tx, const segment& entry,
                                         const bytes& key);
-  /// Fails in the same way if the gap has blocks from this height on.
+  /// Fails in the same way unless the history is complete from this height on.
   static void require_no_gap(const transaction& tx, block_height height);
   /// True if a page should end, because it holds many chunks in memory.
   static bool is_full(const transaction& tx);
@@ -106,6 +105,19 @@ private:
 
 /// Fails with an error for which is_archived holds.
 [[noreturn]] void fail_archived(std::string why);
+
+/// Such an error, for a block that is in the gap or was given up.
+struct lacking_block : failure {};
+
+/// False if `read` has needed a block that the node lacks.
+bool unless_lacking(const auto& read) {
+  try {
+    read();
+    return true;
+  } catch (const lacking_block&) {
+    return false;
+  }
+}
 
 /// Set during ledger::look, in which no second transaction of the ledger may begin.
 inline thread_local bool is_in_ledger_view = false;

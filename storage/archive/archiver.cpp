@@ -24,7 +24,7 @@ constexpr std::uint64_t spare_disk_bytes = 64 << 20;
 } // namespace
 
 archiver::archiver(ledger& chain, batch_store& batches, archive_settings settings)
-    : ledger_(chain), batches_(batches), archive_(*chain.archive_),
+    : ledger_(chain), batches_(batches), env_(chain.files().file), archive_(chain.files().old),
       settings_(std::move(settings)) {}
 
 bool archiver::work(std::int64_t now_ms) {
@@ -47,18 +47,27 @@ archive_status archiver::status() const {
   archive_status out{.height = known_.empty() ? 0 : known_.rbegin()->first,
                      .segments = known_.size(),
                      .problem = problem_,
-                     .missing_blocks = gap_blocks_,
-                     .fetch_from = fetch_from_};
+                     .missing_blocks = gap_.size(),
+                     .wanted = wanted_,
+                     .updated = updated_};
+  auto lacking = dropped_;
+  if (gap_.size() > 0) lacking.insert(gap_);
   for (const auto& [last, each] : known_) {
     out.size_bytes += each.size_bytes;
-    if (damaged_.contains(last) && out.damaged++ == 0) out.first_damaged = each.name;
+    if (!damaged_.contains(last)) continue;
+    if (out.damaged++ == 0) out.first_damaged = each.name;
+    lacking.insert({each.first, last});
   }
+  for (const auto& each : lacking)
+    if (!out.lacking.empty() && out.lacking.back().last + 1 == each.first)
+      out.lacking.back().last = each.last;
+    else
+      out.lacking.push_back(each);
   return out;
 }
 
 segment archiver::entry_of(block_height last) const {
-  return or_fail(
-      ledger_.env_->read([&](const auto& tx) { return segment_at(tx, last).value(); }));
+  return or_fail(env_.read([&](const auto& tx) { return segment_at(tx, last).value(); }));
 }
 
 /// Before each write, so that an outage costs no more than this.
@@ -85,13 +94,14 @@ bool archiver::end_outage() {
 bool archiver::survey() {
   if (now_ms_ < next_survey_ms_) return false;
   if (archive_.remote && !known_.empty()) prepare();
-  const auto end = or_fail(ledger_.archived_through());
+  const auto end = or_fail(ledger_.catalogue.archived_through());
   const auto local = or_fail(archive_.local->list(""));
   for (block_height height = 0; height < end;) {
     const auto entry = entry_of(height + 1);
     height = entry.last;
-    if (entry.is_gap()) continue;
-    known_[height] = {entry.name, entry.size_bytes()};
+    if (entry.is_given_up()) dropped_.insert({entry.first, entry.last});
+    if (!entry.has_object()) continue;
+    known_[height] = {entry.name, entry.size_bytes(), entry.first};
     if (entry.checked_ms == 0 || entry.checked_ms + check_interval_ms < now_ms_)
       to_check_.insert(height);
     if (archive_.remote && std::ranges::binary_search(local, entry.name))
@@ -114,7 +124,7 @@ bool archiver::survey() {
 
 /// Agreement and a recovery need no block before it.
 block_height archiver::finalized_height() const {
-  return or_fail(ledger_.env_->read([&](const read_transaction& tx) -> block_height {
+  return or_fail(env_.read([&](const read_transaction& tx) -> block_height {
     cursor at(tx, blocks);
     for (bool more = at.last(); more; more = at.previous())
       if (block_part{at.key().back()} == block_part::finalization)
@@ -125,7 +135,7 @@ block_height archiver::finalized_height() const {
 
 /// Deferred operations need their batches.
 bool archiver::has_deferred(const std::vector<lane_tip>& cut) const {
-  for (const auto& node : or_fail(ledger_.usage()))
+  for (const auto& node : or_fail(ledger_.blocks.usage()))
     for (const auto& deferred : node.backlog)
       if (deferred.tip.seq <= seq_in(cut, deferred.tip.lane)) return true;
   return false;
@@ -137,7 +147,7 @@ void archiver::extend(extent& measured, const stored_block& next) const {
     return true;
   };
   const auto height = ++measured.last;
-  or_fail(ledger_.env_->read([&](const read_transaction& tx) {
+  or_fail(env_.read([&](const read_transaction& tx) {
     walk(tx, blocks, height_key(height), height_key(height + 1), false, count);
   }));
   for (const auto& tip : next.full_cut)
@@ -147,13 +157,13 @@ void archiver::extend(extent& measured, const stored_block& next) const {
 }
 
 bool archiver::add_segment() {
-  const auto archived = or_fail(ledger_.archived_through());
+  const auto archived = or_fail(ledger_.catalogue.archived_through());
   const auto cut_before = archived == 0 ? std::vector<lane_tip>() : entry_of(archived).cut;
   if (next_.last <= archived) next_ = {archived, cut_before};
   const auto end = finalized_height();
   while (next_.size_bytes < settings_.segment_bytes) {
     if (next_.last + 1 + min_live_blocks > end) return false;
-    const auto next = or_fail(ledger_.block(next_.last + 1));
+    const auto next = or_fail(ledger_.blocks.at(next_.last + 1));
     if (next.block->content.time_ms + settings_.live_for.count() > now_ms_) return false;
     extend(next_, next);
   }
@@ -171,13 +181,13 @@ bool archiver::is_restored(const segment& missing) {
   while (restored_.last < missing.last
          && (!missing.is_gap() || restored_.size_bytes < settings_.segment_bytes)) {
     const auto height = restored_.last + 1;
-    const auto next = or_fail(ledger_.env_->read([&](const read_transaction& tx) {
+    const auto next = or_fail(env_.read([&](const read_transaction& tx) {
       return is_live_block(tx, height)
                  ? to_block(height_key(height), block_record_at(tx, height, block_part::block))
                  : stored_block();
     }));
     if (!next.block) {
-      fetch_from_ = height;
+      wanted_ = {height, missing.last};
       return false;
     }
     extend(restored_, next);
@@ -187,30 +197,94 @@ bool archiver::is_restored(const segment& missing) {
 
 /// S41.3. Damaged segments are first, because the gap can take days.
 bool archiver::replace_missing() {
-  fetch_from_ = 0;
-  const auto gap = or_fail(ledger_.env_->read(last_of_gap));
-  gap_blocks_ = gap == 0 ? 0 : gap - entry_of(gap).first + 1;
+  wanted_ = {};
+  const auto gap = or_fail(env_.read(last_of_gap));
+  gap_ = {gap == 0 ? 0 : entry_of(gap).first, gap};
   if (damaged_.empty() && gap == 0) {
     restored_first_ = 0;
     return false;
   }
   auto entry = entry_of(damaged_.empty() ? gap : *damaged_.begin());
-  if (!is_restored(entry) || has_deferred(restored_.cut)
-      || finalized_height() <= restored_.last)
+  const bool is_whole = is_restored(entry);
+  if (given_up_ && given_up_->heights.first != wanted_.first) given_up_.reset();
+  // What was fetched before the blocks that are given up becomes a short segment first.
+  const bool drops = given_up_ && (!entry.is_gap() || wanted_.first == entry.first);
+  if ((!is_whole && !given_up_) || has_deferred(drops ? entry.cut : restored_.cut)
+      || finalized_height() <= (drops ? entry.last : restored_.last))
     return false;
   const auto no_backup = archive_.lock(LOCK_EX | LOCK_NB);
   if (!no_backup) return false;
-  std::optional<segment> rest;
-  if (restored_.last < entry.last)
-    rest = {restored_.last + 1, entry.last, restored_.cut, entry.cut};
-  entry.last = restored_.last;
-  entry.cut = restored_.cut;
   restored_first_ = 0;
-  write(entry, {}, rest ? &*rest : nullptr);
-  damaged_.erase(entry.last);
+  if (drops) {
+    drop(entry, *given_up_);
+    given_up_.reset();
+  } else {
+    std::optional<segment> rest;
+    if (restored_.last < entry.last)
+      rest = {restored_.last + 1, entry.last, restored_.cut, entry.cut};
+    entry.last = restored_.last;
+    entry.cut = restored_.cut;
+    write(entry, {}, rest ? &*rest : nullptr);
+    if (rest) is_restored(*rest); // so that fetching goes on at once
+  }
+  if (!drops || !known_.contains(entry.last)) damaged_.erase(entry.last);
   to_check_.erase(entry.last);
-  if (rest) is_restored(*rest); // so that fetching goes on at once
   return true;
+}
+
+/// S41.6. Nothing of these blocks may stay, because no erasure could find it.
+void archiver::drop(const segment& missing, const given_up_blocks& lost) {
+  prepare(); // a file system that is not mounted is no reason
+  segment entry{missing.first, missing.last, missing.cut_before, missing.cut};
+  entry.checked_ms = now_ms_;
+  std::optional<segment> rest;
+  if (lost.heights.last < missing.last) {
+    const auto is_within = [](const auto& lower, const auto& upper) {
+      return std::ranges::all_of(
+          lower, [&](const lane_tip& tip) { return tip.seq <= seq_in(upper, tip.lane); });
+    };
+    if (!is_within(missing.cut_before, lost.cut) || !is_within(lost.cut, missing.cut)) {
+      given_up_.reset();
+      wanted_ = {}; // so that the order comes again
+      fail(errc::conflict, "a peer has named a false cut for the end of the lost history");
+    }
+    entry.last = lost.heights.last;
+    entry.cut = lost.cut;
+    rest = {entry.last + 1, missing.last, entry.cut, missing.cut};
+    // It stays damaged, but the key of the old object must go.
+    if (missing.has_object()) encrypt_segment({{bytes{0}, {}}}, *rest);
+  }
+  const auto no_fetched_blocks = ledger_.catalogue.lock_for_restoring();
+  or_fail(batches_.empty_journal());
+  std::vector<batch_store::copied_batch> live;
+  for (const auto& tip : entry.cut)
+    batches_.walk_live(tip.lane, seq_in(entry.cut_before, tip.lane), tip.seq,
+                       [&](const lane_tip& each, bytes_view value) {
+                         live.push_back({each, checksum_of(value)});
+                         return true;
+                       });
+  if (!live.empty()) batches_.prune(live, true);
+  or_fail(env_.write([&](write_transaction& tx) {
+    const auto end = height_key(entry.last + 1);
+    for (const auto in : {blocks, kept}) {
+      cursor at(tx, in);
+      for (bool more = at.seek(height_key(entry.first)); more && order_of(at.key(), end) < 0;
+           more = at.next())
+        if (in == blocks || block_part{at.key().back()} == block_part::execution) at.erase();
+    }
+    if (rest) put_log_edge(tx, entry.last, lost.log_edge);
+    put_segment(tx, entry);
+    if (rest) put_segment(tx, *rest);
+    if (missing.has_object()) tx.put(discarded, as_bytes(missing.name), {});
+    tx.note_erased();
+  }));
+  archive_.clear_cache();
+  known_.erase(missing.last);
+  if (rest && rest->has_object()) known_[rest->last] = {rest->name, 0, rest->first};
+  to_move_.erase(missing.last);
+  to_update_.clear();
+  dropped_.insert({entry.first, entry.last});
+  wanted_ = {};
 }
 
 void archiver::upload(const std::string& name, bytes_view object) {
@@ -229,16 +303,16 @@ void archiver::upload(const std::string& name, bytes_view object) {
 /// `entry` has no name if it is new. `present`: the records of its object.
 void archiver::write(segment entry, segment_records present, const segment* rest_of_gap) {
   prepare();
-  auto& env = *ledger_.env_;
   const auto old_name = entry.name;
   archive_.is_writing = true;
-  segment_draft draft(env, archive_, batches_, entry, std::move(present), settings_.kept_table);
+  segment_draft draft(env_, archive_, batches_, entry, std::move(present),
+                      settings_.kept_table);
   if (draft.is_changed()) {
     const auto object = encrypt_segment(draft.records(), entry);
     entry.checked_ms = now_ms_;
-    or_fail(env.write([&](auto& tx) { tx.put(discarded, as_bytes(entry.name), {}); }));
+    or_fail(env_.write([&](auto& tx) { tx.put(discarded, as_bytes(entry.name), {}); }));
     upload(entry.name, object);
-    or_fail(env.write([&](write_transaction& tx) {
+    or_fail(env_.write([&](write_transaction& tx) {
       put_segment(tx, entry);
       if (rest_of_gap) put_segment(tx, *rest_of_gap);
       tx.erase(discarded, as_bytes(entry.name));
@@ -246,27 +320,26 @@ void archiver::write(segment entry, segment_records present, const segment* rest
       tx.put(discarded, as_bytes(old_name), {});
       tx.note_erased(); // the old key
     }));
-    known_[entry.last] = {entry.name, object.size()};
+    known_[entry.last] = {entry.name, object.size(), entry.first};
     to_move_.erase(entry.last);
     if (!old_name.empty()) archive_.clear_cache();
   } else {
-    or_fail(env.sync()); // an earlier process may have ended before the entry was on disk
+    or_fail(env_.sync()); // an earlier process may have ended before the entry was on disk
   }
   draft.prune();
 }
 
 bool archiver::remove_discarded() {
-  auto& env = *ledger_.env_;
-  const auto name = or_fail(env.read([](const read_transaction& tx) {
+  const auto name = or_fail(env_.read([](const read_transaction& tx) {
     cursor at(tx, discarded);
     return at.seek({}) ? std::string(as_text(at.key())) : std::string();
   }));
   if (name.empty()) return false;
   prepare();
-  or_fail(env.sync());
+  or_fail(env_.sync());
   or_fail(archive_.local->remove(name));
   if (archive_.remote) or_fail(archive_.remote->remove(name));
-  or_fail(env.write([&](write_transaction& tx) { tx.erase(discarded, as_bytes(name)); }));
+  or_fail(env_.write([&](write_transaction& tx) { tx.erase(discarded, as_bytes(name)); }));
   return problem_.empty();
 }
 
@@ -293,13 +366,13 @@ bool archiver::move_local() {
 std::set<block_height> archiver::outdated_segments(const ledger& chain,
                                                    const batch_store& batches) {
   std::set<block_height> found;
-  const auto newest = or_fail(chain.env_->read([&](const read_transaction& tx) {
+  const auto newest = or_fail(chain.files().file.read([&](const read_transaction& tx) {
     cursor at(tx, blocks);
     const auto end = archived_height(tx);
     for (block_height next = 1; next <= end && at.seek(height_key(next));) {
       const auto entry = segment_at(tx, field_reader{at.key()}.integer<block_height>());
       if (!entry) break;
-      found.insert(entry->last);
+      if (entry->has_object()) found.insert(entry->last);
       next = entry->last + 1;
     }
     return segment_at(tx, end).value_or(segment());
@@ -312,9 +385,9 @@ std::set<block_height> archiver::outdated_segments(const ledger& chain,
         return false;
       });
       if (seq == 0) break;
-      const auto entry = or_fail(chain.env_->read(
+      const auto entry = or_fail(chain.files().file.read(
           [&](const read_transaction& tx) { return segment_with(tx, tip.lane, seq).value(); }));
-      found.insert(entry.last);
+      if (entry.has_object()) found.insert(entry.last);
       after_seq = seq_in(entry.cut, tip.lane);
     }
   return found;
@@ -322,13 +395,11 @@ std::set<block_height> archiver::outdated_segments(const ledger& chain,
 
 bool archiver::update_outdated() {
   if (to_update_.empty()) {
-    updates_cover_ =
-        or_fail(ledger_.erased_through()); // first, so the search finds its changes
+    updating_ = requested_;
     auto outdated = outdated_segments(ledger_, batches_);
-    if (outdated.empty()) archive_.erased_through = updates_cover_;
-    const bool waits_for_round = updates_cover_ == archive_.erased_through
-                                 && outdated.size() < max_waiting_updates
-                                 && or_fail(ledger_.rows_to_erase()) > 0;
+    if (outdated.empty()) updated_ = updating_;
+    const bool waits_for_round = updating_ == updated_ && outdated.size() < max_waiting_updates
+                                 && or_fail(ledger_.erasures.rows_to_erase()) > 0;
     if (outdated.empty() || waits_for_round) return false;
     to_update_ = std::move(outdated);
   }
@@ -346,20 +417,14 @@ bool archiver::update_outdated() {
   const auto entry = entry_of(last);
   write(entry, decrypt_segment(entry, verified_object(entry)));
   to_update_.erase(last);
-  if (to_update_.empty()) archive_.erased_through = updates_cover_;
+  if (to_update_.empty()) updated_ = updating_;
   return true;
 }
 
-result<block_height> archiver::erased_from_archive(const ledger& chain,
-                                                   const batch_store& batches) {
+result<bool> archiver::is_current(const ledger& chain, const batch_store& batches) {
+  // In this order: a draft that begins later has all changes until now.
   return environment::guarded([&] {
-    // In this order: a draft that begins later has all changes up to this height.
-    const auto height = or_fail(chain.erased_through());
-    const auto& state = *chain.archive_;
-    if (height == state.erased_through) return height;
-    return !state.is_writing && outdated_segments(chain, batches).empty()
-               ? height
-               : state.erased_through.load();
+    return !chain.files().old.is_writing && outdated_segments(chain, batches).empty();
   });
 }
 
@@ -367,7 +432,7 @@ result<block_height> archiver::erased_from_archive(const ledger& chain,
 
 void archiver::set_checked(segment entry, std::int64_t at_ms) {
   if (std::exchange(entry.checked_ms, at_ms) != at_ms)
-    or_fail(ledger_.env_->write([&](write_transaction& tx) { put_segment(tx, entry); }));
+    or_fail(env_.write([&](write_transaction& tx) { put_segment(tx, entry); }));
 }
 
 /// Notes whether the segment is damaged.
@@ -392,7 +457,7 @@ bytes archiver::verified_object(const segment& entry) {
 
 bool archiver::check_next() {
   for (const auto last : archive_.take_suspects())
-    if (!damaged_.contains(last)) to_check_.insert(last);
+    if (known_.contains(last) && !damaged_.contains(last)) to_check_.insert(last);
   if (to_check_.empty() && now_ms_ >= next_recheck_ms_) to_check_ = damaged_;
   if (to_check_.empty()) return false;
   const auto entry = entry_of(*to_check_.begin());

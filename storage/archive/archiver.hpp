@@ -3,6 +3,7 @@
 // allow_archive_reads. The stores must outlive it.
 #pragma once
 
+#include "messages/protocol/wire.hpp"
 #include "storage/batch_store.hpp"
 #include "storage/ledger/ledger.hpp"
 
@@ -27,8 +28,19 @@ struct archive_status {
   std::string first_damaged;        ///< its name
   std::string problem;              ///< why the last step has failed; empty if it has not
   std::uint64_t missing_blocks = 0; ///< in the gap
-  /// The next height to fetch (ledger::missing_from). 0 also while a whole segment waits.
-  block_height fetch_from = 0;
+  /// The next blocks to fetch (catalogue_store::missing_from), up to the end of their segment.
+  /// Empty also while a whole segment waits.
+  height_range wanted;
+  std::vector<height_range> lacking; ///< in the gap, damaged or given up; ascending
+  std::uint64_t updated = 0;         ///< see `request_update`
+};
+
+/// S41.6
+struct given_up_blocks {
+  height_range heights; ///< from archive_status::wanted on
+  /// If more are missing after them: the full cut and the edge of the log after the last one.
+  std::vector<lane_tip> cut{};
+  std::vector<digest> log_edge{};
 };
 
 class archiver {
@@ -44,15 +56,19 @@ public:
   bool work(std::int64_t now_ms);
   archive_status status() const;
 
-  /// No segment that the ledger can decrypt has what blocks up to this height ordered to erase.
-  /// Any thread.
-  static result<block_height> erased_from_archive(const ledger& chain,
-                                                  const batch_store& batches);
+  /// The status gets this ticket when no segment that the ledger can decrypt has what was
+  /// erased from the stores before this call.
+  void request_update(std::uint64_t ticket) { requested_ = ticket; }
+  /// Whether that holds already. Any thread.
+  static result<bool> is_current(const ledger& chain, const batch_store& batches);
+  /// Nothing happens unless it still wants these blocks.
+  void give_up(given_up_blocks blocks) { given_up_ = std::move(blocks); }
 
 private:
   struct known_segment {
     std::string name;
     std::uint64_t size_bytes = 0;
+    block_height first = 0;
   };
   /// The live blocks that a segment has so far.
   struct extent {
@@ -80,6 +96,7 @@ private:
   bool has_deferred(const std::vector<lane_tip>& cut) const;
   void extend(extent& blocks, const stored_block& next) const;
   bool is_restored(const segment& missing);
+  void drop(const segment& missing, const given_up_blocks& blocks);
   void write(segment entry, std::map<bytes, bytes> present = {},
              const segment* rest_of_gap = nullptr);
   void upload(const std::string& name, bytes_view object);
@@ -88,16 +105,20 @@ private:
 
   ledger& ledger_;
   batch_store& batches_;
+  environment& env_;
   archive& archive_;
   const archive_settings settings_;
   std::int64_t now_ms_ = 0, next_survey_ms_ = 0, next_recheck_ms_ = 0;
   // Segments are named by their last height.
   std::map<block_height, known_segment> known_;
   std::set<block_height> to_check_, damaged_, to_move_, to_update_;
-  block_height updates_cover_ = 0; ///< `to_update_` has all erasures up to this height
-  block_height fetch_from_ = 0;
-  std::uint64_t gap_blocks_ = 0; ///< the gap is not in `known_`
-  extent next_, restored_;       ///< for a new segment, and for one that was missing
+  std::uint64_t requested_ = 0, updating_ = 0, updated_ = 0; ///< tickets
+  height_range wanted_;
+  std::optional<given_up_blocks> given_up_;
+  // These are not in `known_`.
+  height_range gap_;
+  std::set<height_range> dropped_;
+  extent next_, restored_; ///< for a new segment, and for one that was missing
   block_height restored_first_ = 0;
   std::string problem_;
 };

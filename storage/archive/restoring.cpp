@@ -1,17 +1,17 @@
 // What the ledger lacks of its history: see README.md, "Fetching".
 #include "messages/proofs/merkle.hpp"
 #include "storage/archive/archive.hpp"
-#include "storage/ledger/retired_keys.hpp"
+#include "storage/ledger/ledger_records.hpp"
 
 namespace tallymesh::storage {
 
 using namespace ledger_records;
 
-result<bool> ledger::has_gap() const {
+result<bool> catalogue_store::has_gap() const {
   return env_->read([](const read_transaction& t) { return last_of_gap(t) > 0; });
 }
 
-result<std::optional<missing_blocks>> ledger::missing_from(block_height height) const {
+result<std::optional<missing_blocks>> catalogue_store::missing_from(block_height height) const {
   return env_->read([&](const read_transaction& t) -> std::optional<missing_blocks> {
     const auto entry = segment_at(t, height);
     if (!entry || entry->checked_ms != 0) return std::nullopt;
@@ -33,33 +33,28 @@ result<std::optional<missing_blocks>> ledger::missing_from(block_height height) 
   });
 }
 
-result<block_height> ledger::missing_change_of(std::string_view table) const {
-  return env_->read([&](const read_transaction& t) {
-    block_height missing = 0;
-    const auto gap = segment_at(t, last_of_gap(t));
-    if (!gap) return missing;
-    walk_rows_since(t, table, UINT64_MAX, {}, [&](bytes_view, const stored_row& row) {
-      for (auto place = row.last; place.height != 0 && missing == 0;) {
-        const auto key = part_key(place.height, block_part::execution);
-        auto value = t.get(blocks, key);
-        if (!value) value = t.get(kept, key);
-        if (!value && (place.height < gap->first || place.height > gap->last)) break;
-        if (value)
-          place = execution_view(place.height, *value).change_at(place.index).previous;
-        else
-          missing = place.height;
-      }
-      return missing == 0;
-    });
-    return missing;
+static bool is_lacking(const transaction& t, block_height height) {
+  return height <= last_incomplete(t) && !is_live_block(t, height)
+         && !segment_at(t, height).value().has_object();
+}
+
+result<bool> catalogue_store::lacks(block_height height) const {
+  return env_->read([&](const read_transaction& t) { return is_lacking(t, height); });
+}
+
+result<std::vector<lane_tip>> catalogue_store::cut_after(block_height height) const {
+  return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
+    if (height == 0) return std::vector<lane_tip>();
+    const auto entry = segment_at(t, height);
+    if (!entry || (entry->last != height && !is_lacking(t, height)))
+      return to_block(height_key(height), block_record_at(t, height, block_part::block))
+          .full_cut;
+    return with_all_lanes(entry->cut, entry->cut.empty() ? 0 : entry->cut.back().lane + 1);
   });
 }
 
-result<void> ledger::keep(const execution& verified) {
-  const auto packed = pack(verified, first_values::included);
-  return env_->write([&](write_transaction& t) {
-    cursor(t, kept).insert(part_key(verified.height, block_part::execution), packed);
-  });
+std::unique_lock<std::mutex> catalogue_store::lock_for_restoring() {
+  return std::unique_lock(archive_->restoring);
 }
 
 } // namespace tallymesh::storage

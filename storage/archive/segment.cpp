@@ -15,7 +15,7 @@ namespace {
 constexpr std::size_t chunk_bytes = 256 * 1024;
 constexpr record_kind segment_kind{"ledger", "segment", height_name};
 
-constexpr std::string_view gap_key = "gap";
+constexpr std::string_view gap_key = "gap", given_up_key = "given up";
 
 /// The first byte of a key. A peer that catches up reads blocks without their executions.
 enum record_group : std::uint8_t { block_group, execution_group, batch_group };
@@ -119,23 +119,31 @@ segment_records decrypt_segment(const segment& entry, bytes_view object) {
 
 segment to_segment(bytes_view key, bytes_view value) {
   auto entry = decode_record<segment>(segment_kind, key, open_record(segment_kind, key, value));
-  if (entry.chunks.empty() && !entry.is_gap())
+  if (entry.chunks.empty() && entry.has_object())
     fail_damaged(segment_kind, key, "it has no chunks");
   return entry;
+}
+
+static block_height noted_height(const transaction& tx, std::string_view key) {
+  const auto value = tx.get(ledger_records::heads, as_bytes(key));
+  return value ? field_reader{*value}.integer<block_height>() : 0;
 }
 
 void put_segment(write_transaction& tx, const segment& entry) {
   const auto key = height_key(entry.last);
   tx.put(ledger_records::segments, key, seal_record(segment_kind, key, encode(entry)));
+  if (entry.is_given_up() && entry.last > noted_height(tx, given_up_key))
+    tx.put(ledger_records::heads, as_bytes(given_up_key), key);
   if (entry.is_gap())
     tx.put(ledger_records::heads, as_bytes(gap_key), key);
   else if (entry.last == last_of_gap(tx))
     tx.erase(ledger_records::heads, as_bytes(gap_key));
 }
 
-block_height last_of_gap(const transaction& tx) {
-  const auto value = tx.get(ledger_records::heads, as_bytes(gap_key));
-  return value ? field_reader{*value}.integer<block_height>() : 0;
+block_height last_of_gap(const transaction& tx) { return noted_height(tx, gap_key); }
+
+block_height last_incomplete(const transaction& tx) {
+  return std::max(last_of_gap(tx), noted_height(tx, given_up_key));
 }
 
 block_height archived_height(const transaction& tx) {

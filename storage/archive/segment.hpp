@@ -20,7 +20,8 @@ struct chunk_entry {
 };
 
 /// An entry of the catalogue. That of a node which has joined begins with a gap: an entry
-/// without an object, for the blocks up to its checkpoint.
+/// without an object, for the blocks up to its checkpoint. Blocks that were given up have such
+/// an entry, too (S41.6).
 struct segment {
   block_height first = 0, last = 0;
   std::vector<lane_tip> cut_before{}, cut{}; ///< it has the batches between them
@@ -29,9 +30,11 @@ struct segment {
   std::int64_t checked_ms = 0; ///< when it was last read completely; 0: it is damaged
   std::vector<chunk_entry> chunks{};
 
-  bool is_gap() const { return name.empty(); }
+  bool has_object() const { return !name.empty(); }
+  bool is_gap() const { return !has_object() && checked_ms == 0; }
+  bool is_given_up() const { return !has_object() && checked_ms != 0; }
   std::uint64_t size_bytes() const {
-    return is_gap() ? 0 : chunks.back().offset + chunks.back().size_bytes;
+    return has_object() ? chunks.back().offset + chunks.back().size_bytes : 0;
   }
   /// The only chunk that can have this record.
   std::size_t chunk_of(const bytes& record_key) const;
@@ -61,6 +64,8 @@ void put_segment(write_transaction& tx, const segment& entry);
 block_height archived_height(const transaction& tx);
 /// The last height of the gap; 0 if there is none.
 block_height last_of_gap(const transaction& tx);
+/// The same, or the last height that was given up. The history is complete only above it.
+block_height last_incomplete(const transaction& tx);
 /// None if the block or batch is not archived.
 std::optional<segment> segment_at(const transaction& tx, block_height height);
 std::optional<segment> segment_with(const transaction& tx, node_index lane, std::uint64_t seq);

@@ -26,18 +26,14 @@ void load_header(write_transaction& t, const checkpoint_header& header) {
   record.execution = header.execution;
   t.put(blocks, part_key(height, block_part::block),
         seal_record(block_kind, key, encode(record)));
-  block_height end = 0;
-  for (const auto& root : header.log_edge) {
-    end += std::bit_floor(height - end);
-    t.put(kept, part_key(end, block_part::subtree),
-          seal_record(subtree_kind, height_key(end), root.raw));
-  }
+  put_log_edge(t, height, header.log_edge);
   for (const auto& each : header.usage) {
     bytes node;
     put_integer(node, each.node);
     t.put(usage, node, seal_record(usage_kind, node, encode(each)));
   }
   put_segment(t, {.first = 1, .last = height, .cut = header.full_cut});
+  put_erased_through(t, height); // the state has nothing that was erased until then
   put_checkpoint_record(t, checkpoint_key(height, checkpoint_record::header), header);
 }
 
@@ -91,7 +87,7 @@ std::optional<checkpoint_id> checkpoint_loader::begun(const std::filesystem::pat
   if (!exists(data / joining_name, ignored)) return std::nullopt;
   const auto opened = ledger::open(data / joining_name / "ledger", domain);
   if (!opened) return std::nullopt;
-  const auto progress = (*opened)->env_->read([](const read_transaction& t) {
+  const auto progress = (*opened)->files().file.read([](const read_transaction& t) {
     return find_checkpoint_record<join_progress>(t, progress_key());
   });
   return progress && *progress ? std::optional((*progress)->checkpoint) : std::nullopt;
@@ -114,10 +110,11 @@ checkpoint_loader::open(const std::filesystem::path& data, const signing_domain&
                 batch_store::open(loader->directory_ / "batches", domain, nullptr, version));
   TALLYMESH_TRY(loader->ledger_,
                 ledger::open(loader->directory_ / "ledger", domain, {}, version));
-  TALLYMESH_TRY(loader->progress_, loader->ledger_->env_->read([&](const read_transaction& t) {
-    return find_checkpoint_record<join_progress>(t, progress_key())
-        .value_or(join_progress{checkpoint, 0, checkpoint.state});
-  }));
+  TALLYMESH_TRY(loader->progress_,
+                loader->ledger_->files().file.read([&](const read_transaction& t) {
+                  return find_checkpoint_record<join_progress>(t, progress_key())
+                      .value_or(join_progress{checkpoint, 0, checkpoint.state});
+                }));
   TALLYMESH_CHECK(environment::guarded([&] {
     sync_directory(loader->directory_);
     sync_directory(data);
@@ -132,7 +129,7 @@ result<void> checkpoint_loader::add(std::span<const checkpoint_chunk> chunks) {
       TALLYMESH_CHECK(batches_->put({deferred, 1}));
   const join_progress next{progress_.checkpoint, progress_.chunks + chunks.size(),
                            chunks.back().rest};
-  TALLYMESH_CHECK(ledger_->env_->write([&](write_transaction& t) {
+  TALLYMESH_CHECK(ledger_->files().file.write([&](write_transaction& t) {
     for (const auto& each : chunks)
       load_part(t, each.part);
     put_checkpoint_record(t, progress_key(), next);
@@ -142,7 +139,7 @@ result<void> checkpoint_loader::add(std::span<const checkpoint_chunk> chunks) {
 }
 
 result<void> checkpoint_loader::add_entries(std::span<const index_change> entries) {
-  return ledger_->env_->write([&](write_transaction& t) { put_index_runs(t, entries); });
+  return ledger_->files().file.write([&](write_transaction& t) { put_index_runs(t, entries); });
 }
 
 result<void> checkpoint_loader::finish() {
@@ -165,7 +162,7 @@ result<bool> checkpoint_loader::install(const std::filesystem::path& data,
       const auto loaded = or_fail(ledger::open(joined / "ledger", domain));
       const auto deferred = or_fail(batch_store::open(joined / "batches", domain));
       std::vector<batch_ptr> needed;
-      for (const auto& node : or_fail(loaded->usage()))
+      for (const auto& node : or_fail(loaded->blocks.usage()))
         for (const auto& each : node.backlog)
           needed.push_back(or_fail(deferred->get(each.tip)));
       const auto own_batches = or_fail(batch_store::open(data / "batches", domain));

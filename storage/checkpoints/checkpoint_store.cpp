@@ -60,7 +60,7 @@ void ledger_records::put_checkpoint_header(write_transaction& t, const ledger_co
 // --- reading
 
 result<std::vector<checkpoint_id>> checkpoint_store::list() const {
-  return ledger_.env_->read([](const read_transaction& t) {
+  return ledger_.files().file.read([](const read_transaction& t) {
     std::vector<checkpoint_id> found;
     cursor at(t, checkpoints);
     for (block_height next = 0; at.seek(height_key(next));) {
@@ -76,7 +76,7 @@ result<std::vector<checkpoint_id>> checkpoint_store::list() const {
 }
 
 checkpoint_header checkpoint_store::header_of(block_height height) const {
-  return or_fail(ledger_.env_->read([&](const read_transaction& t) {
+  return or_fail(ledger_.files().file.read([&](const read_transaction& t) {
     auto header = find_checkpoint_record<checkpoint_header>(
         t, checkpoint_key(height, checkpoint_record::header));
     if (!header) fail(errc::not_found, "no checkpoint has height " + std::to_string(height));
@@ -112,7 +112,7 @@ checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& ne
     return done;
   };
   while (found.rows.size() < chunk_rows) {
-    auto done = or_fail(archive_read(*ledger_.archive_).run(*ledger_.env_, read_step));
+    auto done = or_fail(archive_read(ledger_.files().old).run(ledger_.files().file, read_step));
     if (done.table.empty()) {
       next = {operations_part};
       break;
@@ -141,7 +141,7 @@ checkpoint_operations checkpoint_store::read_operations(const checkpoint_header&
     return true;
   };
   while (rest && found.receipts.size() < chunk_operations)
-    or_fail(ledger_.env_->read(
+    or_fail(ledger_.files().file.read(
         [&](const read_transaction& t) { visit_step(t, operations, rest, add); }));
   next =
       rest ? chunk_start{.part = operations_part, .key = *rest} : chunk_start{authors_part, 1};
@@ -150,7 +150,7 @@ checkpoint_operations checkpoint_store::read_operations(const checkpoint_header&
 
 checkpoint_authors checkpoint_store::read_block_authors(block_height height,
                                                         chunk_start& next) const {
-  return or_fail(ledger_.env_->read([&](const read_transaction& t) {
+  return or_fail(ledger_.files().file.read([&](const read_transaction& t) {
     checkpoint_authors found{next.number, {}};
     for (std::size_t size_bytes = 0; next.number <= height && size_bytes < chunk_author_bytes;
          ++next.number) {
@@ -167,7 +167,7 @@ checkpoint_authors checkpoint_store::read_block_authors(block_height height,
 std::optional<checkpoint_part> checkpoint_store::read_part(block_height height,
                                                            chunk_start& next) const {
   if (next.part == handovers_part) {
-    auto ended = or_fail(ledger_.env_->read([&](const read_transaction& t) {
+    auto ended = or_fail(ledger_.files().file.read([&](const read_transaction& t) {
       cursor at(t, epochs);
       if (!at.seek(height_key(next.number))) return std::optional<handover>();
       return std::optional(decode_record<handover>(
@@ -201,7 +201,7 @@ std::optional<checkpoint_part> checkpoint_store::read_part(block_height height,
 result<checkpoint_chunk> checkpoint_store::chunk(block_height height,
                                                  std::uint64_t number) const {
   return environment::guarded([&] {
-    auto record = or_fail(ledger_.env_->read([&](const read_transaction& t) {
+    auto record = or_fail(ledger_.files().file.read([&](const read_transaction& t) {
       return t.get(checkpoints, checkpoint_key(height, checkpoint_record::digest))
                  ? find_checkpoint_record<chunk_record>(
                      t, checkpoint_key(height, checkpoint_record::chunk, number))
@@ -219,7 +219,7 @@ result<checkpoint_chunk> checkpoint_store::chunk(block_height height,
 void checkpoint_store::add_authors(block_height height) {
   std::vector<std::pair<block_height, bytes>> added;
   auto next = hashing_.next_authors;
-  or_fail(ledger_.env_->read([&](const read_transaction& t) {
+  or_fail(ledger_.files().file.read([&](const read_transaction& t) {
     cursor at(t, blocks);
     for (std::size_t read_bytes = 0; read_bytes < step_bytes && next <= height; ++next) {
       if (!at.seek(height_key(next))) fail_damaged(block_kind, height_key(next), "no block");
@@ -233,7 +233,7 @@ void checkpoint_store::add_authors(block_height height) {
     }
   }));
   if (!added.empty())
-    or_fail(ledger_.env_->write([&](write_transaction& t) {
+    or_fail(ledger_.files().file.write([&](write_transaction& t) {
       for (const auto& [block, content] : added)
         put_authors(t, block, content);
     }));
@@ -248,7 +248,7 @@ void checkpoint_store::add_chunks(block_height height) {
     if (const auto part = read_part(height, next))
       added.push_back({std::move(start), part_digest(*part), {}});
   }
-  or_fail(ledger_.env_->write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& t) {
     for (std::size_t i = 0; i < added.size(); ++i)
       put_checkpoint_record(
           t, checkpoint_key(height, checkpoint_record::chunk, hashing_.chunks + i), added[i]);
@@ -261,7 +261,7 @@ void checkpoint_store::add_chunks(block_height height) {
 void checkpoint_store::link_chunks(block_height height) {
   const auto end = hashing_.unlinked - std::min<std::uint64_t>(hashing_.unlinked, step_records);
   digest rest;
-  or_fail(ledger_.env_->write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& t) {
     rest = hashing_.rest;
     for (auto number = hashing_.unlinked; number-- > end;) {
       const auto key = checkpoint_key(height, checkpoint_record::chunk, number);
@@ -299,12 +299,12 @@ bool checkpoint_store::prune_checkpoints(block_height oldest) {
   const auto is_old = [&](cursor& at) {
     return at.seek({}) && field_reader{at.key()}.integer<block_height>() < oldest;
   };
-  if (!or_fail(ledger_.env_->read([&](const read_transaction& t) {
+  if (!or_fail(ledger_.files().file.read([&](const read_transaction& t) {
         cursor at(t, checkpoints);
         return is_old(at);
       })))
     return true;
-  or_fail(ledger_.env_->write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& t) {
     cursor at(t, checkpoints);
     for (std::size_t i = 0; i < step_records && is_old(at); ++i)
       at.erase();
@@ -317,14 +317,14 @@ bool checkpoint_store::prune_operations(block_height horizon) {
   if (!next || horizon == 0) return true;
   const auto is_old = [&](bytes_view value) { return field_reader{value}.varint() <= horizon; };
   std::vector<bytes> old;
-  or_fail(ledger_.env_->read([&](const read_transaction& t) {
+  or_fail(ledger_.files().file.read([&](const read_transaction& t) {
     visit_step(t, operations, next, [&](bytes_view key, bytes_view value) {
       if (is_old(value)) old.push_back(to_bytes(key));
       return true;
     });
   }));
   if (old.empty()) return false;
-  or_fail(ledger_.env_->write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& t) {
     cursor at(t, operations);
     for (const auto& key : old)
       if (at.find(key) && is_old(at.value())) at.erase(); // unless it was reused meanwhile
@@ -337,7 +337,7 @@ bool checkpoint_store::prune_retired(block_height through) {
   if (!next) return true;
   std::vector<bytes> old;
   std::map<std::uint16_t, block_height> forgotten; // by table
-  or_fail(ledger_.env_->read([&](const read_transaction& t) {
+  or_fail(ledger_.files().file.read([&](const read_transaction& t) {
     // A live execution needs the record for its first values.
     if (cursor live(t, blocks); live.seek({}))
       through = std::min(through, field_reader{live.key()}.integer<block_height>() - 1);
@@ -351,7 +351,7 @@ bool checkpoint_store::prune_retired(block_height through) {
     });
   }));
   if (old.empty()) return false;
-  or_fail(ledger_.env_->write([&](write_transaction& t) {
+  or_fail(ledger_.files().file.write([&](write_transaction& t) {
     for (const auto& key : old)
       t.erase(retired, key);
     cursor at(t, tables);

@@ -508,12 +508,12 @@ result<void> ledger::append(std::span<const ledger_commit> commits,
   return commits.back().handover ? sync() : result<void>();
 }
 
-result<void> ledger::restore(std::span<const ledger_commit> commits) {
+result<void> catalogue_store::restore(std::span<const ledger_commit> commits) {
   std::vector<bytes> packed;
   for (const auto& each : commits)
     packed.push_back(pack(*each.result, first_values::included));
   return env_->write([&](write_transaction& t) {
-    appender all(t, genesis_);
+    appender all(t, {});
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.restore(commits[i], packed[i]);
     all.finish({});

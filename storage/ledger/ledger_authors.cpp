@@ -108,12 +108,12 @@ authorship authorship_reader::read(change_place place) {
 
 } // namespace ledger_records
 
-result<authorship> ledger::authorship_of(change_place place) const {
+result<authorship> receipt_store::authorship_of(change_place place) const {
   return env_->read(
       [&](const read_transaction& t) { return authorship_reader(t).read(place); });
 }
 
-result<std::int64_t> ledger::time_of(block_height height) const {
+result<std::int64_t> block_store::time_of(block_height height) const {
   return env_->read([&](const read_transaction& t) { return time_at(t, height); });
 }
 

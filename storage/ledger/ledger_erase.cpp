@@ -115,6 +115,10 @@ public:
     }
     return execution_;
   }
+  /// False if the node lacks the block.
+  bool can_load(block_height height) {
+    return unless_lacking([&] { at(height); });
+  }
   block_height height() const { return execution_.height; }
   bool has_loaded(std::size_t max_bytes) const {
     return loaded_bytes_ > max_bytes || archive_read::is_full(t_);
@@ -163,10 +167,38 @@ receipt& receipt_of(execution& x, std::uint32_t position) {
   return *at;
 }
 
+/// As the index of a place: the last change of the row in that block, if it has one.
+constexpr std::uint32_t any_change = UINT32_MAX;
+
+/// S41.4: only a change leads to the one before it. So below a block that the node lacks, each
+/// block that has changed the table must be searched. Returns the next one; height 0 if there
+/// is none.
+change_place search_before(const transaction& t, std::string_view table, block_height height) {
+  const auto number = find_table(t, table).value().number;
+  cursor at(t, changed);
+  if (!at.seek_before(changed_key(number, height))
+      || !starts_with(at.key(), row_key(number, {})))
+    return {};
+  return {field_reader{at.key().subspan(sizeof number)}.integer<block_height>(), any_change};
+}
+
+std::optional<change_place> change_in(const execution& block, const history_cursor& row,
+                                      change_place place) {
+  if (place.index != any_change) return place;
+  for (auto index = static_cast<std::uint32_t>(block.changes.size()); index-- > 0;)
+    if (block.changes[index].key == row.key && block.changes[index].table == row.table)
+      return change_place{place.height, index};
+  return std::nullopt;
+}
+
 /// Height 0 if it never existed. An order can name any key below the floor of a table (S42.5).
 change_place last_change(const transaction& t, const history_cursor& row) {
   const auto table = find_table(t, row.table);
-  return table ? any_row(t, *table, row.key).last : change_place();
+  change_place last;
+  if (!table) return last;
+  unless_lacking([&] { last = any_row(t, *table, row.key).last; });
+  // It may have retired in a block that the node lacks.
+  return last.height != 0 ? last : search_before(t, row.table, last_incomplete(t) + 1);
 }
 
 /// Returns the place of the previous change.
@@ -205,7 +237,10 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
     const auto [place, row] = *pending.begin();
     if (place.height != now.height() && now.has_loaded(max_bytes)) break;
     pending.erase(pending.begin());
-    const auto previous = erase_change(now, *row, place, page);
+    const auto found = now.can_load(place.height) ? change_in(now.at(place.height), *row, place)
+                                                  : std::nullopt;
+    const auto previous = found ? erase_change(now, *row, *found, page)
+                                : search_before(t, row->table, place.height);
     if (previous.height != 0 && previous >= row->through.only_row.value_or(previous))
       pending.emplace(previous, row);
   }
@@ -244,7 +279,9 @@ std::vector<bytes> conceal_results(const transaction& t,
   execution_editor now(t, edited);
   for (auto& [place, key] : pending) {
     if (place.first != now.height() && now.has_loaded(max_bytes)) break;
-    if (conceal_result(receipt_of(now.at(place.first), place.second).events)) now.touched();
+    if (now.can_load(place.first)
+        && conceal_result(receipt_of(now.at(place.first), place.second).events))
+      now.touched();
     done.push_back(std::move(key));
   }
   now.finish();
@@ -265,6 +302,10 @@ void put_mentions(write_transaction& t, const ledger_commit& commit) {
       put_integer(key, each.position);
       t.put(mentions, key, {});
     }
+}
+
+void put_erased_through(write_transaction& t, block_height height) {
+  t.put(erasing, as_bytes(through_key), height_key(height));
 }
 
 void note_restored(write_transaction& t, block_height height) {
@@ -333,8 +374,9 @@ void remove_unreadable(const transaction& t, execution& stored) {
 
 } // namespace ledger_records
 
-result<erased_page> ledger::erase_histories(std::span<const history_cursor> histories,
-                                            std::size_t max_bytes) {
+result<erased_page> erasure_store::erase_histories(std::span<const history_cursor> histories,
+                                                   std::size_t max_bytes) {
+  std::ignore = std::unique_lock(archive_->restoring).owns_lock(); // waits for `restore`
   // Nothing else changes stored executions, so appends need not wait for most of the work.
   // An archived one becomes live again, until the archiver has written its segment anew.
   packed_executions edited;
@@ -356,15 +398,15 @@ result<erased_page> ledger::erase_histories(std::span<const history_cursor> hist
   return page;
 }
 
-result<block_height> ledger::erased_through() const {
+result<block_height> erasure_store::erased_through() const {
   return env_->read(
       [](const read_transaction& t) { return read_erasing_height(t, through_key); });
 }
 
-result<void> ledger::set_erased_through(block_height height,
-                                        std::span<const history_cursor> erased) {
+result<void> erasure_store::set_erased_through(block_height height,
+                                               std::span<const history_cursor> erased) {
   return env_->write([&](write_transaction& t) {
-    t.put(erasing, as_bytes(through_key), height_key(height));
+    put_erased_through(t, height);
     // Unused pages can have first values that their segment never had.
     if (!erased.empty() && archived_height(t) > 0) t.note_erased();
     for (const auto& each : erased) {
@@ -378,33 +420,31 @@ result<void> ledger::set_erased_through(block_height height,
   });
 }
 
-result<bool> ledger::repeat_erasures() {
-  TALLYMESH_TRY(const bool is_due, env_->read([](const read_transaction& t) {
-    return read_erasing_height(t, restored_key) > 0;
-  }));
-  if (!is_due) return false;
-  archive_->erased_through = 0;
-  TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
-    const auto through =
-        std::min(read_erasing_height(t, through_key), read_erasing_height(t, restored_key) - 1);
-    t.put(erasing, as_bytes(through_key), height_key(through));
-    t.erase(erasing, as_bytes(restored_key));
-  }));
-  return true;
+result<bool> erasure_store::has_fetched_blocks() const {
+  return env_->read(
+      [](const read_transaction& t) { return read_erasing_height(t, restored_key) > 0; });
 }
 
-result<block_height> ledger::unreadable_through() const {
+result<void> erasure_store::repeat_erasures() {
+  return env_->write([&](write_transaction& t) {
+    if (const auto first = read_erasing_height(t, restored_key); first > 0)
+      put_erased_through(t, std::min(read_erasing_height(t, through_key), first - 1));
+    t.erase(erasing, as_bytes(restored_key));
+  });
+}
+
+result<block_height> erasure_store::unreadable_through() const {
   return env_->read([](const read_transaction& t) {
     return std::max(read_erasing_height(t, ordered_key), read_erasing_height(t, through_key));
   });
 }
 
-result<std::uint64_t> ledger::rows_to_erase() const {
+result<std::uint64_t> erasure_store::rows_to_erase() const {
   return env_->read([](const read_transaction& t) { return t.entries(unreadable); });
 }
 
-result<std::vector<mention>> ledger::mentions_after(const mention& after,
-                                                    std::size_t limit) const {
+result<std::vector<mention>> erasure_store::mentions_after(const mention& after,
+                                                           std::size_t limit) const {
   return env_->read([&](const read_transaction& t) {
     std::vector<mention> found;
     const auto start = mention_key({after.subject, after.lane, after.seq + 1});
@@ -421,7 +461,7 @@ result<std::vector<mention>> ledger::mentions_after(const mention& after,
   });
 }
 
-result<bool> ledger::hides_rows() const {
+result<bool> erasure_store::hides_rows() const {
   return env_->read([&](const read_transaction& t) { return t.entries(hidden) > 0; });
 }
 

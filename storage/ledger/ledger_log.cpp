@@ -63,14 +63,24 @@ std::vector<std::pair<block_height, digest>> ledger_records::log_edge(const tran
   return edge;
 }
 
-result<digest> ledger::log_root(block_height height) const {
+void ledger_records::put_log_edge(write_transaction& t, block_height height,
+                                  std::span<const digest> roots) {
+  block_height end = 0;
+  for (const auto& root : roots) {
+    end += std::bit_floor(height - end);
+    t.put(kept, part_key(end, block_part::subtree),
+          seal_record(subtree_kind, height_key(end), root.raw));
+  }
+}
+
+result<digest> log_store::root(block_height height) const {
   TALLYMESH_INVARIANT(height > 0);
   return archive_read(*archive_).run(
       *env_, [&](const read_transaction& t) { return log_subtree(t, 0, height); });
 }
 
-result<std::vector<digest>> ledger::log_path(block_height height,
-                                             block_height head_height) const {
+result<std::vector<digest>> log_store::path(block_height height,
+                                            block_height head_height) const {
   TALLYMESH_INVARIANT(height > 0 && height <= head_height);
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const proofs::known_leaf leaf{height - 1};
@@ -79,7 +89,7 @@ result<std::vector<digest>> ledger::log_path(block_height height,
   });
 }
 
-result<proofs::head_ptr> ledger::signed_head() const {
+result<proofs::head_ptr> log_store::signed_head() const {
   return env_->read([&](const read_transaction& t) -> proofs::head_ptr {
     const auto key = as_bytes(newest_head_key);
     const auto value = t.get(heads, key);
@@ -89,7 +99,7 @@ result<proofs::head_ptr> ledger::signed_head() const {
   });
 }
 
-result<void> ledger::set_signed_head(const proofs::signed_head& newest) {
+result<void> log_store::set_signed_head(const proofs::signed_head& newest) {
   return env_->write([&](write_transaction& t) {
     const auto key = as_bytes(newest_head_key);
     t.put(heads, key, seal_record(signed_head_kind, key, encode(newest)));

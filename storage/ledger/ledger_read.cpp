@@ -212,7 +212,7 @@ handover to_handover(bytes_view key, bytes_view value) {
   return decode_record<handover>(handover_kind, key, open_record(handover_kind, key, value));
 }
 
-/// The last height of a range: see `ledger::range`.
+/// The last height of a range: see `block_store::range`.
 block_height end_of_range(const transaction& t, block_height from, std::size_t max_blocks,
                           std::size_t max_bytes) {
   const auto closing = next_closing_height(t, from);
@@ -329,11 +329,10 @@ void walk_entries_of(
 
 } // namespace
 
-ledger::ledger(std::unique_ptr<environment> env, const signing_domain& domain)
-    : env_(std::move(env)) {
-  const auto first = genesis_block(domain);
-  genesis_ = head_of(*first, {}, genesis_execution(domain.chain));
-}
+ledger::ledger(std::unique_ptr<environment> env, std::unique_ptr<archive> old,
+               const signing_domain& domain)
+    : env_(std::move(env)), archive_(std::move(old)),
+      genesis_(head_of(*genesis_block(domain), {}, genesis_execution(domain.chain))) {}
 ledger::~ledger() = default;
 
 result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& directory,
@@ -349,10 +348,10 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
       "runs",    "segments",   "discarded", "kept",    "authors",    "retired",  "checkpoints"};
   about.chain = domain.chain;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
-  std::unique_ptr<ledger> opened(new ledger(std::move(env), domain));
-  TALLYMESH_TRY(opened->archive_, environment::guarded([&] {
+  TALLYMESH_TRY(auto old, environment::guarded([&] {
                   return std::make_unique<archive>(directory, archive_at);
                 }));
+  std::unique_ptr<ledger> opened(new ledger(std::move(env), std::move(old), domain));
   TALLYMESH_CHECK(opened->head());
   return opened;
 }
@@ -361,30 +360,32 @@ result<ledger_head> ledger::head() const {
   return env_->read([&](const read_transaction& t) { return read_head(t, genesis_); });
 }
 
-result<stored_block> ledger::block(block_height height) const {
+result<stored_block> block_store::at(block_height height) const {
   return archive_read(*archive_).run(
       *env_, [&](const read_transaction& t) { return whole_block(t, height); });
 }
 
-result<execution> ledger::execution_of(block_height height) const {
+result<execution> block_store::execution_of(block_height height) const {
   return archive_read(*archive_).run(
       *env_, [&](const read_transaction& t) { return whole_execution(t, height); });
 }
 
-result<block_height> ledger::archived_through() const { return env_->read(archived_height); }
+result<block_height> catalogue_store::archived_through() const {
+  return env_->read(archived_height);
+}
 
-void ledger::close_archive() {
+void catalogue_store::close_archive() {
   if (archive_->remote) archive_->remote->cancel();
 }
 
-result<std::uint32_t> ledger::operations_of(block_height height) const {
+result<std::uint32_t> block_store::operations_of(block_height height) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     return view_execution(t, height).count(part_kind::receipt);
   });
 }
 
-result<change_page> ledger::changes_of(block_height height, std::uint32_t position,
-                                       std::uint32_t from, std::size_t max_bytes) const {
+result<change_page> block_store::changes_of(block_height height, std::uint32_t position,
+                                            std::uint32_t from, std::size_t max_bytes) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto all = view_execution(t, height);
     change_page page;
@@ -402,8 +403,8 @@ result<change_page> ledger::changes_of(block_height height, std::uint32_t positi
   });
 }
 
-result<fetched_range> ledger::range(block_height from, std::size_t max_blocks,
-                                    std::size_t max_bytes) const {
+result<fetched_range> block_store::range(block_height from, std::size_t max_blocks,
+                                         std::size_t max_bytes) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto first = std::max<block_height>(from, 1);
     const auto end = end_of_range(t, first, max_blocks, max_bytes);
@@ -421,7 +422,7 @@ result<fetched_range> ledger::range(block_height from, std::size_t max_blocks,
   });
 }
 
-result<std::vector<handover>> ledger::handovers() const {
+result<std::vector<handover>> block_store::handovers() const {
   return env_->read([&](const read_transaction& t) {
     std::vector<handover> all;
     cursor at(t, epochs);
@@ -431,7 +432,7 @@ result<std::vector<handover>> ledger::handovers() const {
   });
 }
 
-result<std::vector<node_usage>> ledger::usage() const {
+result<std::vector<node_usage>> block_store::usage() const {
   return env_->read([&](const read_transaction& t) {
     std::vector<node_usage> all;
     cursor at(t, ledger_records::usage);
@@ -442,7 +443,7 @@ result<std::vector<node_usage>> ledger::usage() const {
   });
 }
 
-result<receipt> ledger::receipt(const operation_id& id, const account_id& author) const {
+result<receipt> receipt_store::find(const operation_id& id, const account_id& author) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto key = operation_key(id, author);
     const auto value = t.get(operations, key);
@@ -452,7 +453,8 @@ result<receipt> ledger::receipt(const operation_id& id, const account_id& author
   });
 }
 
-result<std::vector<receipt>> ledger::receipts(const operation_id& id, std::size_t limit) const {
+result<std::vector<receipt>> receipt_store::with_id(const operation_id& id,
+                                                    std::size_t limit) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     std::vector<tallymesh::receipt> found;
     cursor at(t, operations);
@@ -463,15 +465,16 @@ result<std::vector<receipt>> ledger::receipts(const operation_id& id, std::size_
   });
 }
 
-result<block_height> ledger::height_of(const operation_id& id, const account_id& author) const {
+result<block_height> receipt_store::height_of(const operation_id& id,
+                                              const account_id& author) const {
   return env_->read([&](const read_transaction& t) -> block_height {
     const auto value = t.get(operations, operation_key(id, author));
     return value ? field_reader{*value}.varint() : 0;
   });
 }
 
-result<std::vector<bool>> ledger::executed(const account_id& author,
-                                           std::span<const operation_id> ids) const {
+result<std::vector<bool>> receipt_store::executed(const account_id& author,
+                                                  std::span<const operation_id> ids) const {
   return env_->read([&](const read_transaction& t) {
     std::vector<bool> found;
     found.reserve(ids.size());
@@ -482,12 +485,12 @@ result<std::vector<bool>> ledger::executed(const account_id& author,
   });
 }
 
-result<stored_row> ledger::row(std::string_view table, bytes_view key) const {
+result<stored_row> table_store::row(std::string_view table, bytes_view key) const {
   return env_->read([&](const read_transaction& t) { return one_row(t, table, key); });
 }
 
-result<stored_row> ledger::row_at(std::string_view table, bytes_view key,
-                                  block_height height) const {
+result<stored_row> table_store::row_at(std::string_view table, bytes_view key,
+                                       block_height height) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     past_reader past(t, table, height);
     const auto record = find_table(t, table);
@@ -497,14 +500,14 @@ result<stored_row> ledger::row_at(std::string_view table, bytes_view key,
     if (now.last.height == 0) require_retired_keys(*record, height);
     auto then = past.row(key, std::move(now));
     // Only the history has the creation of a deleted row, and most reads do not need it.
-    if (then.created.height == 0 && then.last.height > last_of_gap(t))
+    if (then.created.height == 0 && then.last.height > last_incomplete(t))
       then.created = past.change_of(key, then.last).created;
     return then;
   });
 }
 
-result<std::vector<table_row>> ledger::rows(std::string_view table, bytes_view after_key,
-                                            std::size_t limit) const {
+result<std::vector<table_row>> table_store::rows(std::string_view table, bytes_view after_key,
+                                                 std::size_t limit) const {
   return env_->read([&](const read_transaction& t) {
     std::vector<table_row> found;
     const auto record = find_table(t, table);
@@ -526,9 +529,9 @@ result<std::vector<table_row>> ledger::rows(std::string_view table, bytes_view a
   });
 }
 
-result<row_page> ledger::rows_at(std::string_view table, block_height height,
-                                 bytes_view after_key, std::size_t max_bytes,
-                                 const walk_range& within, std::size_t limit) const {
+result<row_page> table_store::rows_at(std::string_view table, block_height height,
+                                      bytes_view after_key, std::size_t max_bytes,
+                                      const walk_range& within, std::size_t limit) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     row_page page;
     past_reader past(t, table, height);
@@ -557,14 +560,14 @@ result<row_page> ledger::rows_at(std::string_view table, block_height height,
   });
 }
 
-result<void>
-ledger::walk_rows(std::string_view table, const walk_range& range,
-                  const std::function<bool(bytes_view key, const stored_row&)>& visit) const {
+result<void> table_store::walk_rows(
+    std::string_view table, const walk_range& range,
+    const std::function<bool(bytes_view key, const stored_row&)>& visit) const {
   return env_->read(
       [&](const read_transaction& t) { walk_rows_since(t, table, no_height, range, visit); });
 }
 
-result<void> ledger::walk_entries(
+result<void> table_store::walk_entries(
     std::string_view table, std::uint8_t index, const walk_range& range,
     const std::function<bool(bytes_view index_key, bytes_view row_key)>& visit) const {
   return env_->read(
@@ -578,9 +581,10 @@ result<void> ledger::look(const std::function<void(const ledger_view&)>& use) co
   return done;
 }
 
-result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index,
-                                      bytes_view prefix, bytes_view after, std::size_t limit,
-                                      std::size_t max_bytes, bool descending) const {
+result<index_page> table_store::index_scan(std::string_view table, std::uint8_t index,
+                                           bytes_view prefix, bytes_view after,
+                                           std::size_t limit, std::size_t max_bytes,
+                                           bool descending) const {
   return env_->read([&](const read_transaction& t) {
     index_page page;
     const auto record = find_table(t, table);
@@ -615,8 +619,9 @@ result<index_page> ledger::index_scan(std::string_view table, std::uint8_t index
   });
 }
 
-result<history_page> ledger::history(std::string_view table, bytes_view key, change_place start,
-                                     std::size_t limit, std::size_t max_bytes) const {
+result<history_page> table_store::history(std::string_view table, bytes_view key,
+                                          change_place start, std::size_t limit,
+                                          std::size_t max_bytes) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     const auto record = find_table(t, table);
     const auto never = [&] {
@@ -626,7 +631,7 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
                 : record          ? any_row(t, *record, key).last
                                   : change_place();
     if (next.height == 0) {
-      archive_read::require_no_gap(t, 1); // it may have retired there
+      if (last_of_gap(t) > 0) archive_read::require_no_gap(t, 1); // it may have retired there
       never();
     }
     history_page page;
@@ -634,7 +639,12 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
     for (; next.height != 0 && page.entries.size() < limit && page_bytes <= max_bytes
            && !archive_read::is_full(t);
          next = page.entries.back().change.previous) {
-      auto entry = read_history(t, next);
+      history_entry entry;
+      const auto read = [&] { entry = read_history(t, next); };
+      if (page.entries.empty())
+        read();
+      else if (!unless_lacking(read))
+        break; // the next page fails
       if (entry.change.table != table
           || !std::equal(entry.change.key.begin(), entry.change.key.end(), key.begin(),
                          key.end()))
@@ -649,9 +659,9 @@ result<history_page> ledger::history(std::string_view table, bytes_view key, cha
   });
 }
 
-result<history_page> ledger::table_history(std::string_view table, change_place before,
-                                           std::int64_t since_ms, std::size_t limit,
-                                           std::size_t max_bytes) const {
+result<history_page> table_store::table_history(std::string_view table, change_place before,
+                                                std::int64_t since_ms, std::size_t limit,
+                                                std::size_t max_bytes) const {
   return archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     history_page page;
     const auto record = find_table(t, table);
@@ -678,7 +688,7 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
       page.next = {};
       return true;
     };
-    const auto gap_end = last_of_gap(t); // `changed` is complete only above it
+    const auto gap_end = last_incomplete(t); // `changed` is complete only above it
     if (record)
       walk(t, changed, changed_key(record->number, gap_end + 1),
            before.height == 0 ? above(row_key(record->number, {}))
@@ -691,7 +701,7 @@ result<history_page> ledger::table_history(std::string_view table, change_place 
   });
 }
 
-result<std::vector<table_count>> ledger::tables() const {
+result<std::vector<table_count>> table_store::counts() const {
   return env_->read([&](const read_transaction& t) {
     std::vector<table_count> found;
     cursor at(t, ledger_records::tables);
@@ -701,9 +711,9 @@ result<std::vector<table_count>> ledger::tables() const {
   });
 }
 
-result<void> ledger::add_rows_at(std::string_view table, block_height height,
-                                 table_sum_at& total, std::size_t max_bytes,
-                                 const walk_range& within) const {
+result<void> table_store::add_rows_at(std::string_view table, block_height height,
+                                      table_sum_at& total, std::size_t max_bytes,
+                                      const walk_range& within) const {
   const auto add = [&](const read_transaction& t) {
     auto sum = total;
     if (sum.last.empty()) sum.content = hash(digest_kind::table, as_bytes(table));

@@ -146,10 +146,14 @@ std::vector<digest> new_subtrees(const transaction& t, block_height height,
 std::vector<std::pair<block_height, digest>> log_edge(const transaction& t,
                                                       block_height height);
 
+/// For a node that lacks the blocks up to `height`.
+void put_log_edge(write_transaction& t, block_height height, std::span<const digest> roots);
+
 /// Writes what erasing needs to know of a block.
 void put_mentions(write_transaction& t, const ledger_commit& commit);
 void put_erasure_orders(write_transaction& t, const ledger_commit& commit);
-/// See ledger::repeat_erasures.
+void put_erased_through(write_transaction& t, block_height height);
+/// See erasure_store::repeat_erasures.
 void note_restored(write_transaction& t, block_height height);
 
 /// For a block that is the last one in `t`.
@@ -187,7 +191,7 @@ struct author_run {
   authorship first_values;
   authorship at(std::uint32_t index) const;
 };
-/// See ledger::time_of.
+/// See block_store::time_of.
 std::int64_t time_at(const transaction& t, block_height height);
 /// The content of the record in `authors`; none if there is none yet.
 std::optional<bytes> read_authors(const transaction& t, block_height height);

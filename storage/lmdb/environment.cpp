@@ -170,12 +170,19 @@ bytes_view transaction::convert(database in, bytes_view key, bytes_view value,
   return changed ? converted_.emplace_front(std::move(*changed)) : value;
 }
 
+bytes_view transaction::convert_key(database in, bytes_view key, bool is_read) const {
+  const auto newest = env_.formats().newest();
+  auto changed = env_.convert_key(in, key, is_read ? file_->format : newest,
+                                  is_read ? newest : file_->format);
+  return changed ? converted_.emplace_front(std::move(*changed)) : key;
+}
+
 transaction::~transaction() {
   if (raw_) mdb_txn_abort(raw_);
 }
 
 std::optional<bytes_view> transaction::get(database in, bytes_view key) const {
-  auto name = to_lmdb(key);
+  auto name = to_lmdb(key_for_file(in, key));
   MDB_val value{};
   const int code = mdb_get(raw_, file_->databases[in], &name, &value);
   if (code == MDB_NOTFOUND) return std::nullopt;
@@ -227,12 +234,14 @@ static void check_write(const environment& env, int code) {
 }
 
 void write_transaction::put(database in, bytes_view key, bytes_view value) {
-  auto name = to_lmdb(key), raw_value = to_lmdb(for_file(in, key, value));
-  if (changed_) changed_->add(in, key, value.size());
+  const auto stored_key = key_for_file(in, key);
+  auto name = to_lmdb(stored_key), raw_value = to_lmdb(for_file(in, key, value));
+  if (changed_) changed_->add(in, stored_key, value.size());
   check_write(env_, mdb_put(raw_, file_->databases[in], &name, &raw_value, 0));
 }
 
 void write_transaction::erase(database in, bytes_view key) {
+  key = key_for_file(in, key);
   auto name = to_lmdb(key);
   if (changed_) changed_->add(in, key, 0);
   const int code = mdb_del(raw_, file_->databases[in], &name, nullptr);
@@ -268,13 +277,14 @@ bool cursor::move(MDB_cursor_op operation) {
   if (code != 0) env_.fail_lmdb(code, "reading");
   if (value.mv_size > surely_small_bytes && !is_mapped(value.mv_data, value.mv_size))
     env_.fail_lmdb(MDB_CORRUPTED, "reading");
-  key_ = {static_cast<const std::uint8_t*>(key.mv_data), key.mv_size};
+  key_ = transaction_.key_from_file(
+      in_, {static_cast<const std::uint8_t*>(key.mv_data), key.mv_size});
   value_ = {static_cast<const std::uint8_t*>(value.mv_data), value.mv_size};
   return true;
 }
 
 bool cursor::seek(bytes_view key) {
-  key_ = key;
+  key_ = transaction_.key_for_file(in_, key);
   return move(key.empty() ? MDB_FIRST : MDB_SET_RANGE);
 }
 
@@ -285,8 +295,9 @@ bool cursor::last() { return move(MDB_LAST); }
 bool cursor::seek_before(bytes_view key) { return seek(key) ? previous() : last(); }
 
 void cursor::write(bytes_view key, bytes_view value, unsigned flags) {
-  auto name = to_lmdb(key), raw_value = to_lmdb(transaction_.for_file(in_, key, value));
-  if (changed_) changed_->add(in_, key, value.size());
+  const auto stored_key = transaction_.key_for_file(in_, key);
+  auto name = to_lmdb(stored_key), raw_value = to_lmdb(transaction_.for_file(in_, key, value));
+  if (changed_) changed_->add(in_, stored_key, value.size());
   check_write(env_, mdb_cursor_put(raw_, &name, &raw_value, flags));
 }
 
@@ -294,8 +305,9 @@ void cursor::put(bytes_view key, bytes_view value) { write(key, value, 0); }
 void cursor::append(bytes_view key, bytes_view value) { write(key, value, MDB_APPEND); }
 
 bool cursor::insert(bytes_view key, bytes_view value) {
-  auto name = to_lmdb(key), raw_value = to_lmdb(transaction_.for_file(in_, key, value));
-  if (changed_) changed_->add(in_, key, value.size());
+  const auto stored_key = transaction_.key_for_file(in_, key);
+  auto name = to_lmdb(stored_key), raw_value = to_lmdb(transaction_.for_file(in_, key, value));
+  if (changed_) changed_->add(in_, stored_key, value.size());
   const int code = mdb_cursor_put(raw_, &name, &raw_value, MDB_NOOVERWRITE);
   if (code == MDB_KEYEXIST) return false;
   check_write(env_, code);
@@ -303,7 +315,8 @@ bool cursor::insert(bytes_view key, bytes_view value) {
 }
 
 void cursor::erase() {
-  if (changed_ && move(MDB_GET_CURRENT)) changed_->add(in_, key_, 0);
+  if (changed_ && move(MDB_GET_CURRENT))
+    changed_->add(in_, transaction_.key_for_file(in_, key_), 0);
   check_write(env_, mdb_cursor_del(raw_, 0));
   at_ = false;
 }
@@ -389,6 +402,13 @@ std::optional<bytes> environment::convert(database in, bytes_view key, bytes_vie
   if (from == to || in == about_.databases.size()) return std::nullopt;
   if (from < store_formats::first || from > formats().newest()) check_format(from);
   return formats().convert({about_.store, about_.databases[in], key, value}, from, to);
+}
+
+std::optional<bytes> environment::convert_key(database in, bytes_view key, std::uint32_t from,
+                                              std::uint32_t to) const {
+  if (from == to || in == about_.databases.size() || key.empty()) return std::nullopt;
+  if (from < store_formats::first || from > formats().newest()) check_format(from);
+  return formats().convert_key({about_.store, about_.databases[in], key, {}}, from, to);
 }
 
 void environment::check_mark(bytes_view value) {

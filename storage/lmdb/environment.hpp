@@ -55,12 +55,12 @@ struct data_file {
 /// The records that writes have changed or deleted during a rewrite.
 struct changed_keys {
   void add(database in, bytes_view key, std::size_t value_bytes);
-  std::vector<std::pair<database, bytes>> keys;
-  std::size_t cost_bytes = 0; ///< estimates what copying them writes
-  std::uint64_t last_id = 0;  ///< of their transactions
+  std::vector<std::pair<database, bytes>> keys; ///< as the file has them
+  std::size_t cost_bytes = 0;                   ///< estimates what copying them writes
+  std::uint64_t last_id = 0;                    ///< of their transactions
 };
 
-/// Values are in the newest format, whatever that of the file is.
+/// Keys and values are in the newest format, whatever that of the file is.
 class transaction {
 public:
   transaction(const transaction&) = delete;
@@ -71,20 +71,29 @@ public:
   std::uint64_t entries(database in) const;
   std::size_t page_bytes(database in) const; ///< of all pages that the database uses
 
+  /// The results are valid until the transaction ends.
+  bytes_view key_from_file(database in, bytes_view key) const {
+    return is_outdated_ ? convert_key(in, key, true) : key;
+  }
+  bytes_view key_for_file(database in, bytes_view key) const {
+    return is_outdated_ ? convert_key(in, key, false) : key;
+  }
+
   archive_read* archived = nullptr; ///< set for reads of the ledger that can reach its archive
 
 protected:
   explicit transaction(const environment& environment);
   ~transaction();
   MDB_stat statistics(database in) const;
-  /// The results are valid until the transaction ends.
+  /// The same for values.
   bytes_view from_file(database in, bytes_view key, bytes_view value) const {
-    return is_outdated_ ? convert(in, key, value, true) : value;
+    return is_outdated_ ? convert(in, key_for_file(in, key), value, true) : value;
   }
   bytes_view for_file(database in, bytes_view key, bytes_view value) const {
     return is_outdated_ ? convert(in, key, value, false) : value;
   }
   bytes_view convert(database in, bytes_view key, bytes_view value, bool is_read) const;
+  bytes_view convert_key(database in, bytes_view key, bool is_read) const;
 
   friend class cursor;
   friend class environment;
@@ -229,6 +238,8 @@ public:
   /// None if the value stays as it is. Fails with unsupported.
   std::optional<bytes> convert(database in, bytes_view key, bytes_view value,
                                std::uint32_t from, std::uint32_t to) const;
+  std::optional<bytes> convert_key(database in, bytes_view key, std::uint32_t from,
+                                   std::uint32_t to) const;
 
   std::size_t map_bytes() const { return current_file()->map_bytes; }
   const std::string& store() const { return about_.store; }

@@ -50,7 +50,7 @@ private:
   std::unique_ptr<environment> target_; ///< null once it has replaced the old file
   /// The position: all databases before this one are copied, and this one up to `last_key_`.
   database database_ = 0;
-  bytes last_key_;
+  bytes last_key_; ///< as the old file has it
   /// The backlog from before a restart. Writers leave it to the owner.
   std::vector<std::pair<database, bytes>> saved_keys_;
   std::optional<error> failed_;

@@ -38,7 +38,9 @@ void journaled::load() const {
         if (!in.ok)
           fail(errc::damaged, env_.where() + ": an entry of the journal is too short");
         const auto newer = env_.convert(records, key, value, format, env_.formats().newest());
-        found.emplace(to_bytes(key), newer ? bytes_view(*newer) : value);
+        found.emplace(env_.convert_key(records, key, format, env_.formats().newest())
+                          .value_or(to_bytes(key)),
+                      newer ? bytes_view(*newer) : value);
       }
     }
   newest_ = std::move(found);
@@ -51,8 +53,9 @@ result<void> journaled::add(const record_map& fresh, const change_function& also
     put_integer(entry, static_cast<std::uint16_t>(format));
     for (const auto& [key, value] : fresh) {
       const auto older = env_.convert(records, key, value, env_.formats().newest(), format);
-      for (const auto part :
-           {bytes_view(key), older ? bytes_view(*older) : bytes_view(value)}) {
+      const auto older_key = env_.convert_key(records, key, env_.formats().newest(), format);
+      for (const auto part : {bytes_view(older_key ? *older_key : key),
+                              older ? bytes_view(*older) : bytes_view(value)}) {
         put_varint(entry, part.size());
         put_bytes(entry,
                   part.first(std::min(part.size(), journal::page_bytes))); // more never fits

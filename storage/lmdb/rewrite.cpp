@@ -112,8 +112,9 @@ void file_copy::copy_changed(const transaction& from, write_transaction& to,
   // Of `meta`, only new records are copied. So the copy has the record `erased` if something
   // was erased after the rewrite began, which can then be in its free pages, too.
   const database meta = store_.about_.databases.size();
-  for (const auto& [in, key] : changed.keys) {
-    if (in != meta && std::tie(in, key) > std::tie(database_, last_key_)) continue;
+  for (const auto& [in, stored_key] : changed.keys) {
+    if (in != meta && std::tie(in, stored_key) > std::tie(database_, last_key_)) continue;
+    const auto key = from.key_from_file(in, stored_key);
     if (const auto value = from.get(in, key))
       to.put(in, key, *value);
     else
@@ -146,12 +147,17 @@ void file_copy::copy(std::size_t max_bytes) {
     last_key = last_key_;
     for (std::size_t copied = 0; in < databases; ++in, last_key.clear()) {
       cursor source(from, in), end(to, in);
-      bool more = source.seek(last_key);
-      if (more && std::ranges::equal(source.key(), last_key)) more = source.next();
+      const auto position = from.key_from_file(in, last_key);
+      bool more = source.seek(position);
+      if (more && std::ranges::equal(source.key(), position)) more = source.next();
       for (; more; more = source.next()) {
         if (copied >= max_bytes) return;
-        end.append(source.key(), source.value());
-        last_key.assign(source.key().begin(), source.key().end());
+        if (converts_) // its keys can have another order
+          end.put(source.key(), source.value());
+        else
+          end.append(source.key(), source.value());
+        const auto stored_key = from.key_for_file(in, source.key());
+        last_key.assign(stored_key.begin(), stored_key.end());
         copied += source.key().size() + source.value().size();
       }
     }

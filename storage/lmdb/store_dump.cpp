@@ -94,23 +94,29 @@ store_dump::store_dump(const std::filesystem::path& directory)
   is_found(mdb_txn_commit(tx.release())); // keeps the handles
 }
 
+std::uint32_t store_dump::format_of(MDB_txn* tx) const {
+  const auto mark_name = to_bytes(as_bytes(mark_key));
+  MDB_val key = lmdb_key(mark_name), value{};
+  is_found(mdb_get(tx, sources_.back().handle, &key, &value));
+  const auto format = format_in(bytes_in(value));
+  if (format < store_formats::first || format > released_formats().newest())
+    give_up("it has format " + std::to_string(format)
+            + "; use the tally of the node's release");
+  return format;
+}
+
 void store_dump::walk(
     std::string_view store, const std::string& name,
     const std::function<void(bytes_view key, bytes_view value)>& visit) const {
   const auto tx = begin();
-  const auto mark_name = to_bytes(as_bytes(mark_key));
-  MDB_val key = lmdb_key(mark_name), value{};
-  is_found(mdb_get(tx.get(), sources_.back().handle, &key, &value));
   const auto formats = released_formats();
-  const auto format = format_in(bytes_in(value));
-  if (format < store_formats::first || format > formats.newest())
-    give_up("it has format " + std::to_string(format)
-            + "; use the tally of the node's release");
+  const auto format = format_of(tx.get());
+  MDB_val key{}, value{};
   const auto at = open_cursor(tx.get(), sources_[number_of(name)].handle);
   while (is_found(mdb_cursor_get(at.get(), &key, &value, MDB_NEXT))) {
-    const auto newer = formats.convert({store, name, bytes_in(key), bytes_in(value)}, format,
-                                       formats.newest());
-    visit(bytes_in(key), newer ? bytes_view(*newer) : bytes_in(value));
+    const storage::stored_record record{store, name, bytes_in(key), bytes_in(value)};
+    visit(formats.convert_key(record, format, formats.newest()).value_or(to_bytes(record.key)),
+          formats.convert(record, format, formats.newest()).value_or(to_bytes(record.value)));
   }
 }
 
@@ -144,8 +150,12 @@ std::size_t store_dump::number_of(const std::string& name) const {
   return static_cast<std::size_t>(found - sources_.begin());
 }
 
-bytes store_dump::last_key(const std::string& name) const {
-  return sources_[number_of(name)].last_key;
+bytes store_dump::last_key(std::string_view store, const std::string& name) const {
+  const auto& key = sources_[number_of(name)].last_key;
+  if (key.empty()) return key;
+  const auto formats = released_formats();
+  return formats.convert_key({store, name, key, {}}, format_of(begin().get()), formats.newest())
+      .value_or(key);
 }
 
 bytes store_dump::next() {

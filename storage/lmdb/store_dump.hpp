@@ -18,7 +18,7 @@ public:
   bytes next();
   bool is_done() const { return is_done_; }
   /// The highest key of a database, once the dump is done. Empty if there is none.
-  bytes last_key(const std::string& name) const;
+  bytes last_key(std::string_view store, const std::string& name) const;
   /// The present records of a database, in one transaction and in the newest format.
   void walk(std::string_view store, const std::string& name,
             const std::function<void(bytes_view key, bytes_view value)>& visit) const;
@@ -35,6 +35,7 @@ private:
   bool is_found(int code) const; ///< fails with other errors of LMDB than MDB_NOTFOUND
   transaction_ptr begin() const;
   cursor_ptr open_cursor(MDB_txn* tx, MDB_dbi handle) const;
+  std::uint32_t format_of(MDB_txn* tx) const;
   std::size_t number_of(const std::string& name) const;
   void copy(MDB_txn* tx, bytes& out);
   bool repair(MDB_txn* tx, bytes& out); ///< true if nothing is left

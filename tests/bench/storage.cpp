@@ -151,14 +151,14 @@ void bench_ledger(const fs::path& home, bool ids_by_time, const char* name) {
     wanted.push_back(load::key_of(random() % distinct));
   const auto reading = seconds_of([&] {
     for (const auto& key : wanted)
-      must(store->row("orders.orders", key));
+      must(store->tables.row("orders.orders", key));
   });
   std::printf("%-8s one row read: %.2f us\n", name, 1e6 * reading / reads);
   table_sum_at sum;
   const auto height = must(store->head()).height;
   const auto summing = seconds_of([&] {
     while (!sum.done)
-      must(store->add_rows_at("orders.orders", height, sum, 128 * 1024));
+      must(store->tables.add_rows_at("orders.orders", height, sum, 128 * 1024));
   });
   std::printf("%-8s digest of %llu rows: %.0f ms\n", name,
               static_cast<unsigned long long>(sum.records), 1e3 * summing);

@@ -179,8 +179,8 @@ void power_cuts::check_ledger(std::uint16_t node, const fs::path& where_it_is, k
   const auto head = ledger.head();
   if (!head) return damaged(head.error());
   if (head->height > 0) {
-    const auto tip = ledger.block(head->height);
-    const auto done = ledger.execution_of(head->height);
+    const auto tip = ledger.blocks.at(head->height);
+    const auto done = ledger.blocks.execution_of(head->height);
     if (!tip) return damaged(tip.error());
     if (!done) return damaged(done.error());
     if (retention == keep::none) nodes_[node].tip = *tip;
@@ -201,7 +201,7 @@ void power_cuts::check_operations(const storage::ledger& ledger, std::uint16_t n
   std::vector<operation_id> acknowledged;
   for (const auto& each : recording_.acknowledged)
     if (each.node == node && each.at_us < until) acknowledged.push_back(each.id);
-  const auto there = ledger.executed({"admin", node}, acknowledged);
+  const auto there = ledger.receipts.executed({"admin", node}, acknowledged);
   if (!there) {
     found_.damaged_stores.push_back("operations" + where(node) + ": " + there.error().context);
     return;
@@ -218,7 +218,7 @@ void power_cuts::check_chain(const storage::ledger& ledger, const storage::ledge
   for (auto height = head.height; height > 0; --height) {
     const auto known = chain_.find(height);
     const auto held = height == head.height ? std::pair{head.block, head.execution} : [&] {
-      const auto block = ledger.block(height);
+      const auto block = ledger.blocks.at(height);
       return block ? std::pair{block->block->id, block->execution}
                    : std::pair<digest, digest>{};
     }();

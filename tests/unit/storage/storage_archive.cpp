@@ -49,13 +49,13 @@ struct stores {
   void erase(const bytes& key, block_height through, std::uint64_t seq) const {
     const std::vector<history_cursor> rows{{table, key, {through, 0}}};
     for (auto rest = rows; !rest.empty();)
-      rest = chain->erase_histories(rest, 1).value().rest;
+      rest = chain->erasures.erase_histories(rest, 1).value().rest;
     const batch_place place(0, seq);
     batches
         ->erase(
             {&place, 1}, [](const auto&, const auto&) { return true; }, 1)
         .value();
-    chain->set_erased_through(through, rows).value();
+    chain->erasures.set_erased_through(through, rows).value();
   }
 };
 
@@ -114,25 +114,27 @@ struct twins {
   /// All that can be read of one height.
   std::string answers_of(const stores& from, block_height at) const {
     const auto& chain = *from.chain;
-    const auto whole = chain.execution_of(at).value();
-    auto text = to_hex(encode(whole)) + chain.block(at).value().block->id.hex()
-                + chain.log_root(at).value().hex() + std::to_string(chain.time_of(at).value())
+    const auto whole = chain.blocks.execution_of(at).value();
+    auto text = to_hex(encode(whole)) + chain.blocks.at(at).value().block->id.hex()
+                + chain.log.root(at).value().hex()
+                + std::to_string(chain.blocks.time_of(at).value())
                 + to_hex(from.batches->get(tips[at]).value()->body);
-    const auto path = chain.log_path(at, height()).value();
+    const auto path = chain.log.path(at, height()).value();
     for (const auto& each : path)
       text += each.hex();
-    if (const auto range = chain.range(at, 4, 10'000)) text += range->finalization.block.hex();
+    if (const auto range = chain.blocks.range(at, 4, 10'000))
+      text += range->finalization.block.hex();
     for (std::uint32_t i = 0; i < whole.changes.size(); ++i) {
-      const auto values = chain.authorship_of({at, i}).value();
-      text +=
-          values.author.name + std::to_string(values.place.index)
-          + std::to_string(chain.receipt(whole.receipts[i].id, values.author).value().height);
+      const auto values = chain.receipts.authorship_of({at, i}).value();
+      text += values.author.name + std::to_string(values.place.index)
+              + std::to_string(
+                  chain.receipts.find(whole.receipts[i].id, values.author).value().height);
     }
-    const auto row = chain.row_at(table, key_number(at % keys), at).value();
+    const auto row = chain.tables.row_at(table, key_number(at % keys), at).value();
     text += (row.row ? to_hex(*row.row) : "-") + std::to_string(row.created.height);
     table_sum_at sum;
     while (at % 20 == 0 && !sum.done)
-      chain.add_rows_at(table, at, sum, 3000).value();
+      chain.tables.add_rows_at(table, at, sum, 3000).value();
     return text + sum.content.hex();
   }
   void check_equal() const {
@@ -177,13 +179,14 @@ BOOST_AUTO_TEST_CASE(present_rows_and_new_blocks_need_no_segment) {
   add({{table, "late", "second"}});
   add_random(300);
   const auto& chain = *archived.chain;
-  BOOST_TEST(chain.authorship_of({2, 0}).value().author.name == "alice");
-  BOOST_TEST(chain.time_of(2).value() == 1002);
-  BOOST_TEST(as_text(*chain.row_at(table, as_bytes("late"), before).value().row) == "first");
+  BOOST_TEST(chain.receipts.authorship_of({2, 0}).value().author.name == "alice");
+  BOOST_TEST(chain.blocks.time_of(2).value() == 1002);
+  BOOST_TEST(as_text(*chain.tables.row_at(table, as_bytes("late"), before).value().row)
+             == "first");
   BOOST_TEST((table_digest(chain, table) == table_digest(*plain.chain, table)));
-  BOOST_TEST((chain.log_root(before).value() == plain.chain->log_root(before).value()));
-  require_ok(chain.history(kept_table, as_bytes("people"), {}, 10));
-  const auto history = chain.history(table, as_bytes("old"), {}, 10);
+  BOOST_TEST((chain.log.root(before).value() == plain.chain->log.root(before).value()));
+  require_ok(chain.tables.history(kept_table, as_bytes("people"), {}, 10));
+  const auto history = chain.tables.history(table, as_bytes("old"), {}, 10);
   BOOST_TEST((!history && is_archived(history.error())));
 }
 
@@ -216,13 +219,11 @@ BOOST_AUTO_TEST_CASE(an_erasure_replaces_only_the_segments_that_it_concerns) {
   store();
   for (const auto* each : {&archived, &plain})
     each->erase(ledger_script::raw("secret"), height(), 100);
-  const auto erased = [&] {
-    return archiver::erased_from_archive(*archived.chain, *archived.batches).value();
-  };
-  BOOST_TEST(erased() == 0u);
+  BOOST_TEST(!archiver::is_current(*archived.chain, *archived.batches).value());
   archived.reopen();
-  archived.work(day_ms);
-  BOOST_TEST(erased() == height());
+  archived.mover->request_update(7);
+  BOOST_TEST(archived.work(day_ms).updated == 7u);
+  BOOST_TEST(archiver::is_current(*archived.chain, *archived.batches).value());
   BOOST_TEST(archived.files().size() == before.size());
   BOOST_TEST(std::ranges::count_if(before, [](const auto& each) { return !exists(each); })
              == 2);

@@ -336,9 +336,9 @@ BOOST_AUTO_TEST_CASE(a_killed_ledger_keeps_every_completed_append_and_no_partial
     BOOST_TEST(height >= reported);
     BOOST_TEST(height <= reported + 1); // the last append may be complete but not reported
     for (int i = 0; i < 50; ++i)
-      BOOST_TEST((*(*store)->row("a.t", ledger_script::raw("k" + std::to_string(i)))->row
+      BOOST_TEST((*(*store)->tables.row("a.t", ledger_script::raw("k" + std::to_string(i)))->row
                   == ledger_script::raw("v" + std::to_string(height))));
-    require_ok((*store)->execution_of(height));
+    require_ok((*store)->blocks.execution_of(height));
   }
 }
 

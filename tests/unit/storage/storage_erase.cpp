@@ -150,7 +150,7 @@ struct filled_ledger {
   }
   erased_page erase(const std::vector<history_cursor>& rows = {row_named("k")},
                     std::size_t max_bytes = SIZE_MAX) {
-    auto page = store->erase_histories(rows, max_bytes);
+    auto page = store->erasures.erase_histories(rows, max_bytes);
     require_ok(page);
     return *page;
   }
@@ -173,19 +173,19 @@ BOOST_AUTO_TEST_CASE(an_erased_row_leaves_digests_in_its_history_and_the_chain_a
     BOOST_TEST(page.origins[i].seq == receipt.seq);
   }
   for (block_height height = 1; height <= 4; ++height) {
-    const auto kept = filled.store->execution_of(height);
+    const auto kept = filled.store->blocks.execution_of(height);
     require_ok(kept); // checks its digest
     BOOST_TEST((execution_digest(*kept) == filled.commits[height - 1].execution));
     BOOST_TEST(!kept->changes[0].before.has_value());
     BOOST_TEST(!kept->changes[0].after.has_value());
     BOOST_TEST(kept->changes[0].before_erased.has_value() == (height > 1));
   }
-  const auto history = filled.store->history(table, raw("k"), {}, 10);
+  const auto history = filled.store->tables.history(table, raw("k"), {}, 10);
   require_ok(history);
   BOOST_TEST(history->entries.size() == 4u);
   BOOST_TEST((history->entries[1].change.after_erased == row_digest(raw("secret three"))));
-  BOOST_TEST((filled.store->row(table, raw("other"))->row == raw("public three")));
-  BOOST_TEST((filled.store->history(table, raw("other"), {}, 1)->entries[0].change.after
+  BOOST_TEST((filled.store->tables.row(table, raw("other"))->row == raw("public three")));
+  BOOST_TEST((filled.store->tables.history(table, raw("other"), {}, 1)->entries[0].change.after
               == raw("public three")));
 }
 
@@ -194,7 +194,7 @@ BOOST_AUTO_TEST_CASE(the_digest_of_an_earlier_table_is_the_same_before_and_after
   const auto sum_at = [&](block_height height, std::size_t part_bytes) {
     table_sum_at sum;
     while (!sum.done)
-      require_ok(filled.store->add_rows_at(table, height, sum, part_bytes));
+      require_ok(filled.store->tables.add_rows_at(table, height, sum, part_bytes));
     return std::pair(sum.records, sum.content);
   };
   const auto before = sum_at(2, 0); // in parts of one row
@@ -242,15 +242,15 @@ BOOST_AUTO_TEST_CASE(rows_stored_after_the_erasure_order_stay) {
   require_ok(filled.store->append(std::span(&again, 1)));
   const auto page = filled.erase();
   BOOST_TEST(page.origins.size() == 4u);
-  BOOST_TEST((filled.store->row(table, raw("k"))->row == raw("fresh")));
-  BOOST_TEST((filled.store->execution_of(5)->changes[0].after == raw("fresh")));
-  BOOST_TEST(!filled.store->execution_of(3)->changes[0].after.has_value());
+  BOOST_TEST((filled.store->tables.row(table, raw("k"))->row == raw("fresh")));
+  BOOST_TEST((filled.store->blocks.execution_of(5)->changes[0].after == raw("fresh")));
+  BOOST_TEST(!filled.store->blocks.execution_of(3)->changes[0].after.has_value());
 }
 
 BOOST_AUTO_TEST_CASE(a_row_that_never_existed_has_nothing_to_erase) {
   filled_ledger filled;
   for (const auto& row : {row_named("nobody"), row_named("k", "no.table")})
-    BOOST_TEST(!filled.store->erase_histories({&row, 1}, SIZE_MAX).value().changed);
+    BOOST_TEST(!filled.store->erasures.erase_histories({&row, 1}, SIZE_MAX).value().changed);
 }
 
 BOOST_AUTO_TEST_CASE(a_rewritten_ledger_contains_no_erased_bytes) {
@@ -271,7 +271,7 @@ BOOST_AUTO_TEST_CASE(a_rewritten_ledger_contains_no_erased_bytes) {
   const auto next = filled.script.next({{std::string(table), "k", "later"}});
   require_ok(filled.store->append(std::span(&next, 1)));
   filled.reopen();
-  BOOST_TEST((filled.store->row(table, raw("k"))->row == raw("later")));
+  BOOST_TEST((filled.store->tables.row(table, raw("k"))->row == raw("later")));
   BOOST_TEST(filled.store->head()->height == 5u);
 }
 
@@ -376,6 +376,14 @@ BOOST_AUTO_TEST_CASE(a_kill_at_any_moment_of_a_rewrite_loses_no_write_and_no_era
 
 // --- conversions
 
+/// Reverses the order of the keys in the database "b".
+std::optional<bytes> inverted_in_b(const stored_record& record) {
+  auto key = to_bytes(record.key);
+  for (auto& each : key)
+    each = record.database == "b" ? ~each : each;
+  return key;
+}
+
 /// In the first format, each value has one more byte.
 constexpr format_change shorter_values[] = {
     {2,
@@ -427,6 +435,24 @@ BOOST_AUTO_TEST_CASE(a_conversion_continues_after_restarts_and_misses_no_write) 
       (environment::open(store.home / "store", store.about).error().code == errc::unsupported));
 }
 
+BOOST_AUTO_TEST_CASE(a_conversion_changes_keys_and_misses_no_write) {
+  const format_change other_keys[] = {
+      {2, shorter_values[0].up, shorter_values[0].down, inverted_in_b, inverted_in_b}};
+  modelled_store store({other_keys});
+  store.change(1000);
+  for (int restarts = 0; store.env->format() == store_formats::first; ++restarts) {
+    BOOST_TEST_REQUIRE(restarts < 100, "it begins again each time");
+    {
+      const auto running = required(rewrite::begin(*store.env, 2));
+      store.change(20);
+      advance(*running, 30'000);
+      store.change(2);
+    }
+    store.reopen();
+    BOOST_TEST_REQUIRE(store.is_as_expected());
+  }
+}
+
 BOOST_AUTO_TEST_CASE(a_resumed_conversion_keeps_its_progress_and_knows_what_was_erased) {
   modelled_store store({shorter_values});
   store.change(1000);
@@ -458,7 +484,7 @@ BOOST_AUTO_TEST_CASE(an_erasure_during_a_rewrite_needs_another_one) {
   filled.erase();
   finish(*running);
   BOOST_TEST(filled.store->holds_erased());
-  BOOST_TEST(!filled.store->execution_of(1)->changes[0].after.has_value());
+  BOOST_TEST(!filled.store->blocks.execution_of(1)->changes[0].after.has_value());
   rewrite_all(*filled.store);
   BOOST_TEST(!filled.store->holds_erased());
   BOOST_TEST(!holds(filled.home / "ledger", "secret"));
@@ -477,7 +503,7 @@ BOOST_AUTO_TEST_CASE(a_complete_copy_waits_for_a_snapshot_and_follows_the_writes
     BOOST_TEST(filled.store->holds_erased());
   }
   BOOST_TEST((advance(*running, 1).now == stage::freeing));
-  BOOST_TEST((filled.store->row(table, raw("k"))->row == raw("later")));
+  BOOST_TEST((filled.store->tables.row(table, raw("k"))->row == raw("later")));
 }
 
 BOOST_AUTO_TEST_CASE(a_rewrite_removes_the_keys_that_were_logged_for_a_backup) {
@@ -521,28 +547,28 @@ BOOST_AUTO_TEST_CASE(an_ordered_row_is_unreadable_before_it_is_erased) {
 
   const auto& store = *filled.store;
   const auto check_reads = [&] {
-    BOOST_TEST(*store.unreadable_through() == 5u);
-    BOOST_TEST(!store.row_at(table, raw("other"), 3)->row.has_value());
-    BOOST_TEST(store.rows_at(table, 3, {}, SIZE_MAX)->rows.size() == 1u);
-    BOOST_TEST(!store.changes_of(2, 1, 0, SIZE_MAX)->changes.at(0).after.has_value());
-    BOOST_TEST(erased_parts(*store.execution_of(5)) == 5u);
-    BOOST_TEST((execution_digest(*store.execution_of(5)) == order.execution));
-    const auto history = store.history(table, raw("other"), {}, 10);
+    BOOST_TEST(*store.erasures.unreadable_through() == 5u);
+    BOOST_TEST(!store.tables.row_at(table, raw("other"), 3)->row.has_value());
+    BOOST_TEST(store.tables.rows_at(table, 3, {}, SIZE_MAX)->rows.size() == 1u);
+    BOOST_TEST(!store.blocks.changes_of(2, 1, 0, SIZE_MAX)->changes.at(0).after.has_value());
+    BOOST_TEST(erased_parts(*store.blocks.execution_of(5)) == 5u);
+    BOOST_TEST((execution_digest(*store.blocks.execution_of(5)) == order.execution));
+    const auto history = store.tables.history(table, raw("other"), {}, 10);
     BOOST_TEST_REQUIRE(history->entries.size() == 6u);
     for (const auto& each : history->entries) {
       const bool is_new = &each == &history->entries.front();
       BOOST_TEST((each.change.before || each.change.after) == is_new);
       BOOST_TEST(each.receipt.events.size() == (is_new ? 1u : 0u));
     }
-    BOOST_TEST(store.receipt(with_events.receipts[0].id, {"alice", 0})->events.empty());
+    BOOST_TEST(store.receipts.find(with_events.receipts[0].id, {"alice", 0})->events.empty());
   };
   check_reads();
-  BOOST_TEST(*store.rows_to_erase() == 1u);
-  require_ok(filled.store->set_erased_through(4, order.erasures));
-  BOOST_TEST(*store.rows_to_erase() == 1u, "that was an earlier order for the row");
+  BOOST_TEST(*store.erasures.rows_to_erase() == 1u);
+  require_ok(filled.store->erasures.set_erased_through(4, order.erasures));
+  BOOST_TEST(*store.erasures.rows_to_erase() == 1u, "that was an earlier order for the row");
   BOOST_TEST(filled.erase(order.erasures).changed);
-  require_ok(filled.store->set_erased_through(5, order.erasures));
-  BOOST_TEST(*store.rows_to_erase() == 0u);
+  require_ok(filled.store->erasures.set_erased_through(5, order.erasures));
+  BOOST_TEST(*store.erasures.rows_to_erase() == 0u);
   check_reads();
 }
 
@@ -551,10 +577,10 @@ BOOST_AUTO_TEST_CASE(mentions_are_found_by_their_subject_in_pages) {
   auto next = filled.script.next({});
   next.mentions = {{raw("b"), 1, 2}, {raw("a"), 0, 1}, {raw("b"), 0, 7}, {raw("c"), 0, 1}};
   require_ok(filled.store->append(std::span(&next, 1)));
-  const auto first = *filled.store->mentions_after({raw("b")}, 1);
+  const auto first = *filled.store->erasures.mentions_after({raw("b")}, 1);
   BOOST_TEST_REQUIRE(first.size() == 1u);
   BOOST_TEST(first[0].seq == 7u);
-  const auto rest = *filled.store->mentions_after(first[0], 10);
+  const auto rest = *filled.store->erasures.mentions_after(first[0], 10);
   BOOST_TEST_REQUIRE(rest.size() == 1u);
   BOOST_TEST(rest[0].lane == 1u);
 }
@@ -598,7 +624,7 @@ BOOST_AUTO_TEST_CASE(a_disk_that_fills_up_during_a_rewrite_leaves_the_store_as_i
     } else {
       ::_exit(5);
     }
-    const auto row = (*store)->row(table, raw("other"));
+    const auto row = (*store)->tables.row(table, raw("other"));
     const bool good = row && row->row == raw("public three") && (*store)->holds_erased()
                       && !fs::exists(filled.home / "ledger" / "rebuilt");
     ::_exit(good ? 0 : 3);
@@ -620,7 +646,7 @@ BOOST_AUTO_TEST_CASE(readers_continue_during_rewrites) {
   std::atomic<int> wrong = 0;
   std::thread reader([&] {
     while (!stop)
-      if (const auto row = filled.store->row(table, raw("other"));
+      if (const auto row = filled.store->tables.row(table, raw("other"));
           !row || row->row != raw("public three"))
         ++wrong;
   });
@@ -684,10 +710,10 @@ BOOST_AUTO_TEST_CASE(arguments_are_erased_on_both_sides_of_a_fork) {
 
 BOOST_AUTO_TEST_CASE(the_height_of_completed_erasures_survives_a_restart) {
   filled_ledger filled;
-  BOOST_TEST(*filled.store->erased_through() == 0u);
-  require_ok(filled.store->set_erased_through(4));
+  BOOST_TEST(*filled.store->erasures.erased_through() == 0u);
+  require_ok(filled.store->erasures.set_erased_through(4));
   filled.reopen();
-  BOOST_TEST(*filled.store->erased_through() == 4u);
+  BOOST_TEST(*filled.store->erasures.erased_through() == 4u);
 }
 
 BOOST_AUTO_TEST_CASE(
@@ -699,15 +725,17 @@ BOOST_AUTO_TEST_CASE(
   for (std::size_t i = 0; i < filled.commits.size(); ++i) {
     auto commit = filled.commits[i];
     commit.result = std::make_shared<const execution>(
-        *filled.store->execution_of(static_cast<block_height>(i + 1)));
+        *filled.store->blocks.execution_of(static_cast<block_height>(i + 1)));
     require_ok(late->append(std::span(&commit, 1)));
-    BOOST_TEST(*late->hides_rows() == (i + 1 < filled.commits.size()));
-    BOOST_TEST(!late->row(table, raw("k"))->row.has_value());
+    BOOST_TEST(*late->erasures.hides_rows() == (i + 1 < filled.commits.size()));
+    BOOST_TEST(!late->tables.row(table, raw("k"))->row.has_value());
   }
-  BOOST_TEST((late->row(table, raw("k"))->last == filled.store->row(table, raw("k"))->last));
+  BOOST_TEST((late->tables.row(table, raw("k"))->last
+              == filled.store->tables.row(table, raw("k"))->last));
   BOOST_TEST((late->head()->execution == filled.store->head()->execution));
   BOOST_TEST((table_digest(*late, table) == table_digest(*filled.store, table)));
-  BOOST_TEST(late->tables()->front().records == filled.store->tables()->front().records);
+  BOOST_TEST(late->tables.counts()->front().records
+             == filled.store->tables.counts()->front().records);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

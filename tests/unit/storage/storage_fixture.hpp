@@ -227,7 +227,7 @@ void require_ok(const result<T>& x) {
 inline digest table_digest(const ledger& store, std::string_view table) {
   table_sum_at sum;
   while (!sum.done)
-    require_ok(store.add_rows_at(table, store.head()->height, sum, 1000));
+    require_ok(store.tables.add_rows_at(table, store.head()->height, sum, 1000));
   return sum.content;
 }
 

@@ -38,10 +38,10 @@ BOOST_AUTO_TEST_CASE(an_empty_ledger_is_at_genesis) {
   const temporary_directory home;
   const auto store = open_ledger(home / "ledger");
   same_head(*store->head(), ledger_script().head());
-  BOOST_TEST(store->tables()->empty());
-  BOOST_TEST(is_error(store->block(1), errc::not_found));
-  BOOST_TEST(is_error(store->range(1, 10, 1 << 20), errc::not_found));
-  BOOST_TEST(!store->row("orders.orders", raw("k"))->row);
+  BOOST_TEST(store->tables.counts()->empty());
+  BOOST_TEST(is_error(store->blocks.at(1), errc::not_found));
+  BOOST_TEST(is_error(store->blocks.range(1, 10, 1 << 20), errc::not_found));
+  BOOST_TEST(!store->tables.row("orders.orders", raw("k"))->row);
 }
 
 BOOST_AUTO_TEST_CASE(blocks_executions_rows_and_receipts_are_there_after_reopening) {
@@ -54,24 +54,25 @@ BOOST_AUTO_TEST_CASE(blocks_executions_rows_and_receipts_are_there_after_reopeni
 
   const auto store = open_ledger(home / "ledger");
   same_head(*store->head(), script.head());
-  const auto block = store->block(1);
+  const auto block = store->blocks.at(1);
   require_ok(block);
   BOOST_TEST((block->block->body == both[0].block->body));
   BOOST_TEST((block->block->signed_by == both[0].block->signed_by));
   BOOST_TEST((block->full_cut == both[0].full_cut));
   BOOST_TEST((block->execution == both[0].execution));
   BOOST_TEST(!block->finalization);
-  BOOST_TEST((store->block(2)->finalization == both[1].finalization));
-  BOOST_TEST((encode(*store->execution_of(2)) == encode(*both[1].result)));
-  const auto row = store->row("orders.orders", raw("k1"));
+  BOOST_TEST((store->blocks.at(2)->finalization == both[1].finalization));
+  BOOST_TEST((encode(*store->blocks.execution_of(2)) == encode(*both[1].result)));
+  const auto row = store->tables.row("orders.orders", raw("k1"));
   BOOST_TEST((row->row == raw("second")));
   BOOST_TEST((row->last == change_place{2, 0}));
-  BOOST_TEST((store->row("orders.lines", raw("k1"))->row == raw("line")));
-  const auto receipt = store->receipt(operation_number(4), {"alice", 0});
+  BOOST_TEST((store->tables.row("orders.lines", raw("k1"))->row == raw("line")));
+  const auto receipt = store->receipts.find(operation_number(4), {"alice", 0});
   require_ok(receipt);
   BOOST_TEST(receipt->height == 2u);
   BOOST_TEST(receipt->position == 1u);
-  BOOST_TEST(is_error(store->receipt(operation_number(99), {"alice", 0}), errc::not_found));
+  BOOST_TEST(
+      is_error(store->receipts.find(operation_number(99), {"alice", 0}), errc::not_found));
 }
 
 BOOST_AUTO_TEST_CASE(the_first_values_of_rows_are_not_packed_and_outlast_later_changes) {
@@ -86,8 +87,8 @@ BOOST_AUTO_TEST_CASE(the_first_values_of_rows_are_not_packed_and_outlast_later_c
   BOOST_TEST(execution_view(1, pack(first)).change_at(0).after->size() == 0u);
   for (const auto& each : blocks) {
     require_ok(store->append({&each, 1}));
-    BOOST_TEST((encode(store->execution_of(1).value()) == encode(first)));
-    BOOST_TEST((store->row_at("a.u", raw("l"), 1)->row == raw("deleted")));
+    BOOST_TEST((encode(store->blocks.execution_of(1).value()) == encode(first)));
+    BOOST_TEST((store->tables.row_at("a.u", raw("l"), 1)->row == raw("deleted")));
   }
 }
 
@@ -128,10 +129,11 @@ BOOST_AUTO_TEST_CASE(an_operation_is_executed_once_and_its_id_is_known_from_then
   const std::vector<operation_id> ids{operation_number(2), operation_number(7),
                                       operation_number(1)};
   const account_id alice{"alice", 0}, namesake{"alice", 1}, bob{"bob", 0};
-  BOOST_TEST((*store->executed(alice, ids) == std::vector<bool>{true, false, true}));
+  BOOST_TEST((*store->receipts.executed(alice, ids) == std::vector<bool>{true, false, true}));
   for (const auto& other : {namesake, bob}) {
-    BOOST_TEST((*store->executed(other, ids) == std::vector<bool>{false, false, false}));
-    BOOST_TEST(is_error(store->receipt(ids[0], other), errc::not_found));
+    BOOST_TEST(
+        (*store->receipts.executed(other, ids) == std::vector<bool>{false, false, false}));
+    BOOST_TEST(is_error(store->receipts.find(ids[0], other), errc::not_found));
   }
 
   auto two = script.next({{"a.t", "k", "w"}});
@@ -141,19 +143,19 @@ BOOST_AUTO_TEST_CASE(an_operation_is_executed_once_and_its_id_is_known_from_then
   two.result = std::make_shared<const execution>(again);
   BOOST_TEST(is_error(store->append({&two, 1}), errc::conflict));
   BOOST_TEST(store->head()->height == 1u);
-  BOOST_TEST((store->row("a.t", raw("k"))->row == raw("v")));
+  BOOST_TEST((store->tables.row("a.t", raw("k"))->row == raw("v")));
 
   again.receipts[0].author = bob;
   two.execution = execution_digest(again);
   two.result = std::make_shared<const execution>(again);
   require_ok(store->append({&two, 1}));
-  BOOST_TEST(store->receipt(ids[0], alice)->height == 1u);
-  BOOST_TEST(store->receipt(ids[0], bob)->height == 2u);
-  BOOST_TEST(store->receipts(ids[0], 9)->size() == 2u);
-  BOOST_TEST(store->receipts(ids[0], 1)->size() == 1u);
-  BOOST_TEST(store->receipts(ids[1], 9)->empty());
-  BOOST_TEST((store->authorship_of({1, 1})->author == alice));
-  BOOST_TEST((store->authorship_of({2, 0})->author == bob));
+  BOOST_TEST(store->receipts.find(ids[0], alice)->height == 1u);
+  BOOST_TEST(store->receipts.find(ids[0], bob)->height == 2u);
+  BOOST_TEST(store->receipts.with_id(ids[0], 9)->size() == 2u);
+  BOOST_TEST(store->receipts.with_id(ids[0], 1)->size() == 1u);
+  BOOST_TEST(store->receipts.with_id(ids[1], 9)->empty());
+  BOOST_TEST((store->receipts.authorship_of({1, 1})->author == alice));
+  BOOST_TEST((store->receipts.authorship_of({2, 0})->author == bob));
 }
 
 BOOST_AUTO_TEST_CASE(an_execution_that_does_not_match_its_digest_is_never_returned) {
@@ -162,7 +164,7 @@ BOOST_AUTO_TEST_CASE(an_execution_that_does_not_match_its_digest_is_never_return
   auto one = ledger_script().next({{"a.t", "k", "v"}});
   one.execution = digest_of("another result");
   require_ok(store->append({&one, 1}));
-  BOOST_TEST(is_error(store->execution_of(1), errc::damaged));
+  BOOST_TEST(is_error(store->blocks.execution_of(1), errc::damaged));
 }
 
 BOOST_AUTO_TEST_CASE(rows_of_every_shape_come_back_from_a_large_block_in_any_order) {
@@ -183,9 +185,9 @@ BOOST_AUTO_TEST_CASE(rows_of_every_shape_come_back_from_a_large_block_in_any_ord
   }
   const auto one = ledger_script().next(stores);
   require_ok(store->append({&one, 1}));
-  require_ok(store->execution_of(1));
+  require_ok(store->blocks.execution_of(1));
   for (const auto& each : stores)
-    BOOST_REQUIRE(store->history("a.t", raw(each.key), {}, 1)->entries.at(0).change.after
+    BOOST_REQUIRE(store->tables.history("a.t", raw(each.key), {}, 1)->entries.at(0).change.after
                   == raw(*each.after));
   require_ok(store->look([&](const ledger_view& view) {
     for (std::size_t i = 0; i < 10'000; ++i) {
@@ -231,7 +233,7 @@ BOOST_AUTO_TEST_CASE(rows_can_be_read_as_they_were_after_any_block) {
     std::string text;
     bytes after;
     do {
-      const auto page = store->rows_at("a.t", height, after, max_bytes);
+      const auto page = store->tables.rows_at("a.t", height, after, max_bytes);
       BOOST_REQUIRE(page.has_value());
       for (const auto& each : page->rows)
         text += std::string(as_text(each.key)) + "=" + std::string(as_text(each.row)) + " ";
@@ -266,10 +268,10 @@ BOOST_AUTO_TEST_CASE(a_busy_row_is_read_at_any_height_without_reading_all_later_
     if (height % 5 < 2) require_ok(store->append(std::exchange(pending, {})));
   }
   for (block_height height = 0; height < expected.size(); ++height) {
-    const auto found = store->row_at("a.t", raw("k1"), height).value().row;
+    const auto found = store->tables.row_at("a.t", raw("k1"), height).value().row;
     BOOST_TEST((found ? std::string(as_text(*found)) : "-") == expected[height].value_or("-"));
     // Each later change that is read counts 400 bytes, and a full page would end before k12.
-    const auto page = store->rows_at("a.t", height, raw("k"), 18 * 400 + 100).value();
+    const auto page = store->tables.rows_at("a.t", height, raw("k"), 18 * 400 + 100).value();
     BOOST_TEST(page.next.empty(), "at height " << height);
   }
 }
@@ -288,7 +290,7 @@ BOOST_AUTO_TEST_CASE(changes_of_a_table_are_read_newest_first_without_gaps) {
     std::string text;
     change_place next;
     do {
-      const auto page = store->table_history(table, next, since_ms, limit, max_bytes);
+      const auto page = store->tables.table_history(table, next, since_ms, limit, max_bytes);
       BOOST_REQUIRE(page.has_value());
       BOOST_TEST(page->entries.size() <= limit);
       for (const auto& each : page->entries)
@@ -305,7 +307,7 @@ BOOST_AUTO_TEST_CASE(changes_of_a_table_are_read_newest_first_without_gaps) {
       BOOST_TEST(changes("c.t", 0, limit, max_bytes) == "");
     }
   // A full page has a successor only if there are older changes.
-  BOOST_TEST(store->table_history("a.t", {}, 0, 3, 1'000'000)->next.height == 0u);
+  BOOST_TEST(store->tables.table_history("a.t", {}, 0, 3, 1'000'000)->next.height == 0u);
 }
 
 BOOST_AUTO_TEST_CASE(deleted_rows_leave_lists_and_counts_and_keep_their_history) {
@@ -320,10 +322,10 @@ BOOST_AUTO_TEST_CASE(deleted_rows_leave_lists_and_counts_and_keep_their_history)
       script.next({{"a.t", "k2", "two again"}, {"a.t", "k2", std::nullopt}}),
       script.next({{"a.t", "k4", "four"}, {"a.t", "k2", "back"}, {"a.t", "k2", std::nullopt}})};
   require_ok(store->append(all));
-  const auto gone = store->row("a.t", raw("k2"));
+  const auto gone = store->tables.row("a.t", raw("k2"));
   BOOST_TEST(!gone->row);
   BOOST_TEST((gone->last == change_place{3, 2}));
-  const auto counts = store->tables();
+  const auto counts = store->tables.counts();
   BOOST_REQUIRE_EQUAL(counts->size(), 2u);
   BOOST_TEST((*counts)[0].table == "a.t");
   BOOST_TEST((*counts)[0].records == 3u);
@@ -331,7 +333,7 @@ BOOST_AUTO_TEST_CASE(deleted_rows_leave_lists_and_counts_and_keep_their_history)
 
   const auto keys = [&](bytes_view after, std::size_t limit) {
     std::vector<std::string> found;
-    const auto rows = store->rows("a.t", after, limit);
+    const auto rows = store->tables.rows("a.t", after, limit);
     require_ok(rows);
     for (const auto& each : *rows)
       found.emplace_back(as_text(each.key));
@@ -356,7 +358,7 @@ BOOST_AUTO_TEST_CASE(history_lists_each_change_with_author_and_time) {
   std::vector<std::string> after;
   change_place start;
   do {
-    const auto page = store->history("a.t", raw("k"), start, 5);
+    const auto page = store->tables.history("a.t", raw("k"), start, 5);
     require_ok(page);
     for (const auto& each : page->entries) {
       after.emplace_back(as_text(*each.change.after));
@@ -369,11 +371,11 @@ BOOST_AUTO_TEST_CASE(history_lists_each_change_with_author_and_time) {
   const std::vector<std::string> expected{"w6", "v6", "w5", "v5", "w4", "v4",
                                           "w3", "v3", "w2", "v2", "w1", "v1"};
   BOOST_TEST((after == expected));
-  BOOST_TEST(
-      is_error(store->history("a.t", raw("k"), {3, 0}, 5), errc::not_found)); // of another row
-  BOOST_TEST(is_error(store->history("a.t", raw("k"), {3, 99}, 5), errc::not_found));
-  BOOST_TEST(is_error(store->history("a.t", raw("k"), {99, 0}, 5), errc::not_found));
-  BOOST_TEST(is_error(store->history("a.t", raw("never"), {}, 5), errc::not_found));
+  BOOST_TEST(is_error(store->tables.history("a.t", raw("k"), {3, 0}, 5),
+                      errc::not_found)); // of another row
+  BOOST_TEST(is_error(store->tables.history("a.t", raw("k"), {3, 99}, 5), errc::not_found));
+  BOOST_TEST(is_error(store->tables.history("a.t", raw("k"), {99, 0}, 5), errc::not_found));
+  BOOST_TEST(is_error(store->tables.history("a.t", raw("never"), {}, 5), errc::not_found));
 }
 
 static std::vector<std::string> scan(const ledger& store, std::string_view prefix,
@@ -381,7 +383,7 @@ static std::vector<std::string> scan(const ledger& store, std::string_view prefi
   std::vector<std::string> found;
   bytes after;
   do {
-    const auto page = store.index_scan("a.t", 1, raw(prefix), after, limit);
+    const auto page = store.tables.index_scan("a.t", 1, raw(prefix), after, limit);
     require_ok(page);
     BOOST_TEST(page->entries.size() <= limit);
     for (const auto& each : page->entries)
@@ -410,11 +412,13 @@ BOOST_AUTO_TEST_CASE(an_index_is_read_page_by_page_in_the_order_of_index_key_the
   BOOST_TEST(
       (scan(*store, "", 2) == std::vector<std::string>{"k1=b1", "k2=b2", "k4=b4", "k5=c5"}));
   BOOST_TEST(scan(*store, "z", 2).empty());
-  BOOST_TEST(store->index_scan("a.t", 2, {}, {}, 9)->entries.empty());
-  BOOST_TEST(store->index_scan("no.table", 1, {}, {}, 9)->entries.empty());
+  BOOST_TEST(store->tables.index_scan("a.t", 2, {}, {}, 9)->entries.empty());
+  BOOST_TEST(store->tables.index_scan("no.table", 1, {}, {}, 9)->entries.empty());
   // an invented cursor does not give access to other tables
-  BOOST_TEST(store->index_scan("a.t", 1, raw("a"), bytes(400, 0xFF), 9)->entries.empty());
-  BOOST_TEST(is_error(store->index_scan("a.t", 1, {}, bytes(600, 1), 9), errc::malformed));
+  BOOST_TEST(
+      store->tables.index_scan("a.t", 1, raw("a"), bytes(400, 0xFF), 9)->entries.empty());
+  BOOST_TEST(
+      is_error(store->tables.index_scan("a.t", 1, {}, bytes(600, 1), 9), errc::malformed));
 }
 
 BOOST_AUTO_TEST_CASE(
@@ -430,15 +434,15 @@ BOOST_AUTO_TEST_CASE(
   const std::vector<std::pair<std::size_t, std::size_t>> cases{
       {1, 1}, {100, 1}, {150, 2}, {1000, 3}};
   for (const auto& [bytes, entries] : cases) {
-    const auto page = store->index_scan("a.t", 1, {}, {}, 9, bytes);
+    const auto page = store->tables.index_scan("a.t", 1, {}, {}, 9, bytes);
     require_ok(page);
     BOOST_TEST(page->entries.size() == entries);
     BOOST_TEST(page->next.empty() == (entries == 3));
-    const auto rest = store->index_scan("a.t", 1, {}, page->entries.back().place, 9);
+    const auto rest = store->tables.index_scan("a.t", 1, {}, page->entries.back().place, 9);
     require_ok(rest);
     BOOST_TEST(rest->entries.size() == 3 - entries);
     // A change contains the row before and after it.
-    const auto history = store->history("a.t", raw("k1"), {}, 9, 2 * bytes);
+    const auto history = store->tables.history("a.t", raw("k1"), {}, 9, 2 * bytes);
     require_ok(history);
     BOOST_TEST(history->entries.size() == entries);
     BOOST_TEST((history->next.height == 0) == (entries == 3));
@@ -456,12 +460,12 @@ BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merge
   const auto check_range = [&](const std::string& first_key, const std::string& end_key,
                                bool descending) {
     std::vector<std::string> found;
-    require_ok(store->walk_entries("a.t", 3,
-                                   {as_bytes(first_key), as_bytes(end_key), descending},
-                                   [&](bytes_view key, bytes_view) {
-                                     found.emplace_back(as_text(key));
-                                     return true;
-                                   }));
+    require_ok(store->tables.walk_entries("a.t", 3,
+                                          {as_bytes(first_key), as_bytes(end_key), descending},
+                                          [&](bytes_view key, bytes_view) {
+                                            found.emplace_back(as_text(key));
+                                            return true;
+                                          }));
     if (descending) std::ranges::reverse(found);
     BOOST_TEST_REQUIRE(
         std::equal(found.begin(), found.end(), expected.lower_bound(first_key),
@@ -499,7 +503,7 @@ BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merge
     require_ok(store->append({&empty, 1}, {}, std::vector<index_name>{{"a.t", 2}, {"a.t", 4}}));
   }
   check_range("", "", false);
-  BOOST_TEST(store->index_scan("a.t", 4, {}, {}, 1).value().entries.empty());
+  BOOST_TEST(store->tables.index_scan("a.t", 4, {}, {}, 1).value().entries.empty());
 }
 
 BOOST_AUTO_TEST_CASE(the_changes_of_one_operation_can_be_read) {
@@ -512,18 +516,18 @@ BOOST_AUTO_TEST_CASE(the_changes_of_one_operation_can_be_read) {
   commit.execution = execution_digest(done);
   commit.result = std::make_shared<const execution>(std::move(done));
   require_ok(store->append({&commit, 1}));
-  BOOST_TEST(*store->operations_of(1) == 3u);
-  BOOST_TEST(is_error(store->operations_of(2), errc::not_found));
-  BOOST_TEST(is_error(store->changes_of(2, 0, 0, 1000), errc::not_found));
-  const auto both = store->changes_of(1, 0, 0, 1000);
+  BOOST_TEST(*store->blocks.operations_of(1) == 3u);
+  BOOST_TEST(is_error(store->blocks.operations_of(2), errc::not_found));
+  BOOST_TEST(is_error(store->blocks.changes_of(2, 0, 0, 1000), errc::not_found));
+  const auto both = store->blocks.changes_of(1, 0, 0, 1000);
   require_ok(both);
   BOOST_REQUIRE_EQUAL(both->changes.size(), 2u);
   BOOST_TEST((both->changes[1].key == raw("k3")));
   BOOST_TEST(both->next == 0u);
-  const auto first = store->changes_of(1, 0, 0, 1);
+  const auto first = store->blocks.changes_of(1, 0, 0, 1);
   require_ok(first);
   BOOST_REQUIRE_EQUAL(first->changes.size(), 1u);
-  const auto second = store->changes_of(1, 0, first->next, 1);
+  const auto second = store->blocks.changes_of(1, 0, first->next, 1);
   require_ok(second);
   BOOST_REQUIRE_EQUAL(second->changes.size(), 1u);
   BOOST_TEST((second->changes[0].key == raw("k3")));
@@ -541,16 +545,16 @@ BOOST_AUTO_TEST_CASE(a_row_with_a_truncated_index_key_is_still_found_by_the_full
   commit.indexes = {{"a.t", 3, one, raw("k1"), true},
                     {"a.t", 3, other, raw(std::string(255, 'k')), true}};
   require_ok(store->append({&commit, 1}));
-  const auto page = store->index_scan("a.t", 3, other, {}, 9);
+  const auto page = store->tables.index_scan("a.t", 3, other, {}, 9);
   require_ok(page);
   BOOST_REQUIRE_EQUAL(page->entries.size(), 1u);
   BOOST_TEST((page->entries[0].index_key == other));
   BOOST_TEST((page->entries[0].row == raw("2")));
-  BOOST_TEST(!store->index_scan("a.t", 3, {}, {}, 1)->next.empty());
+  BOOST_TEST(!store->tables.index_scan("a.t", 3, {}, {}, 1)->next.empty());
   auto remove = script.next({});
   remove.indexes = {{"a.t", 3, other, raw(std::string(255, 'k')), false}};
   require_ok(store->append({&remove, 1}));
-  BOOST_TEST(store->index_scan("a.t", 3, {}, {}, 9)->entries.size() == 1u);
+  BOOST_TEST(store->tables.index_scan("a.t", 3, {}, {}, 9)->entries.size() == 1u);
 }
 
 BOOST_AUTO_TEST_CASE(rows_and_entries_are_read_in_both_directions_between_two_bounds) {
@@ -566,11 +570,11 @@ BOOST_AUTO_TEST_CASE(rows_and_entries_are_read_in_both_directions_between_two_bo
                         std::size_t limit = 9) {
     std::string found;
     const auto start = raw(from), end = raw(to);
-    require_ok(store->walk_rows("a.t", {start, end, descending},
-                                [&](bytes_view key, const stored_row& row) {
-                                  found += std::string(as_text(key)) + (row.row ? " " : "! ");
-                                  return --limit > 0;
-                                }));
+    require_ok(store->tables.walk_rows(
+        "a.t", {start, end, descending}, [&](bytes_view key, const stored_row& row) {
+          found += std::string(as_text(key)) + (row.row ? " " : "! ");
+          return --limit > 0;
+        }));
     return found;
   };
   BOOST_TEST(rows("", "", false) == "k1 k2! k3 k4 ");
@@ -581,11 +585,11 @@ BOOST_AUTO_TEST_CASE(rows_and_entries_are_read_in_both_directions_between_two_bo
   BOOST_TEST(rows("k5", "", false).empty());
   const auto entries = [&](bytes_view from, bytes_view to, bool descending) {
     std::string found;
-    require_ok(
-        store->walk_entries("a.t", 1, {from, to, descending}, [&](bytes_view, bytes_view key) {
-          found += std::string(as_text(key)) + " ";
-          return true;
-        }));
+    require_ok(store->tables.walk_entries("a.t", 1, {from, to, descending},
+                                          [&](bytes_view, bytes_view key) {
+                                            found += std::string(as_text(key)) + " ";
+                                            return true;
+                                          }));
     return found;
   };
   BOOST_TEST(entries({}, {}, false) == "k1 k4 k3 ");
@@ -642,10 +646,11 @@ BOOST_AUTO_TEST_CASE(long_index_keys_are_read_between_bounds_that_differ_only_at
                     {"a.t", 3, one, raw("k3"), true}};
   require_ok(store->append({&commit, 1}));
   std::string found;
-  require_ok(store->walk_entries("a.t", 3, {two, three}, [&](bytes_view, bytes_view key) {
-    found += as_text(key);
-    return true;
-  }));
+  require_ok(
+      store->tables.walk_entries("a.t", 3, {two, three}, [&](bytes_view, bytes_view key) {
+        found += as_text(key);
+        return true;
+      }));
   BOOST_TEST(found == "k2");
 }
 
@@ -658,7 +663,7 @@ BOOST_AUTO_TEST_CASE(a_range_ends_at_a_finalization_within_its_bounds_or_at_the_
     all.push_back(script.next({}, finalized));
   require_ok(store->append(all));
   const auto ends = [&](block_height from, std::size_t max_blocks, std::size_t max_bytes) {
-    const auto got = store->range(from, max_blocks, max_bytes);
+    const auto got = store->blocks.range(from, max_blocks, max_bytes);
     require_ok(got);
     const auto& last = got->blocks.back();
     BOOST_TEST(got->blocks.front()->content.height == std::max<block_height>(from, 1));
@@ -674,7 +679,7 @@ BOOST_AUTO_TEST_CASE(a_range_ends_at_a_finalization_within_its_bounds_or_at_the_
   BOOST_TEST(ends(2, 2, 1 << 20) == 4u); // none within the limit, so the next one
   BOOST_TEST(ends(5, 1, 1) == 8u);
   BOOST_TEST(ends(1, 100, 2 * all[0].block->body.size()) == 1u);
-  BOOST_TEST(is_error(store->range(9, 100, 1 << 20), errc::not_found));
+  BOOST_TEST(is_error(store->blocks.range(9, 100, 1 << 20), errc::not_found));
 }
 
 BOOST_AUTO_TEST_CASE(ledgers_with_the_same_rows_have_the_same_digests_whatever_their_history) {
@@ -721,16 +726,16 @@ static std::string text_of(const Raw& raw) {
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_block_is_found_and_named) {
   const damaged_ledger x([](const auto& commit) { return text_of(commit.block->body); }, 20);
-  const auto got = x.store->block(1);
+  const auto got = x.store->blocks.at(1);
   BOOST_TEST(is_error(got, errc::damaged));
   BOOST_TEST(fails_with(got, "ledger: the block record of height 1"));
-  BOOST_TEST(is_error(x.store->range(1, 1, 1 << 20), errc::damaged));
+  BOOST_TEST(is_error(x.store->blocks.range(1, 1, 1 << 20), errc::damaged));
 }
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_finalization_is_found_and_named) {
   const damaged_ledger x(
       [](const auto& commit) { return text_of(commit.finalization->votes[0].second.raw); });
-  const auto got = x.store->block(1);
+  const auto got = x.store->blocks.at(1);
   BOOST_TEST(is_error(got, errc::damaged));
   BOOST_TEST(fails_with(got, "ledger: the finalization record of height 1"));
 }
@@ -742,17 +747,18 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_an_execution_is_found_and_named) {
         return text_of(encode(commit.result->changes[0])).substr(0, 40);
       },
       30);
-  const auto whole = x.store->execution_of(1);
+  const auto whole = x.store->blocks.execution_of(1);
   BOOST_TEST(is_error(whole, errc::damaged));
   BOOST_TEST(fails_with(whole, "ledger: the execution record of height 1"));
-  BOOST_TEST(is_error(x.store->history("a.t", raw("a key to find"), {}, 9), errc::damaged));
-  require_ok(x.store->execution_of(2));
+  BOOST_TEST(
+      is_error(x.store->tables.history("a.t", raw("a key to find"), {}, 9), errc::damaged));
+  require_ok(x.store->blocks.execution_of(2));
 }
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_receipt_is_found_and_named) {
   const damaged_ledger x(
       [](const auto& commit) { return text_of(encode(commit.result->receipts[0])); }, 40);
-  const auto got = x.store->receipt(operation_number(1), {"alice", 0});
+  const auto got = x.store->receipts.find(operation_number(1), {"alice", 0});
   BOOST_TEST(is_error(got, errc::damaged));
   BOOST_TEST(fails_with(got, "ledger: the execution record of height 1"));
 }
@@ -761,13 +767,13 @@ BOOST_AUTO_TEST_CASE(a_flipped_byte_in_a_row_is_found_and_named) {
   // a row's record: the places (1, 0), (1, 0) and (0, 0), then 1 for its form, then the row
   const damaged_ledger x(
       [](const auto&) { return std::string("\1\0\1\0\0\0\1value of the damaged row", 31); }, 8);
-  const auto got = x.store->row("a.t", raw("a key to find"));
+  const auto got = x.store->tables.row("a.t", raw("a key to find"));
   BOOST_TEST(is_error(got, errc::damaged));
   BOOST_TEST(fails_with(got, "ledger: the row record of key"));
-  BOOST_TEST(is_error(x.store->rows("a.t", {}, 9), errc::damaged));
+  BOOST_TEST(is_error(x.store->tables.rows("a.t", {}, 9), errc::damaged));
   table_sum_at sum;
-  BOOST_TEST(is_error(x.store->add_rows_at("a.t", 1, sum, 1000), errc::damaged));
-  BOOST_TEST(is_error(x.store->index_scan("a.t", 1, {}, {}, 9), errc::damaged));
+  BOOST_TEST(is_error(x.store->tables.add_rows_at("a.t", 1, sum, 1000), errc::damaged));
+  BOOST_TEST(is_error(x.store->tables.index_scan("a.t", 1, {}, {}, 9), errc::damaged));
 }
 
 BOOST_AUTO_TEST_CASE(a_flipped_byte_in_the_last_block_keeps_the_ledger_from_opening) {
@@ -792,10 +798,10 @@ BOOST_AUTO_TEST_CASE(a_range_ends_with_the_closing_block_and_its_proof) {
       next, {{commits[1].block, flush}, make_certificate(item_kind::finalize, 5, flush->id)}};
   require_ok(store->append(commits));
   require_ok(store->append(std::vector{script.next({})}));
-  const auto range = store->range(1, 100, SIZE_MAX).value();
+  const auto range = store->blocks.range(1, 100, SIZE_MAX).value();
   BOOST_TEST((range.blocks.at(2)->id == flush->id && range.finalization.block == flush->id));
-  BOOST_TEST(store->range(3, 100, SIZE_MAX).value().finalization.view == 3u);
-  BOOST_TEST((store->handovers().value().at(0).next == next));
+  BOOST_TEST(store->blocks.range(3, 100, SIZE_MAX).value().finalization.view == 3u);
+  BOOST_TEST((store->blocks.handovers().value().at(0).next == next));
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,0 +1,88 @@
+// The part of the ledger that erases rows from the history, and knows how far that has come:
+// ../../README.md, "Erasing".
+#pragma once
+
+#include "messages/results/receipt.hpp"
+#include "storage/ledger/parts/ledger_part.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::storage {
+
+/// Changes by operations up to this one are erased.
+struct erase_bound {
+  block_height height = 0;
+  std::uint32_t position = 0;
+  std::optional<change_place> only_row{}; ///< only those with this change::created
+  std::vector<change_place> spared{};     ///< not those; ascending
+
+  /// `changed`: of the erased key, in the block at this height.
+  bool covers(block_height changed_at, const change& changed) const {
+    return std::pair(changed_at, changed.position) <= std::pair(height, position)
+           && (!only_row || changed.created == *only_row)
+           && !std::ranges::binary_search(spared, changed.created);
+  }
+};
+/// A row whose history is being erased.
+struct history_cursor {
+  std::string table;
+  bytes key;
+  erase_bound through;
+  change_place next{}; ///< height 0: the row's last change
+};
+/// A batch has an operation that concerns `subject`, but no change leads to it.
+struct mention {
+  bytes subject; ///< at most 300 bytes
+  node_index lane = 0;
+  std::uint64_t seq = 0;
+};
+
+/// An operation that made an erased change. Its arguments must be erased, too.
+struct erased_origin {
+  block_height height = 0;
+  std::uint32_t position = 0;
+  node_index lane = 0;
+  std::uint64_t seq = 0; ///< its batch
+  account_id author;
+  operation_id id;
+};
+struct erased_page {
+  std::vector<erased_origin> origins; ///< including those of changes that were erased before
+  bool changed = false;               ///< false if nothing was left to erase
+  std::vector<history_cursor> rest;   ///< pass it on to continue; empty at the end
+};
+
+class erasure_store : ledger_part {
+public:
+  using ledger_part::ledger_part;
+
+  /// Erases the content of rows in their changes, newest first, so that each block is rewritten
+  /// once for all rows. Ends after the block that exceeds `max_bytes`. Digests stay. Can be
+  /// interrupted and repeated. One thread at a time. Errors: damaged, storage.
+  /// Begins with the results of the operations that have read the rows. Skips the blocks that
+  /// the node lacks, and searches those before them (S41.4).
+  result<erased_page> erase_histories(std::span<const history_cursor> histories,
+                                      std::size_t max_bytes);
+  /// Everything that blocks up to this height ordered to erase is erased on this node. A local
+  /// note, not on the chain.
+  result<block_height> erased_through() const;
+  /// `erased`: the rows that were ordered since the last call.
+  result<void> set_erased_through(block_height height,
+                                  std::span<const history_cursor> erased = {});
+  /// Reads return nothing that blocks up to this height ordered to erase, although it can still
+  /// be stored. It changes with each order, so what was read before is then out of date.
+  result<block_height> unreadable_through() const;
+  /// The number of rows that were ordered after `erased_through`.
+  result<std::uint64_t> rows_to_erase() const;
+  /// Up to `limit` mentions of the subject of `after`, in later lanes or batches.
+  result<std::vector<mention>> mentions_after(const mention& after, std::size_t limit) const;
+  /// True if the content of some rows was erased before this node received their blocks. It
+  /// cannot execute anything until it has the blocks that ordered to erase them.
+  result<bool> hides_rows() const;
+  /// Whether fetched blocks were stored since the last `repeat_erasures`.
+  result<bool> has_fetched_blocks() const;
+  /// Lowers `erased_through` to these blocks, because peers can have sent what was erased here.
+  result<void> repeat_erasures();
+};
+
+} // namespace tallymesh::storage
