@@ -1,5 +1,6 @@
 # The pure machines: neither CAF nor LMDB, so that the simulator links what the node runs.
 add_library(tallymesh_machines STATIC
+  machines/background/machine.cpp
   machines/consensus/describe.cpp
   machines/consensus/leaders.cpp
   machines/consensus/machine.cpp
@@ -10,6 +11,7 @@ add_library(tallymesh_machines STATIC
   machines/contract_executor/machine.cpp
   machines/contract_executor/named_row.cpp
   machines/history/download.cpp
+  machines/history/holdings.cpp
   machines/history/verifiers.cpp
   machines/mempool/courier.cpp
   machines/mempool/describe.cpp

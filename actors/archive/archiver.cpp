@@ -2,13 +2,12 @@
 
 #include "actors/archive/actors.hpp"
 #include "actors/runtime/log.hpp"
+#include "actors/runtime/messaging/background.hpp"
 #include "messages/introspection/fields.hpp"
 
 namespace tallymesh::archiving {
 
 namespace {
-
-using work_atom = caf::atom_constant<caf::atom("work")>;
 
 constexpr std::int64_t idle_pause_ms = 1000, max_pause_ms = 30'000;
 /// After a failure, it rests so many times as long as it has tried.
@@ -18,62 +17,95 @@ struct archiver_state {
   static inline const char* name = "archiver";
   node::context_ptr context;
   std::optional<storage::archiver> archiver;
-
-  archiver_state() = default;
-  archiver_state(const archiver_state&) = delete;
-  archiver_state& operator=(const archiver_state&) = delete;
-  ~archiver_state() { // fetched blocks would fill the stores
-    auto report = context->archive.get();
-    report.fetch_from = 0;
-    context->archive.set(std::move(report));
-  }
+  node::alarm alarm;
+  std::int64_t rest_until_ms = 0; ///< monotonic
+  // What the other actors know.
+  std::optional<background::archive_changed> told;
+  std::optional<std::vector<height_range>> told_lacking;
 };
+using self_ptr = introspector::inspected_actor<archiver_state>*;
+
 value_map describe(const archiver_state& state) {
-  return introspection::to_map(state.context->archive.get());
+  return introspection::to_map(state.context->reports.archive.get());
 }
 
 void publish(node::context& context, const storage::archive_status& now) {
-  const auto before = context.archive.get();
+  const auto before = context.reports.archive.get();
   if (now.problem.empty() != before.problem.empty())
     now.problem.empty() ? spdlog::info("archive: it works again")
                         : spdlog::error("archive: {}", now.problem);
   if (!now.first_damaged.empty() && now.first_damaged != before.first_damaged)
     spdlog::error("archive: {} is damaged or missing; see `why`", now.first_damaged);
-  if (now.damaged < static_cast<std::uint64_t>(before.damaged)) {
-    spdlog::info("archive: a segment is repaired");
-    caf::anon_send(context.children.find("maintenance"), node::archive_atom::value);
-  }
-  if (now.missing_blocks == 0 && before.missing_blocks > 0)
+  const bool is_whole = now.lacking.empty();
+  if (now.damaged < static_cast<std::uint64_t>(before.damaged))
+    spdlog::info("archive: a segment is repaired{}", is_whole ? "" : " or given up");
+  if (is_whole && before.missing_blocks > 0)
     spdlog::info("archive: this node has the whole history now");
   const auto number = [](std::uint64_t amount) { return static_cast<std::int64_t>(amount); };
-  context.archive.set({number(now.height), number(now.segments), number(now.size_bytes),
-                       number(now.damaged), now.first_damaged, now.problem,
-                       number(now.missing_blocks), number(now.fetch_from)});
+  context.reports.archive.set({number(now.height), number(now.segments), number(now.size_bytes),
+                               number(now.damaged), now.first_damaged, now.problem,
+                               number(now.missing_blocks)});
 }
 
-/// Returns the pause.
-std::chrono::milliseconds work(archiver_state& state) {
+void tell_others(archiver_state& state, const storage::archive_status& status) {
+  const background::archive_changed now{
+      status.wanted, status.damaged + status.missing_blocks == 0, status.updated};
+  if (std::exchange(state.told, now) != now)
+    background::tell(*state.context, "maintenance", now);
+  if (std::exchange(state.told_lacking, status.lacking) != status.lacking)
+    background::tell(*state.context, "history", background::lacking_changed{status.lacking});
+}
+
+void work(self_ptr self) {
+  auto& state = self->state;
   const auto began = node::now();
   const bool has_worked = state.archiver->work(began.wall_ms);
   const auto status = state.archiver->status();
   publish(*state.context, status);
-  auto pause_ms = node::now().monotonic_ms - began.monotonic_ms;
+  tell_others(state, status);
+  const auto now_ms = node::now().monotonic_ms;
+  auto pause_ms = now_ms - began.monotonic_ms;
   if (!status.problem.empty()) pause_ms *= failure_pause_factor;
-  return std::chrono::milliseconds(
-      std::clamp<std::int64_t>(pause_ms, has_worked ? 1 : idle_pause_ms, max_pause_ms));
+  state.rest_until_ms = now_ms + std::clamp<std::int64_t>(pause_ms, 1, max_pause_ms);
+  state.alarm.set(self, std::max(state.rest_until_ms, has_worked ? 0 : now_ms + idle_pause_ms),
+                  now_ms);
 }
 
-caf::behavior archiver_behavior(introspector::inspected_actor<archiver_state>* self,
-                                node::context_ptr context) {
-  self->state.context = context;
+void work_soon(self_ptr self) {
+  self->state.alarm.set(self, self->state.rest_until_ms, node::now().monotonic_ms);
+}
+
+caf::behavior archiver_behavior(self_ptr self, node::context_ptr context) {
+  auto& state = self->state;
+  state.context = context;
   node::prepare(self);
   storage::allow_archive_reads();
   const auto& config = context->config.archive;
-  self->state.archiver.emplace(*context->ledger, *context->batches,
-                               storage::archive_settings{std::chrono::days(config.live_days),
-                                                         config.segment_bytes, kept_table});
-  self->send(self, work_atom::value);
-  return {[self](work_atom) { self->delayed_send(self, work(self->state), work_atom::value); }};
+  state.archiver.emplace(*context->ledger, *context->batches,
+                         storage::archive_settings{std::chrono::days(config.live_days),
+                                                   config.segment_bytes, kept_table});
+  const auto give_up = [self, &state](const storage::given_up_blocks& blocks) {
+    spdlog::warn("archive: giving up the blocks {} to {}, as the voters have decided",
+                 blocks.heights.first, blocks.heights.last);
+    state.archiver->give_up(blocks);
+    work_soon(self);
+  };
+  return {
+      [self, &state](node::wired_atom, const node::wiring_ptr&) {
+        state.told.reset();
+        state.told_lacking.reset();
+        work_soon(self);
+      },
+      [self, &state](node::alarm_atom, std::int64_t at_ms) {
+        if (state.alarm.rang(self, at_ms, node::now().monotonic_ms)) work(self);
+      },
+      [self, &state](const background::update_archive& order) {
+        state.archiver->request_update(order.ticket);
+        work_soon(self);
+      },
+      [self](const background::blocks_fetched&) { work_soon(self); },
+      give_up,
+  };
 }
 
 } // namespace

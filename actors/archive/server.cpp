@@ -31,8 +31,8 @@ result<void> answer(server_ptr self, node_index peer, const node::archive_reques
   };
   const overload read{
       [&](const fetch_range& wanted) -> result<void> {
-        TALLYMESH_TRY(auto range, context.ledger->range(wanted.from, node::served_blocks,
-                                                        node::served_block_bytes));
+        TALLYMESH_TRY(auto range, context.ledger->blocks.range(wanted.from, node::served_blocks,
+                                                               node::served_block_bytes));
         return pass_on(core.consensus, std::move(range));
       },
       [&](const fetch_batches& wanted) -> result<void> {

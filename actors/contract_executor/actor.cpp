@@ -154,7 +154,7 @@ quotas::scheduler& scheduler_of(actor_state& state) {
   const auto& context = *state.context;
   if (!state.scheduler)
     state.scheduler.emplace(
-        node::value_or_end(context.ledger->usage(), "ledger"), [&](const lane_tip& tip) {
+        node::value_or_end(context.ledger->blocks.usage(), "ledger"), [&](const lane_tip& tip) {
           return node::value_or_end(context.batches->get(tip), "batch store");
         });
   return *state.scheduler;
@@ -173,7 +173,7 @@ void begin(actor_state& state) {
   state.cut = std::move(head.full_cut);
   state.is_held = state.context->may_join;
   begin_epoch(state);
-  state.hides_rows = node::value_or_end(ledger.hides_rows(), "ledger");
+  state.hides_rows = node::value_or_end(ledger.erasures.hides_rows(), "ledger");
   state.rules =
       node::value_or_end(contracts::rules_in_force(state.context->executor.base(),
                                                    ledger_tables(ledger, ledger_failed)),
@@ -184,7 +184,7 @@ void begin(actor_state& state) {
   read_horizon(state, ledger_tables(ledger, ledger_failed));
 }
 
-/// `stored`: the ledger, or a view of it.
+/// `stored`: the receipts of the ledger, or a view of it.
 bool was_executed(const actor_state& state, const auto& stored, const account_id& author,
                   const operation_id& id) {
   return state.ahead_ids.contains(author, id, state.id_horizon)
@@ -267,7 +267,7 @@ bool can_execute(const actor_state& state, const std::vector<batch_ptr>& batches
            || std::all_of(
                operations.begin(), operations.end(), [&](const operation& operation) {
                  return !operation.erased
-                        || was_executed(state, *state.context->ledger,
+                        || was_executed(state, state.context->ledger->receipts,
                                         author_of(operation, each->content.lane), operation.id);
                });
   });
@@ -354,7 +354,8 @@ void learn_stored(self_ptr self, block_height height) {
   state.stored = height;
   if (state.fetched_unstored && state.stored == state.height) {
     state.fetched_unstored = false;
-    state.hides_rows = node::value_or_end(state.context->ledger->hides_rows(), "ledger");
+    state.hides_rows =
+        node::value_or_end(state.context->ledger->erasures.hides_rows(), "ledger");
     read_horizon(state, ledger_tables(*state.context->ledger, ledger_failed));
   }
   execute_waiting(self);

@@ -14,7 +14,7 @@ static contracts::contract_set_ptr rules_after(const execution& execution,
   contracts::memory_source tables;
   std::vector<change> rows;
   for (const auto name : contracts::rules_tables) {
-    const auto walked = context.ledger->walk_rows(
+    const auto walked = context.ledger->tables.walk_rows(
         name, {}, [&](bytes_view key, const storage::stored_row& stored) {
           change row;
           row.table = name;

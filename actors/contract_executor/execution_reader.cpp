@@ -8,7 +8,7 @@ result<fetched_execution> execution_reader::read(const storage::ledger& ledger,
   // read.
   if (request.height != height_ || request.offset == digest_only) {
     *this = {};
-    const auto found = ledger.execution_of(request.height);
+    const auto found = ledger.blocks.execution_of(request.height);
     if (!found && found.error().code != errc::not_found) return found.error();
     if (found) {
       height_ = request.height;

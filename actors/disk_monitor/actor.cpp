@@ -26,7 +26,7 @@ struct actor_state {
   fs::path trend_file() const { return context->config.data_directory / "disk_trend"; }
 };
 value_map describe(const actor_state& state) {
-  return introspection::to_map(state.context->disk.get());
+  return introspection::to_map(state.context->reports.disk.get());
 }
 
 /// The files of stores are sparse, so their length says nothing. Without the copy of a rewrite.
@@ -75,7 +75,7 @@ void publish(actor_state& state) {
                           + disk.archive_bytes + disk.audit_bytes;
   if (state.trend.add(now_ms, used_bytes) && state.trend.samples.size() > 1) save_trend(state);
   disk.bytes_per_day = state.trend.bytes_per_day(now_ms, used_bytes);
-  state.context->disk.set(std::move(disk));
+  state.context->reports.disk.set(std::move(disk));
 }
 
 caf::behavior behavior(introspector::inspected_actor<actor_state>* self,

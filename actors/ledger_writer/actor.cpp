@@ -112,7 +112,7 @@ void flush(self_ptr self) {
     const auto height = commit.result->height;
     state.context->registry.executed(height, commit.result->time_ms, commit.result->receipts);
     if (!commit.handover) {
-      const auto root = node::value_or_end(state.context->ledger->log_root(height), "ledger");
+      const auto root = node::value_or_end(state.context->ledger->log.root(height), "ledger");
       self->send(wired.core.consensus,
                  consensus::executed{height, root, sealed[i], commit.result->resume_after_ms,
                                      commit.result->receipts.size()});
@@ -146,7 +146,7 @@ void merge_runs(self_ptr self) {
 void store_head(actor_state& state) {
   state.is_head_due = false;
   const auto head = state.context->registry.signed_head();
-  if (const auto stored = state.context->ledger->set_signed_head(*head); !stored)
+  if (const auto stored = state.context->ledger->log.set_signed_head(*head); !stored)
     node::end_process(stored.error(), "ledger");
 }
 

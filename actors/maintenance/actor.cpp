@@ -1,6 +1,7 @@
 #include "actors/maintenance/actor.hpp"
 
 #include "actors/runtime/log.hpp"
+#include "actors/runtime/messaging/background.hpp"
 #include <algorithm>
 
 namespace tallymesh::maintenance {
@@ -71,10 +72,10 @@ void look_soon(self_ptr self) {
 
 std::optional<receipt> fate_of(const node::context& context, const operation_id& id) {
   const account_id self{node_account, context.self()};
-  const auto executed = context.ledger->executed(self, std::span(&id, 1));
+  const auto executed = context.ledger->receipts.executed(self, std::span(&id, 1));
   if (!executed) node::end_process(executed.error(), "ledger");
   if (!executed->front()) return std::nullopt;
-  auto found = context.ledger->receipt(id, self);
+  auto found = context.ledger->receipts.find(id, self);
   // It is sent again, and skipped, until the archive answers.
   if (!found && storage::is_archived(found.error())) return std::nullopt;
   if (!found) node::end_process(found.error(), "ledger");
@@ -219,6 +220,16 @@ void learn(self_ptr self, const execution& x) {
   if (any) look_soon(self);
 }
 
+void pass_on(self_ptr self, const background::event& happened) {
+  auto& state = self->state;
+  for (std::size_t i = 0; i < state.duties.size(); ++i) {
+    if (!state.duties[i].receive) continue;
+    state.duties[i].receive(happened);
+    state.due[i] = true;
+  }
+  look_soon(self);
+}
+
 caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   auto& state = self->state;
   state.context = std::move(context);
@@ -231,7 +242,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   return {
       [=](node::wired_atom, const node::wiring_ptr& wired) {
         self->state.wired = wired;
-        look_soon(self);
+        pass_on(self, background::actors_restarted{});
       },
       [=](const node::execution_ptr& x) { learn(self, *x); },
       [=](answered_atom, const answer_ptr& x) {
@@ -248,10 +259,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
         self->state.due.assign(self->state.due.size(), true);
         look_soon(self);
       },
-      [=](node::archive_atom) {
-        self->state.due.assign(self->state.due.size(), true);
-        look_soon(self);
-      },
+      [=](const background::archive_changed& archive) { pass_on(self, archive); },
       [=](node::tokens_atom) {
         self->state.due.assign(self->state.due.size(), true);
         if (self->state.wired) look_soon(self);

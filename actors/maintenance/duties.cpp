@@ -6,29 +6,18 @@
 #include "actors/maintenance/keys/voiding_tokens.hpp"
 #include "actors/maintenance/proposals/advance_changes.hpp"
 #include "actors/maintenance/proposals/verify_proposals.hpp"
+#include "actors/maintenance/stores/background.hpp"
 #include "actors/maintenance/stores/checkpointing.hpp"
-#include "actors/maintenance/stores/converting.hpp"
-#include "actors/maintenance/stores/erasing.hpp"
 #include "actors/maintenance/stores/retiring.hpp"
 #include "contracts/execution/members.hpp"
 
 namespace tallymesh::maintenance {
 
 std::vector<duty> duties_of(node::context& context) {
-  // A conversion must resume before `erasing` looks, whose rewrite would replace its copy.
-  return {taking_part(context),
-          confirm_deliveries(),
-          converting(context),
-          erasing(context),
-          certifying(),
-          verify_proposals(),
-          publishing_keys(),
-          surveying_keys(context),
-          advance_changes(),
-          voiding_tokens(),
-          anchoring(context),
-          checkpointing(context),
-          retiring()};
+  return {
+      taking_part(context), confirm_deliveries(), background_work(context), certifying(),
+      verify_proposals(),   publishing_keys(),    surveying_keys(context),  advance_changes(),
+      voiding_tokens(),     anchoring(context),   checkpointing(context),   retiring()};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

@@ -3,6 +3,7 @@
 // on the maintenance actor's thread, so they may take long.
 #pragma once
 
+#include "actors/machines/background/machine.hpp"
 #include "actors/machines/maintenance/machine.hpp"
 #include "actors/runtime/context.hpp"
 
@@ -35,6 +36,8 @@ struct duty {
   std::function<void()> on_change = [] {};
   /// True for a block that gives it work, even if none of `tables` has changed.
   std::function<bool(const execution&)> has_work_in = [](const execution&) { return false; };
+  /// Gets the messages of other actors. `look` is called afterwards.
+  std::function<void(const background::event&)> receive = {};
 };
 
 std::vector<duty> duties_of(node::context& context);

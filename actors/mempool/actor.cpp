@@ -43,7 +43,7 @@ recovered load(const actor_state& state, const settings& configuration) {
       !state.epoch->has_key              ? lane_trust::lost
       : state.lasting->own_lane_in_doubt ? lane_trust::unsure
                                          : lane_trust::known};
-  recovered.usage = node::value_or_end(context.ledger->usage(), "mempool");
+  recovered.usage = node::value_or_end(context.ledger->blocks.usage(), "mempool");
   recovered.mesh = context.mesh();
   recovered.stored = node::value_or_end(store.headers_after(recovered.final_cut), "mempool");
   const auto old = replace_void_batches(recovered, configuration, [&](const lane_tip& x) {

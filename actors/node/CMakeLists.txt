@@ -12,6 +12,7 @@ add_library(tallymesh_node STATIC
   ../disk_monitor/actor.cpp
   ../history/actor.cpp
   ../history/joiner.cpp
+  ../history/ordered_erasures.cpp
   ../history/restorer.cpp
   ../history/server.cpp
   ../introspector/actions.cpp
@@ -33,9 +34,10 @@ add_library(tallymesh_node STATIC
   ../maintenance/keys/voiding_tokens.cpp
   ../maintenance/proposals/advance_changes.cpp
   ../maintenance/proposals/verify_proposals.cpp
+  ../maintenance/stores/background.cpp
   ../maintenance/stores/checkpointing.cpp
-  ../maintenance/stores/converting.cpp
-  ../maintenance/stores/erasing.cpp
+  ../maintenance/stores/erasure_confirmations.cpp
+  ../maintenance/stores/erasure_round.cpp
   ../maintenance/stores/retiring.cpp
 )
 tallymesh_target(tallymesh_node)

@@ -27,11 +27,12 @@ struct supervisor_state {
 };
 using self_ptr = introspector::inspected_actor<supervisor_state>*;
 
-std::vector<peer_link::operator_identity>
-identities(const std::vector<configs::node_operator>& operators) {
+std::vector<peer_link::operator_identity> operators_of(const context& context) {
   std::vector<peer_link::operator_identity> out;
-  for (const auto& each : operators)
+  for (const auto listed = context.admitted.all(); const auto& each : *listed)
     out.push_back({each.name, each.key});
+  for (const auto& each : member_operators(context))
+    out.push_back({each.name, each.key, true});
   return out;
 }
 
@@ -58,19 +59,16 @@ peer_link::link_settings settings_of_links(const context& context) {
   link_settings.plans = context.genesis().accepted_plans;
   link_settings.timing.silence = link_config.peer_timeout;
   link_settings.limits.queue.queue_bytes = link_config.queue_bytes;
-  link_settings.operators = identities(*context.admitted.all());
+  link_settings.operators = operators_of(context);
   link_settings.resolver = context.children.find("resolver");
   link_settings.registry = context.links;
   return link_settings;
 }
 
-/// Updates the introspector's list before the links', which then report operators to it.
-void replace_operators(self_ptr self, const configs::node_config& config) {
-  const auto& state = self->state;
-  state.context->admitted.set(config.operators);
-  self->send(state.wired.links, operators_atom::value,
+void send_operators(self_ptr self) {
+  self->send(self->state.wired.links, operators_atom::value,
              std::make_shared<const std::vector<peer_link::operator_identity>>(
-                 identities(config.operators)));
+                 operators_of(*self->state.context)));
 }
 
 /// All actors of a node, in the order of their start.
@@ -174,7 +172,9 @@ void rewire(self_ptr self) {
 }
 
 void reload(self_ptr self, const configs::node_config& config) {
-  replace_operators(self, config);
+  // Before the links' list, which then report operators to the introspector.
+  self->state.context->admitted.set(config);
+  send_operators(self);
   auto& children = *self->state.children;
   for (const auto& each : children.members()) {
     children.switch_on(each.spec.name);
@@ -223,7 +223,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context, const link_factory& 
   list_self(self);
   const auto gateway_specs = gateway::child_specs(state.context, process.job_program);
   self->set_exit_handler([self, names = stop_order(gateway_specs)](const caf::exit_msg&) {
-    self->state.context->ledger->close_archive();
+    self->state.context->ledger->catalogue.close_archive();
     self->state.children->stop(names);
   });
   state.children.emplace(self, state.context->children,
@@ -243,6 +243,7 @@ caf::behavior behaviour(self_ptr self, context_ptr context, const link_factory& 
         self->send(self->state.wired.links,
                    std::make_shared<const std::vector<peer_link::peer_identity>>(
                        peers_of(*self->state.context)));
+        send_operators(self);
       },
       [=](introspect_atom) { return std::make_shared<const wiring>(self->state.wired); },
       [=](reload_atom, const config_ptr& config) { reload(self, *config); });

@@ -20,11 +20,10 @@ static result<bool> has_pending_erasures(const context& node, block_height throu
   namespace erasure = contracts::erasure;
   const auto rules = node.in_force.look();
   const auto& orders = *rules->find_table(erasure::orders_table);
-  TALLYMESH_TRY(const auto erased_through, node.ledger->erased_through());
+  TALLYMESH_TRY(const auto erased_through, node.ledger->erasures.erased_through());
   if (erased_through >= through) return false;
-  // A node that has joined has nothing that it had erased before, and erases when it has the
-  // history (S41.4).
-  TALLYMESH_TRY(const bool has_gap, node.ledger->has_gap());
+  // A node that has joined has nothing that it had erased before.
+  TALLYMESH_TRY(const bool has_gap, node.ledger->catalogue.has_gap());
   if (has_gap) return false;
   const auto key_after = [&](block_height height) {
     const value next(static_cast<std::int64_t>(height + 1));
@@ -32,7 +31,7 @@ static result<bool> has_pending_erasures(const context& node, block_height throu
                                  std::span(&next, 1));
   };
   bool found = false;
-  TALLYMESH_CHECK(node.ledger->walk_entries(
+  TALLYMESH_CHECK(node.ledger->tables.walk_entries(
       orders.full_name, erasure::by_height,
       {key_after(erased_through), key_after(through), false}, [&](bytes_view, bytes_view) {
         found = true;

@@ -3,6 +3,8 @@
 #include "actors/runtime/bootstrap.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/builtin/mesh/accounts.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/floors.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 
 #include "actors/audit/log.hpp"
@@ -141,12 +143,33 @@ std::optional<contracts::node_role> context::role_of(node_index node) const {
   return node < all.size() ? std::optional(all[node].role) : std::nullopt;
 }
 
+std::vector<configs::node_operator> member_operators(const context& context) {
+  constexpr auto read = introspection::role::read;
+  std::vector<configs::node_operator> all{
+      {"@" + context.config.node, context.link_key.public_part(), read}};
+  if (!context.admitted.admits_members()) return all;
+  for (const auto& each : linked_nodes(context))
+    if (each.role != contracts::node_role::retired)
+      all.push_back({"@" + each.name, each.link_key, read});
+  return all;
+}
+
 result<bool> context::is_token_void(const configs::token_hash& fingerprint) const {
   const auto& table = *executor.base()->find_table(contracts::accounts::void_tokens_table);
   const value_list key{value(config.node), value(to_bytes(fingerprint))};
   TALLYMESH_TRY(const auto stored,
-                ledger->row(table.full_name, *contracts::key_of(table, key)));
+                ledger->tables.row(table.full_name, *contracts::key_of(table, key)));
   return stored.row.has_value();
+}
+
+result<block_height> context::horizon(std::string_view name) const {
+  const auto& table = *executor.base()->find_table(contracts::horizon_table);
+  const value_list key{value(std::string(name))};
+  TALLYMESH_TRY(const auto stored,
+                ledger->tables.row(table.full_name, *contracts::key_of(table, key)));
+  if (!stored.row) return 0;
+  return static_cast<block_height>(
+      contracts::number_in(contracts::stored_row(*stored.row), "height"));
 }
 
 std::optional<std::chrono::milliseconds> context::stale_for() const {
@@ -161,6 +184,7 @@ std::optional<std::chrono::milliseconds> context::stale_for() const {
 static void add_disk_gauges(std::vector<named_counter>& out,
                             const introspection::disk_report& disk,
                             const introspection::archive_report& archive,
+                            const introspection::history_report& history,
                             const introspection::checkpoint_report& checkpoint) {
   const auto add = [&](const char* name, std::int64_t amount, const char* help,
                        std::string labels = {}) {
@@ -189,8 +213,10 @@ static void add_disk_gauges(std::vector<named_counter>& out,
       "1 if the archive cannot be read or written.");
   add("archive_missing_blocks", archive.missing_blocks,
       "Blocks that a node which has joined must still fetch.");
-  add("history_stuck", checkpoint.stuck_at == 0 ? 0 : 1,
+  add("history_stuck", history.stuck_at == 0 ? 0 : 1,
       "1 if no voter sends a block that the node lacks.");
+  add("history_few_copies", history.scarce_last == 0 ? 0 : 1,
+      "1 if so few voters hold some old blocks that they can get lost.");
   add("checkpoint_height", checkpoint.served, "The newest checkpoint that the node serves.");
   add("checkpoint_differs", checkpoint.differs == 0 ? 0 : 1,
       "1 if the node's state differs from a certified checkpoint.");
@@ -202,8 +228,7 @@ introspection::checkpoint_report context::checkpoints() const {
   const auto [joining_height, percent] = joining.get();
   return {static_cast<std::int64_t>(served.empty() ? 0 : served.back().height),
           static_cast<std::int64_t>(differing_checkpoint),
-          static_cast<std::int64_t>(joining_height), percent,
-          static_cast<std::int64_t>(stuck_history)};
+          static_cast<std::int64_t>(joining_height), percent};
 }
 
 int context::unconverted_stores(mesh_version version) const {
@@ -213,7 +238,7 @@ int context::unconverted_stores(mesh_version version) const {
 
 introspection::upgrade_report context::upgrade() const {
   const auto& own = this_release();
-  auto out = conversion.get();
+  auto out = reports.conversion.get();
   out.release = own.name;
   out.files = unconverted_stores(version_in_force());
   const auto facts = mesh();
@@ -243,7 +268,7 @@ node_status context::status() const {
   status.version = this_release().name;
   status.mesh_version = version_in_force();
   status.unconverted_files = unconverted_stores(status.mesh_version);
-  const auto converting = conversion.get();
+  const auto converting = reports.conversion.get();
   status.converted_percent = converting.converted_percent;
   status.chain = genesis().chain;
   using phase = node_status::phase;
@@ -256,7 +281,7 @@ node_status context::status() const {
   status.height = reported.height;
   status.executed_height = reported.height;
   status.attested_height = c.attested_height;
-  status.certified_bytes = certified_bytes;
+  status.certified_bytes = reports.certified_bytes;
   status.view = c.frontier;
   status.finalized_view = c.finalized_view;
   status.leader = name_of(c.leader);
@@ -279,7 +304,7 @@ node_status context::status() const {
   const auto count_actors = [&](bool child::*flag) {
     return static_cast<std::uint64_t>(std::ranges::count(actors, true, flag));
   };
-  const auto erasing = erasures.get();
+  const auto erasing = reports.erasures.get();
   status.counters = {
       {"operations_executed_total", "Operations executed since the node started.", false,
        reported.operations_executed},
@@ -315,7 +340,8 @@ node_status context::status() const {
       {"actors_hung", "Actors that have work, but make no progress.", true,
        count_actors(&child::is_hung)},
   };
-  add_disk_gauges(status.counters, disk.get(), archive.get(), checkpoints());
+  add_disk_gauges(status.counters, reports.disk.get(), reports.archive.get(),
+                  reports.history.get(), checkpoints());
   return status;
 }
 
@@ -369,7 +395,7 @@ result<context_ptr> open_context(configs::node_config config) {
   if (has_joined) spdlog::info("joined from the checkpoint at height {}", head->height);
   // An interrupted attempt can have left rows there, which no erasure would reach.
   if (head->height > 0) storage::checkpoint_loader::discard(config.data_directory);
-  TALLYMESH_TRY(const auto ended, (*ledger)->handovers());
+  TALLYMESH_TRY(const auto ended, (*ledger)->blocks.handovers());
   // S24: the last process may have ended between the commit of a closing block and its sync.
   if (!ended.empty()) TALLYMESH_CHECK((*ledger)->sync());
   TALLYMESH_TRY(auto votes,
@@ -389,7 +415,7 @@ result<context_ptr> open_context(configs::node_config config) {
       config, keys.link, std::move(*keyring), std::move(executor), std::move(*ledger),
       std::move(*batches), std::move(votes.log), std::move(evidence),
       std::make_shared<audit::log>(config.data_directory / "audit", config.audit), now(),
-      vote_keys(config), operators(config.operators)});
+      vote_keys(config), operators(config)});
   created->is_bootstrapping = is_bootstrapping;
   created->may_join = head->height == 0;
   if (!votes.lost.empty()) TALLYMESH_CHECK(begin_bootstrap(*created));
@@ -401,7 +427,7 @@ result<context_ptr> open_context(configs::node_config config) {
                       end_process(why, "ledger");
                     })));
   created->in_force.begin(std::move(rules));
-  TALLYMESH_TRY(const auto usage, created->ledger->usage());
+  TALLYMESH_TRY(const auto usage, created->ledger->blocks.usage());
   created->usage.update(usage);
   TALLYMESH_CHECK(enter_epoch(*created));
   if (!votes.lost.empty() && created->epoch()->newest.find(config.self)) {

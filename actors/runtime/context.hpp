@@ -103,11 +103,13 @@ private:
 class operators {
 public:
   using list = std::shared_ptr<const std::vector<configs::node_operator>>;
-  explicit operators(std::vector<configs::node_operator> first) { set(std::move(first)); }
-  void set(std::vector<configs::node_operator> x) {
+  explicit operators(const configs::node_config& config) { set(config); }
+  void set(const configs::node_config& config) {
     const std::lock_guard guard(lock_);
-    list_ = std::make_shared<const std::vector<configs::node_operator>>(std::move(x));
+    list_ = std::make_shared<const std::vector<configs::node_operator>>(config.operators);
+    admits_members_ = config.link.admit_members;
   }
+  bool admits_members() const { return admits_members_; }
   list all() const {
     const std::lock_guard guard(lock_);
     return list_;
@@ -116,6 +118,7 @@ public:
 private:
   mutable std::mutex lock_;
   list list_;
+  std::atomic<bool> admits_members_ = false;
 };
 
 struct context {
@@ -141,26 +144,29 @@ struct context {
   guarded<expiry_source> expiries{[] { return std::vector<expiry>(); }};         ///< gateway
   guarded<token_use_source> token_uses{[] { return std::vector<token_use>(); }}; ///< gateway
   sync_registry syncs{};                                                         ///< gateway
-  guarded<std::vector<introspection::encrypted_field_report>>
-      data_keys{};                                          ///< maintenance actor
-  guarded<introspection::erasure_report> erasures{};        ///< maintenance actor
-  guarded<introspection::upgrade_report> conversion{};      ///< maintenance actor
-  guarded<introspection::archive_report> archive{};         ///< archiver
   guarded<std::vector<checkpoint_id>> served_checkpoints{}; ///< maintenance actor; ascending
   std::atomic<block_height> differing_checkpoint = 0;       ///< maintenance actor (S39.5)
   /// S40.1: the ledger is empty, and execution waits. Only `history` clears it.
   std::atomic<bool> may_join = false;
   guarded<std::pair<block_height, int>> joining{}; ///< `history`: the checkpoint, and percent
-  std::atomic<block_height> stuck_history = 0;     ///< `history`: a block that no voter sends
   archive_requests archive_queue{};                ///< core actors
-  guarded<introspection::disk_report> disk{};      ///< disk monitor
   usage_registry usage{};                          ///< ledger writer
   std::atomic<bool> is_bootstrapping = false;      ///< consensus; see bootstrap.hpp
   /// peer links
   const std::shared_ptr<peer_link::link_registry> links =
       std::make_shared<peer_link::link_registry>();
-  /// maintenance actor; see node_status
-  mutable std::atomic<std::uint64_t> certified_bytes = 0;
+
+  /// For operators and clients. No actor decides anything by these.
+  struct {
+    guarded<std::vector<introspection::encrypted_field_report>>
+        data_keys{};                                        ///< maintenance actor
+    guarded<introspection::erasure_report> erasures{};      ///< maintenance actor
+    guarded<introspection::upgrade_report> conversion{};    ///< maintenance actor
+    mutable std::atomic<std::uint64_t> certified_bytes = 0; ///< maintenance actor
+    guarded<introspection::archive_report> archive{};       ///< archiver
+    guarded<introspection::history_report> history{};       ///< `history`
+    guarded<introspection::disk_report> disk{};             ///< disk monitor
+  } reports{};
 
   node_index self() const { return config.self; }
   const configs::genesis& genesis() const { return config.mesh; }
@@ -179,6 +185,8 @@ struct context {
   introspection::checkpoint_report checkpoints() const;
   introspection::upgrade_report upgrade() const;
   mesh_version version_in_force() const { return epoch()->members.vm.number(); }
+  /// The height in the row of mesh.horizon with this name; 0 if there is none.
+  result<block_height> horizon(std::string_view name) const;
   /// How many stores have an earlier format than this version.
   int unconverted_stores(mesh_version version) const;
   /// S36.2: for how long the tables may have been out of date. None if they are not stale.
@@ -192,6 +200,10 @@ using context_ptr = std::shared_ptr<context>;
 /// Opens the stores and keys of a checked config. If the vote log is missing or damaged, logs
 /// this and continues without a vote key. Errors: those of stores, keys and contracts.
 result<context_ptr> open_context(configs::node_config config);
+
+/// The members whose link keys vouch for operators, with the role `read`: this node, and the
+/// others unless `link.admit_members` is off.
+std::vector<configs::node_operator> member_operators(const context& context);
 
 /// Adds to the evidence log (S18). Any thread.
 void keep_evidence(const context& context, const evidence& x);

@@ -82,14 +82,14 @@ static result<void> load_trusted(epoch_state& x, const context& node,
     TALLYMESH_CHECK(check_trusted(node, x, *each.proof.blocks.front()));
   TALLYMESH_TRY(const auto head, node.ledger->head());
   if (head.height == 0) return {};
-  TALLYMESH_TRY(const auto last, node.ledger->block(head.height));
+  TALLYMESH_TRY(const auto last, node.ledger->blocks.at(head.height));
   return check_trusted(node, x, *last.block);
 }
 
 result<void> enter_epoch(context& node) {
   const std::lock_guard guard(node.epochs.changing);
   const auto& mesh = node.genesis();
-  TALLYMESH_TRY(const auto ended, node.ledger->handovers());
+  TALLYMESH_TRY(const auto ended, node.ledger->blocks.handovers());
   epoch_state state;
   state.members = ended.empty() ? mesh.first_voter_set() : ended.back().next;
   for (const auto& each : ended)

@@ -66,8 +66,7 @@ using tokens_atom = caf::atom_constant<caf::atom("tokens")>;
 /// From `history` to the executor: (execute_atom): the node joins from no checkpoint (S40.1).
 using execute_atom = caf::atom_constant<caf::atom("execute")>;
 
-/// To `archive_server`: (archive_atom): context::archive_queue has requests. To the
-/// maintenance actor: a segment is repaired, so erasures must be repeated (S41.4).
+/// To `archive_server`: (archive_atom): context::archive_queue has requests.
 using archive_atom = caf::atom_constant<caf::atom("archive")>;
 
 /// For a core actor that could not read what a peer has requested. If the archive has it, the

@@ -75,8 +75,8 @@ result<std::uint64_t> anchored_bytes(const node::context& context, const std::st
     return encode_key(table, table.key, value_list{context.config.node, file, start});
   };
   TALLYMESH_TRY(const auto last,
-                context.ledger->rows_at(table.full_name, UINT64_MAX, {}, SIZE_MAX,
-                                        {key_at(0), key_at(INT64_MAX), true}, 1));
+                context.ledger->tables.rows_at(table.full_name, UINT64_MAX, {}, SIZE_MAX,
+                                               {key_at(0), key_at(INT64_MAX), true}, 1));
   if (last.rows.empty()) return 0u;
   const auto row = contracts::stored_row(last.rows.front().row);
   return static_cast<std::uint64_t>(contracts::number_in(row, "start")

@@ -30,14 +30,15 @@ public:
   /// True when all tables are done.
   result<bool> advance(const storage::ledger& ledger, block_height height) {
     if (!tables_) {
-      TALLYMESH_TRY(const auto stored, ledger.tables());
+      TALLYMESH_TRY(const auto stored, ledger.tables.counts());
       tables_.emplace();
       for (const auto& each : stored)
         tables_->push_back({each.table, {}});
     }
     if (next_ < tables_->size()) {
       auto& certified = (*tables_)[next_];
-      const auto added = ledger.add_rows_at(certified.name, height, certified.sum, part_bytes);
+      const auto added =
+          ledger.tables.add_rows_at(certified.name, height, certified.sum, part_bytes);
       if (!added && added.error().code != errc::damaged) return added.error();
       certified.is_damaged = !added;
       if (certified.is_damaged)
@@ -102,9 +103,9 @@ public:
     }
     // Work that has begun is finished, even if its order has expired meanwhile. Not so with the
     // archive, where it can take a request for each row.
-    TALLYMESH_TRY(const auto archived, context.ledger->archived_through());
+    TALLYMESH_TRY(const auto archived, context.ledger->catalogue.archived_through());
     std::erase_if(begun_, [&](const auto& each) {
-      const auto ordered_ms = context.ledger->time_of(each.second.order_height);
+      const auto ordered_ms = context.ledger->blocks.time_of(each.second.order_height);
       const auto head = context.ledger->head();
       return each.second.height < archived && ordered_ms && head
              && *ordered_ms + reconciliation::max_order_ms < head->time_ms;
@@ -164,7 +165,8 @@ private:
     TALLYMESH_INVARIANT(signatures != nullptr);
     const auto own = contracts::key_of(*signatures, value_list{id, context.config.node});
     TALLYMESH_INVARIANT(own.has_value());
-    TALLYMESH_TRY(const auto signature, context.ledger->row(signatures->full_name, *own));
+    TALLYMESH_TRY(const auto signature,
+                  context.ledger->tables.row(signatures->full_name, *own));
     return signature.row.has_value();
   }
 
@@ -196,15 +198,15 @@ private:
                                    value_list{node, ordered_ms});
     };
     std::vector<bytes> keys; // the contract limits the orders of an hour
-    TALLYMESH_CHECK(ledger.walk_entries(orders->full_name, reconciliation::by_node,
-                                        {index_key(from_ms), index_key(INT64_MAX), false},
-                                        [&](bytes_view, bytes_view key) {
-                                          keys.push_back(raw(key));
-                                          return true;
-                                        }));
+    TALLYMESH_CHECK(ledger.tables.walk_entries(
+        orders->full_name, reconciliation::by_node,
+        {index_key(from_ms), index_key(INT64_MAX), false}, [&](bytes_view, bytes_view key) {
+          keys.push_back(raw(key));
+          return true;
+        }));
     std::size_t found = 0;
     for (const auto& key : keys) {
-      TALLYMESH_TRY(const auto stored_order, ledger.row(orders->full_name, key));
+      TALLYMESH_TRY(const auto stored_order, ledger.tables.row(orders->full_name, key));
       TALLYMESH_INVARIANT(stored_order.row.has_value()); // orders are never deleted
       const auto row = contracts::stored_row(*stored_order.row);
       const auto& id = contracts::text_in(row, "id");
@@ -233,20 +235,20 @@ private:
     const auto end_ms = node::now().monotonic_ms + max_hashing_ms;
     for (std::size_t i = 0;
          i < parts_per_turn && !next_order.sum.done && node::now().monotonic_ms < end_ms; ++i) {
-      context.certified_bytes += part_bytes;
+      context.reports.certified_bytes += part_bytes;
       if (covers_all) {
         TALLYMESH_TRY(next_order.sum.done,
                       next_order.all.advance(*context.ledger, next_order.height));
       } else {
-        TALLYMESH_CHECK(context.ledger->add_rows_at(
+        TALLYMESH_CHECK(context.ledger->tables.add_rows_at(
             next_order.table, next_order.height, next_order.sum, part_bytes,
             {next_order.keys.from, next_order.keys.to}));
       }
     }
     if (!next_order.sum.done) return {};
-    TALLYMESH_TRY(const auto block, context.ledger->block(next_order.height));
+    TALLYMESH_TRY(const auto block, context.ledger->blocks.at(next_order.height));
     // Not that of `block`: the account chooses this one, and handovers publish some signatures.
-    TALLYMESH_TRY(const auto ordered_in, context.ledger->block(next_order.order_height));
+    TALLYMESH_TRY(const auto ordered_in, context.ledger->blocks.at(next_order.order_height));
     const auto& secret = ordered_in.block->signed_by;
     const auto salt_digest = hash(digest_kind::record, secret.raw);
     const auto digests = covers_all

@@ -23,8 +23,9 @@ static result<std::vector<std::int64_t>> unconfirmed(const node::context& contex
   const auto& own_name = context.config.node;
   const auto prefix =
       contracts::encode_key(*inbox, inbox->indexes[by_state], value_list{own_name, "pending"});
-  TALLYMESH_TRY(const auto page, context.ledger->index_scan(deliveries, by_state, prefix, {},
-                                                            distribution::max_at_once));
+  TALLYMESH_TRY(const auto page,
+                context.ledger->tables.index_scan(deliveries, by_state, prefix, {},
+                                                  distribution::max_at_once));
   std::vector<std::int64_t> numbers;
   for (const auto& each : page.entries)
     numbers.push_back(contracts::number_in(contracts::stored_row(each.row), "number"));

@@ -24,8 +24,8 @@ public:
     for (const value state : {"verifying", "voting", "activating"}) {
       const auto prefix =
           contracts::encode_key(proposals, proposals.indexes[0], std::span(&state, 1));
-      TALLYMESH_TRY(const auto open, context.ledger->index_scan(proposals.full_name, 0, prefix,
-                                                                {}, max_proposals));
+      TALLYMESH_TRY(const auto open, context.ledger->tables.index_scan(
+                                         proposals.full_name, 0, prefix, {}, max_proposals));
       for (const auto& each : open.entries)
         TALLYMESH_CHECK(
             look_at(context, rules, contracts::row_view(each.row).value_of("digest")));
@@ -41,7 +41,7 @@ private:
                        const value& source_digest) {
     if (source_digest.is_null() || is_found_) return {};
     const auto key = *contracts::key_of(*rules.find_table(sources_table), {source_digest});
-    TALLYMESH_TRY(const auto stored, context.ledger->row(sources_table, key));
+    TALLYMESH_TRY(const auto stored, context.ledger->tables.row(sources_table, key));
     is_found_ = stored.row
                 && contracts::row_view(*stored.row).text("source").find("encrypted")
                        != std::string_view::npos;
@@ -109,7 +109,7 @@ duty publishing_keys() {
 }
 
 duty surveying_keys(node::context& context) {
-  const auto state = std::make_shared<surveyor>(context.data_keys);
+  const auto state = std::make_shared<surveyor>(context.reports.data_keys);
   return {
       .name = "counting keys",
       .tables = {contracts_table, std::string(contracts::members_table),

@@ -42,8 +42,8 @@ private:
     const auto& self = mesh.nodes[context_.self()];
     const auto& members = *rules.find_table(contracts::members_table);
     TALLYMESH_TRY(const auto stored_member,
-                  context_.ledger->row(members.full_name,
-                                       *contracts::key_of(members, value_list{self.name})));
+                  context_.ledger->tables.row(
+                      members.full_name, *contracts::key_of(members, value_list{self.name})));
     const auto row =
         stored_member.row ? contracts::stored_row(*stored_member.row) : value_map();
     const bool is_due =

@@ -37,11 +37,12 @@ static result<std::vector<owed>> next_steps(const node::context& context, std::s
   const auto rules = context.in_force.look();
   const auto& progress = *rules->find_table(contracts::progress_table);
   std::vector<owed> all;
-  TALLYMESH_TRY(const auto changes, context.ledger->rows("mesh.changes", {}, limit));
+  TALLYMESH_TRY(const auto changes, context.ledger->tables.rows("mesh.changes", {}, limit));
   for (const auto& each : changes) {
     const std::string id(contracts::row_view(each.row).text("proposal"));
-    TALLYMESH_TRY(const auto stored,
-                  context.ledger->row(progress.full_name, *contracts::key_of(progress, {id})));
+    TALLYMESH_TRY(
+        const auto stored,
+        context.ledger->tables.row(progress.full_name, *contracts::key_of(progress, {id})));
     const auto state = contracts::stored_row(*stored.row);
     if (contracts::text_in(state, "phase") == contracts::lifecycle::waiting_phase) {
       TALLYMESH_TRY(const bool is_due, has_resolved_misfits(context, *rules, state));

@@ -25,7 +25,7 @@ result<value_map> checkpoint_row(const node::context& context, block_height heig
   const auto& table = *context.executor.base()->find_table(checkpoints::checkpoints_table);
   const value_list key{value(static_cast<std::int64_t>(height))};
   TALLYMESH_TRY(const auto stored,
-                context.ledger->row(table.full_name, *contracts::key_of(table, key)));
+                context.ledger->tables.row(table.full_name, *contracts::key_of(table, key)));
   return contracts::stored_row(stored.row.value());
 }
 
@@ -116,13 +116,13 @@ private:
     TALLYMESH_TRY(const auto head, context_.ledger->head());
     if (head.height == 0) return false;
     TALLYMESH_TRY(const auto last_ms,
-                  context_.ledger->time_of(std::max<block_height>(last, 1)));
+                  context_.ledger->blocks.time_of(std::max<block_height>(last, 1)));
     if (head.time_ms < last_ms + checkpoints::interval_ms) {
       due_ms_ = last_ms + checkpoints::interval_ms;
       return false;
     }
     TALLYMESH_TRY(const auto changing,
-                  context_.ledger->rows(contracts::changes_table, {}, SIZE_MAX));
+                  context_.ledger->tables.rows(contracts::changes_table, {}, SIZE_MAX));
     return !has_steps(changing);
   }
 
@@ -133,9 +133,9 @@ private:
     for (const auto& each : recent.entries) {
       if (each.own.chunks > 0 || (!each.certified && &each != &recent.entries.front()))
         continue;
-      TALLYMESH_TRY(
-          const auto changing,
-          context_.ledger->rows_at(contracts::changes_table, each.own.height, {}, SIZE_MAX));
+      TALLYMESH_TRY(const auto changing,
+                    context_.ledger->tables.rows_at(contracts::changes_table, each.own.height,
+                                                    {}, SIZE_MAX));
       if (!has_steps(changing.rows)) return each.own.height;
     }
     return 0;

@@ -27,8 +27,8 @@ public:
         next_day_ms_ = (now.wall_ms / day_ms + 1) * day_ms;
         resume_at_ms_ = now.monotonic_ms + *next_day_ms_ - now.wall_ms + clock_margin_ms;
         TALLYMESH_TRY(const auto stored,
-                      context.ledger->row(floors.full_name,
-                                          *contracts::key_of(floors, {table.full_name})));
+                      context.ledger->tables.row(
+                          floors.full_name, *contracts::key_of(floors, {table.full_name})));
         const auto progress = stored.row ? contracts::stored_row(*stored.row) : value_map();
         if (due.size() == limit
             || (!find(progress, "cursor") && floor <= contracts::text_in(progress, "floor")))
@@ -53,11 +53,10 @@ private:
 
   /// The horizon shows that the mesh is old enough.
   static result<bool> may_have_old_deliveries(const node::context& context) {
-    for (const auto table : {contracts::horizon_table, contracts::retiring::deliveries_table}) {
-      TALLYMESH_TRY(const auto rows, context.ledger->rows(table, {}, 1));
-      if (rows.empty()) return false;
-    }
-    return true;
+    TALLYMESH_TRY(const auto horizon, context.horizon("ids"));
+    TALLYMESH_TRY(const auto rows,
+                  context.ledger->tables.rows(contracts::retiring::deliveries_table, {}, 1));
+    return horizon > 0 && !rows.empty();
   }
 
   std::optional<std::int64_t> next_day_ms_, resume_at_ms_;

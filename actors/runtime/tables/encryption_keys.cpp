@@ -21,7 +21,7 @@ result<const published_keys*> key_directory::published_by(node_index node) {
   const auto& member = rules_.mesh().nodes.at(node);
   const auto& table = *rules_.find_table(encryption::readers_table);
   TALLYMESH_TRY(const auto stored,
-                ledger_.row(table.full_name, *contracts::key_of(table, {member.name})));
+                ledger_.tables.row(table.full_name, *contracts::key_of(table, {member.name})));
   auto& found = published_[node];
   if (stored.row) found.row = contracts::stored_row(*stored.row);
   found.changed = stored.last;
@@ -44,7 +44,7 @@ result<std::vector<encryption::wrapped_key>>
 key_directory::wraps_for(std::string_view reader, const encryption::key_id& id) const {
   const auto range = rows_with(rules_, {to_bytes(id), std::string(reader)});
   std::vector<encryption::wrapped_key> wraps;
-  TALLYMESH_CHECK(ledger_.walk_rows(
+  TALLYMESH_CHECK(ledger_.tables.walk_rows(
       encryption::keys_table, {range.from, range.to}, [&](bytes_view, const auto& stored) {
         wraps.push_back(encryption::wrapped_key::from_row(contracts::stored_row(*stored.row)));
         return true;
@@ -57,7 +57,7 @@ result<bool> key_directory::was_given(std::string_view reader, const encryption:
   const auto range = rows_with(rules_, {to_bytes(id)});
   block_height first = UINT64_MAX, first_for_reader = UINT64_MAX;
   bool is_from_sender = false;
-  TALLYMESH_CHECK(ledger_.walk_rows(
+  TALLYMESH_CHECK(ledger_.tables.walk_rows(
       encryption::keys_table, {range.from, range.to}, [&](bytes_view, const auto& stored) {
         const contracts::row_view row(*stored.row);
         first = std::min(first, stored.created.height);
@@ -74,7 +74,7 @@ result<std::vector<known_key>> key_directory::read_page(bytes& cursor, std::size
   std::vector<encryption::wrapped_key> wraps;
   std::size_t ids = 0;
   bytes next;
-  TALLYMESH_CHECK(ledger_.walk_rows(
+  TALLYMESH_CHECK(ledger_.tables.walk_rows(
       encryption::keys_table, {cursor, {}}, [&](bytes_view key, const auto& stored) {
         auto each = encryption::wrapped_key::from_row(contracts::stored_row(*stored.row));
         const bool is_new = wraps.empty() || wraps.back().id != each.id;

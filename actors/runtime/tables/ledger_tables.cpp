@@ -3,6 +3,14 @@
 #include <cstdlib>
 
 namespace tallymesh::contract_executor {
+namespace {
+
+const auto& tables_in(const storage::ledger& all) { return all.tables; }
+const auto& tables_in(const storage::ledger_view& view) { return view; }
+const auto& receipts_in(const storage::ledger& all) { return all.receipts; }
+const auto& receipts_in(const storage::ledger_view& view) { return view; }
+
+} // namespace
 
 template <class Ledger>
 template <class T>
@@ -16,30 +24,30 @@ T tables_of<Ledger>::checked(result<T> read) const {
 
 template <class Ledger>
 contracts::held_row tables_of<Ledger>::row(std::string_view table, bytes_view key) const {
-  auto stored = checked(ledger_.row(table, key));
+  auto stored = checked(tables_in(ledger_).row(table, key));
   return {std::move(stored.row), stored.last, stored.created};
 }
 
 template <class Ledger>
 void tables_of<Ledger>::rows(std::string_view table, const contracts::key_range& wanted,
                              const row_visitor& visit) const {
-  checked(ledger_.walk_rows(table, {wanted.from, wanted.to, wanted.descending},
-                            [&](bytes_view key, const storage::stored_row& row) {
-                              return visit(key, {row.row, row.last, row.created});
-                            }));
+  checked(tables_in(ledger_).walk_rows(table, {wanted.from, wanted.to, wanted.descending},
+                                       [&](bytes_view key, const storage::stored_row& row) {
+                                         return visit(key, {row.row, row.last, row.created});
+                                       }));
 }
 
 template <class Ledger>
 void tables_of<Ledger>::entries(std::string_view table, std::uint8_t index,
                                 const contracts::key_range& wanted,
                                 const entry_visitor& visit) const {
-  checked(
-      ledger_.walk_entries(table, index, {wanted.from, wanted.to, wanted.descending}, visit));
+  checked(tables_in(ledger_).walk_entries(table, index,
+                                          {wanted.from, wanted.to, wanted.descending}, visit));
 }
 
 template <class Ledger>
 authorship tables_of<Ledger>::authorship_of(change_place place) const {
-  return checked(ledger_.authorship_of(place));
+  return checked(receipts_in(ledger_).authorship_of(place));
 }
 
 template class tables_of<storage::ledger>;

@@ -39,6 +39,7 @@ add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/recovery_mutated.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/consensus/describe.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/consensus/pace.cpp
+  ${CMAKE_SOURCE_DIR}/actors/machines/history/holdings.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/mempool/quota_tracker.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/quotas/budget.cpp
   rules.cpp

@@ -1,0 +1,131 @@
+#include "actors/machines/background/machine.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::background {
+
+static constexpr std::int64_t round_pause_ms = 250; ///< collects orders for the next round
+static constexpr std::int64_t archive_retry_ms = 500, space_retry_ms = 5000;
+/// While orders keep coming, a rewrite waits for this many rounds, so that it covers a burst.
+static constexpr int max_rounds_before_rewrite = 3;
+/// A rewrite that no confirmation needs waits this many times as long as the last one took.
+static constexpr std::int64_t idle_factor = 20;
+
+std::vector<effect> machine::handle(const event& happened) {
+  std::visit([this](const auto& each) { on(each); }, happened);
+  return std::exchange(out_, {});
+}
+
+bool machine::has_come(std::int64_t at_ms) {
+  if (at_ms > now_ms_) wake_at_ms_ = std::min(wake_at_ms_.value_or(at_ms), at_ms);
+  return at_ms <= now_ms_;
+}
+
+void machine::on(const stores_read& stores) {
+  now_ms_ = stores.now_ms;
+  wake_at_ms_.reset();
+  if (std::exchange(given_up_, stores.given_up) != stores.given_up) order_history();
+  if (repeat(stores)) return;
+  follow_archive(stores);
+  rewrite(stores);
+  if (is_erasing_ || !stores.has_orders || !has_come(round_at_ms_)) return;
+  is_erasing_ = true;
+  out_.emplace_back(erase_round{});
+}
+
+void machine::on(const round_ended& ended) {
+  is_erasing_ = false;
+  is_round_stuck_ = ended.needs_archive;
+  rounds_ += ended.needs_archive ? 0 : 1;
+  round_at_ms_ = now_ms_ + (ended.needs_archive ? archive_retry_ms : round_pause_ms);
+}
+
+void machine::on(const rewrite_ended& ended) {
+  const auto [file, converts] = *std::exchange(rewriting_, std::nullopt);
+  if (ended.lacked_space)
+    (converts ? convert_at_ms_ : rewrite_at_ms_) = now_ms_ + space_retry_ms;
+  else if (!converts) // a conversion can have begun before the pass
+    pass_->left.erase(file);
+}
+
+void machine::on(const archive_changed& archive) {
+  if (update_ && update_->ticket == archive.updated)
+    archived_through_ =
+        std::max(archived_through_, std::exchange(update_, std::nullopt)->covers);
+  const bool wants_others = !archive_ || archive_->wanted != archive.wanted;
+  archive_ = archive;
+  if (wants_others) order_history();
+}
+
+void machine::on(const actors_restarted&) {
+  if (update_) out_.emplace_back(update_archive{update_->ticket});
+  order_history();
+}
+
+void machine::order_history() {
+  if (!archive_) return;
+  const auto [first, last] = archive_->wanted;
+  const bool is_given_up = first != 0 && first <= given_up_; // S41.6
+  out_.emplace_back(fetch_blocks{is_given_up ? 0 : first});
+  if (is_given_up)
+    out_.emplace_back(give_up_blocks{{first, std::min(last, given_up_)}, given_up_ < last});
+}
+
+/// S41.4. Only once for all fetched blocks, because it takes as long as all erasures together.
+bool machine::repeat(const stores_read& stores) {
+  if (!stores.has_fetched_blocks || !archive_ || !archive_->is_whole || is_erasing_ || pass_)
+    return false;
+  update_.reset();
+  archived_through_ = cleared_through_ = 0;
+  is_round_stuck_ = false;
+  wake_at_ms_ = now_ms_;
+  out_.emplace_back(repeat_erasures{});
+  return true;
+}
+
+void machine::follow_archive(const stores_read& stores) {
+  if (stores.is_archive_current) archived_through_ = stores.erased_through;
+  if (update_ || archived_through_ >= stores.erased_through) return;
+  update_ = update{next_ticket_++, stores.erased_through};
+  out_.emplace_back(update_archive{update_->ticket});
+}
+
+/// One file at a time, because each needs room for a copy.
+void machine::rewrite(const stores_read& stores) {
+  if (rewriting_) return;
+  // First, because any other rewrite would discard the copy of an interrupted conversion.
+  if (!stores.unconverted.empty() && has_come(convert_at_ms_)) {
+    out_.emplace_back(rewriting_.emplace(rewrite_store{*stores.unconverted.begin(), true}));
+    return;
+  }
+  const auto cleared_before = cleared_through_;
+  if (pass_)
+    std::erase_if(pass_->left, [&](store x) { return !stores.with_erased.contains(x); });
+  if (pass_ && pass_->left.empty()) {
+    cleared_through_ = pass_->covers;
+    rewrite_at_ms_ = now_ms_ + rewrite_interval_ms_;
+    idle_until_ms_ = now_ms_ + idle_factor * (now_ms_ - pass_->began_ms);
+    pass_.reset();
+    wake_at_ms_ = now_ms_;
+  }
+  if (stores.with_erased.empty()) cleared_through_ = archived_through_;
+  if (cleared_through_ != cleared_before) rounds_ = 0;
+  // The archive comes first, because the ledger's file has the keys of replaced segments.
+  awaits_archive_ = !pass_ && archived_through_ == cleared_through_
+                    && cleared_through_ < stores.erased_through;
+  if (!pass_ && may_begin_pass(stores))
+    pass_ = pass{archived_through_, now_ms_, stores.with_erased};
+  if (pass_ && has_come(rewrite_at_ms_))
+    out_.emplace_back(rewriting_.emplace(rewrite_store{*pass_->left.begin()}));
+}
+
+bool machine::may_begin_pass(const stores_read& stores) {
+  if (stores.with_erased.empty() || awaits_archive_ || is_erasing_) return false;
+  if (stores.has_orders && !is_round_stuck_ && rounds_ < max_rounds_before_rewrite)
+    return false;
+  // Any writer can cause a rewrite by a refused operation (S33.8), so those get little time.
+  return has_come(stores.is_awaited ? rewrite_at_ms_
+                                    : std::max(rewrite_at_ms_, idle_until_ms_));
+}
+
+} // namespace tallymesh::background

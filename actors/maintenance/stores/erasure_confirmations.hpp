@@ -1,0 +1,33 @@
+// Finds the erasures that this node has carried out, and has not confirmed yet. On the
+// maintenance actor's thread.
+#pragma once
+
+#include "actors/maintenance/duty.hpp"
+
+#include <set>
+
+namespace tallymesh::maintenance {
+
+class erasure_confirmations {
+public:
+  erasure_confirmations();
+  ~erasure_confirmations();
+
+  /// As duty::look, for the orders up to `cleared_through`.
+  result<std::vector<owed>> due(const node::context& context, block_height cleared_through,
+                                std::size_t limit);
+  /// True until all open orders were checked since the last rewrite or change of nodes.
+  bool is_searching(const node::context& context, block_height cleared_through) const;
+  /// Some orders wait for deferred operations, and so for a later rewrite.
+  bool has_postponed() const { return !postponed_.empty(); }
+
+private:
+  class open_orders;
+  std::unique_ptr<open_orders> open_;
+  std::vector<bytes> page_;                      ///< the orders that are being confirmed
+  std::set<bytes> postponed_;                    ///< of earlier pages
+  std::optional<block_height> searched_through_; ///< `open_` has no more up to this height
+  std::ptrdiff_t removed_nodes_ = 0;             ///< when `open_` began
+};
+
+} // namespace tallymesh::maintenance
