@@ -32,17 +32,17 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
                      genesis_execution(epoch.keys.domain.chain),
                      std::nullopt};
   } else {
-    auto tip = node::value_or_end(context.ledger->block(height), "consensus");
+    auto tip = node::value_or_end(context.ledger->blocks.at(height), "consensus");
     recovered.tip = {tip.block, std::move(tip.full_cut),
-                     node::value_or_end(context.ledger->log_root(height), "consensus"),
+                     node::value_or_end(context.ledger->log.root(height), "consensus"),
                      std::move(tip.finalization)};
   }
   recovered.tip.full_cut = with_all_lanes(recovered.tip.full_cut, epoch.nodes.lanes);
   recovered.observe_only = !epoch.has_key;
   recovered.sealed = context.sealed();
-  if (std::ranges::any_of(node::value_or_end(context.ledger->usage(), "consensus"),
+  if (std::ranges::any_of(node::value_or_end(context.ledger->blocks.usage(), "consensus"),
                           [](const node_usage& each) { return !each.backlog.empty(); })) {
-    auto last = context.ledger->execution_of(height);
+    auto last = context.ledger->blocks.execution_of(height);
     // A node that has just joined lacks it. An empty block that comes too early does no harm.
     recovered.resume_after_ms =
         !last && storage::is_archived(last.error())
@@ -56,8 +56,8 @@ recovered load(const node::context& context, const node::epoch_state& epoch) {
 
 void serve(self_ptr self, const serve_range& x) {
   const auto& state = self->state;
-  auto range =
-      state.context->ledger->range(x.from, node::served_blocks, node::served_block_bytes);
+  auto range = state.context->ledger->blocks.range(x.from, node::served_blocks,
+                                                   node::served_block_bytes);
   if (range) return state.peers.send(self, x.to, std::move(*range));
   node::serve_from_archive(self, x.to, fetch_range{x.from}, range.error());
 }

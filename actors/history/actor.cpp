@@ -3,7 +3,9 @@
 #include "actors/history/joiner.hpp"
 #include "actors/history/restorer.hpp"
 #include "actors/history/server.hpp"
+#include "actors/machines/history/holdings.hpp"
 #include "actors/maintenance/stores/checkpointing.hpp"
+#include "actors/runtime/messaging/background.hpp"
 #include "actors/runtime/messaging/peer_handles.hpp"
 #include "messages/introspection/fields.hpp"
 
@@ -15,7 +17,7 @@ using tick_atom = caf::atom_constant<caf::atom("tick")>;
 using work_atom = caf::atom_constant<caf::atom("work")>;
 using serve_atom = caf::atom_constant<caf::atom("serve")>;
 
-/// For timeouts, new offers, and what the archiver asks for.
+/// For timeouts, new offers, and the report.
 constexpr std::chrono::seconds tick_interval{1};
 
 struct actor_state {
@@ -30,6 +32,9 @@ struct actor_state {
   // At most one of these two.
   std::optional<class joiner> joiner;
   std::optional<class restorer> restorer;
+  class holdings holdings;
+  std::optional<std::vector<height_range>>
+      lacking;                                   ///< of this node, once the archiver has told
   bool works_soon = false, serves_later = false; ///< the atom is on its way
 };
 value_map describe(const actor_state& state) {
@@ -49,11 +54,29 @@ void work_soon(self_ptr self) {
   if (!std::exchange(self->state.works_soon, true)) self->send(self, work_atom::value);
 }
 
+void send_offer(self_ptr self, node_index peer) {
+  const auto& state = self->state;
+  state.peers.send(self, peer,
+                   fetched_checkpoints{state.context->served_checkpoints.get(), state.lacking});
+}
+
+/// S41.7
+void announce(self_ptr self, std::vector<height_range> lacking) {
+  auto& state = self->state;
+  if (lacking.size() > max_lacking_ranges)
+    lacking.erase(lacking.begin(), lacking.end() - max_lacking_ranges);
+  state.holdings.set(state.context->self(), lacking);
+  state.lacking = std::move(lacking);
+  for (const auto& [peer, handle] : state.peers.all())
+    send_offer(self, peer);
+}
+
 void execute_all_blocks(self_ptr self) {
   auto& state = self->state;
   state.joiner.reset();
   state.context->may_join = false;
   state.restorer.emplace(*state.context, state.download);
+  announce(self, {});
   self->send(state.wired->core.contract_executor, node::execute_atom::value);
 }
 
@@ -78,10 +101,7 @@ void work(self_ptr self) {
   state.epoch = state.context->epoch();
   const auto now_ms = node::now().monotonic_ms;
   if (state.joiner) continue_joining(self, now_ms);
-  if (state.restorer) {
-    state.restorer->work(linked_voters(state), now_ms);
-    state.context->stuck_history = state.restorer->stuck_at(now_ms);
-  }
+  if (state.restorer) state.restorer->work(linked_voters(state), now_ms);
   for (const auto peer : state.download.take_faulty())
     spdlog::warn("history: {} has sent false data; other nodes are asked instead",
                  state.context->name_of(peer));
@@ -89,8 +109,30 @@ void work(self_ptr self) {
     state.peers.send(self, each.to, each.content);
 }
 
+void publish_history(const actor_state& state) {
+  auto& context = *state.context;
+  std::set<node_index> voters;
+  for (const auto& each : state.epoch->newest.voters)
+    voters.insert(each.number);
+  const auto given_up = node::value_or_end(context.horizon("history"), "ledger");
+  const auto number = [](std::uint64_t amount) { return static_cast<std::int64_t>(amount); };
+  introspection::history_report report;
+  report.stuck_at = number(state.restorer->stuck_at(node::now().monotonic_ms));
+  if (const auto [heights, copies] = state.holdings.scarcest(voters, given_up);
+      copies < std::max<std::size_t>(witnesses_of(context), 2)) {
+    report.scarce_first = number(heights.first);
+    report.scarce_last = number(heights.last);
+    report.copies = heights.size() > 0 ? number(copies) : 0;
+  }
+  for (const auto& [voter, heights] : state.holdings.last_copies(voters, given_up))
+    report.last_copies.push_back(
+        {context.name_of(voter), number(heights.first), number(heights.last)});
+  context.reports.history.set(std::move(report));
+}
+
 void tick(self_ptr self) {
   auto& state = self->state;
+  if (state.restorer) publish_history(state);
   if (state.joiner)
     for (const auto voter : linked_voters(state))
       state.peers.send(self, voter, fetch_checkpoints{});
@@ -148,12 +190,23 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
       [=, &state](frame_atom, node_index peer, const shared_frame& frame) {
         state.peers.dispatch(self, peer, frame);
       },
-      [=, &state](const fetch_checkpoints&, epoch_number) {
-        state.peers.send(self, sender(),
-                         fetched_checkpoints{state.context->served_checkpoints.get()});
-      },
+      [=](const fetch_checkpoints&, epoch_number) { send_offer(self, sender()); },
       [=, &state](fetched_checkpoints& answer, epoch_number) {
-        if (state.joiner) state.joiner->set_offer(sender(), std::move(answer.checkpoints));
+        if (answer.lacking) state.holdings.set(sender(), std::move(*answer.lacking));
+        if (state.joiner && state.epoch->newest.find(sender()))
+          state.joiner->set_offer(sender(), std::move(answer.checkpoints));
+        work_soon(self);
+      },
+      [=, &state](background::lacking_changed& own) {
+        // The empty ledger of a node that joins says nothing.
+        if (state.restorer) announce(self, std::move(own.lacking));
+      },
+      [=, &state](const background::fetch_blocks& order) {
+        if (state.restorer) state.restorer->fetch_from(order.from, node::now().monotonic_ms);
+        work_soon(self);
+      },
+      [=, &state](const background::give_up_blocks& order) {
+        if (state.restorer) state.restorer->give_up(order.heights, node::now().monotonic_ms);
         work_soon(self);
       },
       [=, &state](const fetch_history& asked, epoch_number) {
@@ -166,7 +219,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
       },
       [=, &state](up_atom, node_index peer, const caf::actor& handle) {
         state.peers.up(peer, handle);
-        if (state.joiner) state.peers.send(self, peer, fetch_checkpoints{});
+        state.peers.send(self, peer, fetch_checkpoints{});
         work_soon(self);
       },
       [=, &state](down_atom, node_index peer) {

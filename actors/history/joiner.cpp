@@ -29,7 +29,7 @@ void check_step(const result<void>& done) {
 epoch_keys keys_of(const node::context& context, const storage::ledger& ledger) {
   const auto& mesh = context.genesis();
   return {mesh.chain, mesh.first_voter_set(), mesh.recoveries,
-          node::value_or_end(ledger.handovers(), "ledger")};
+          node::value_or_end(ledger.blocks.handovers(), "ledger")};
 }
 
 std::size_t witnesses_of(const node::context& context) {
@@ -113,7 +113,7 @@ bool joiner::add_entries() {
   std::vector<index_change> entries;
   std::optional<bytes> next_key;
   contracts::engine code;
-  check_step(loaded.walk_rows(
+  check_step(loaded.tables.walk_rows(
       table.full_name, {next_key_}, [&](bytes_view key, const storage::stored_row& stored) {
         if (entries.size() >= run_entries) {
           next_key = to_bytes(key);

@@ -31,16 +31,14 @@ result<proven_blocks> server::read_blocks(const history_item& item) const {
   TALLYMESH_TRY(const auto head, ledger.head());
   if (item.number == 0 || item.number > item.height || item.height > head.height)
     return make_error(errc::not_found, "these blocks are not stored");
-  std::vector<lane_tip> cut;
-  if (has_batches && item.number > 1) {
-    TALLYMESH_TRY(auto before, ledger.block(item.number - 1));
-    cut = std::move(before.full_cut);
-  }
+  TALLYMESH_TRY(auto cut, ledger.catalogue.cut_after(item.number - 1));
   proven_blocks found;
+  if (!has_batches)
+    std::ranges::copy_if(cut, std::back_inserter(found.cut_before), &lane_tip::seq);
   auto height = item.number;
   for (std::size_t size_bytes = 0;; ++height) {
-    TALLYMESH_TRY(auto stored, ledger.block(height));
-    TALLYMESH_TRY(const auto result, ledger.execution_of(height));
+    TALLYMESH_TRY(auto stored, ledger.blocks.at(height));
+    TALLYMESH_TRY(const auto result, ledger.blocks.execution_of(height));
     auto& entry =
         found.blocks.emplace_back(proven_blocks::entry{stored.block, encode(result), {}});
     size_bytes += entry.block->body.size() + entry.execution.size();
@@ -60,7 +58,7 @@ result<proven_blocks> server::read_blocks(const history_item& item) const {
         || size_bytes >= enough_bytes)
       break;
   }
-  TALLYMESH_TRY(found.log_path, ledger.log_path(height, item.height));
+  TALLYMESH_TRY(found.log_path, ledger.log.path(height, item.height));
   return found;
 }
 

@@ -77,8 +77,15 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "No voter sends the history that {{ $labels.instance }} lacks, so no erasure completes"
+          summary: "No voter sends the history that {{ $labels.instance }} lacks"
           description: Run `tally shell -c why`.
+      - alert: TallymeshFewCopies
+        expr: tallymesh_history_few_copies > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} knows of old blocks that few voters hold, or none"
+          description: Wipe or remove no voter. Run `tally shell --all -c why`.
       - alert: TallymeshCheckpointDiffers
         expr: tallymesh_checkpoint_differs > 0
         labels: { severity: critical }

@@ -6,6 +6,13 @@
 
 namespace tallymesh::api {
 
+struct recovery {
+  std::uint64_t kept_height = 0; ///< Later heights were used again
+  std::string fingerprint;       ///< Later ids of events end with its first eight digits
+  bool lossless = false;         ///< No operation with a receipt was lost
+};
+BOOST_DESCRIBE_STRUCT(recovery, (), (kept_height, fingerprint, lossless))
+
 /// The account that a token identifies.
 struct session {
   std::string account; ///< name@home
@@ -18,9 +25,9 @@ struct session {
   std::vector<std::string> scopes; ///< Such as read or write:crm. They cap what contracts allow
   std::string node;                ///< This node. A guest has another home
   std::string chain;               ///< Digest of genesis
-  std::optional<std::string> node_tier;  ///< Of this node, once it is a member
-  std::vector<std::uint64_t> recoveries; ///< The last height that each recovery has kept
-  std::uint16_t mesh_version = 0;        ///< In force at this node
+  std::optional<std::string> node_tier; ///< Of this node, once it is a member
+  std::vector<recovery> recoveries;     ///< Of the mesh, the oldest first
+  std::uint16_t mesh_version = 0;       ///< In force at this node
 };
 BOOST_DESCRIBE_STRUCT(session, (),
                       (account, name, home, home_index, tier, admin, roles, scopes, node, chain,

@@ -77,6 +77,15 @@ struct block_event {
 };
 BOOST_DESCRIBE_STRUCT(block_event, (), (height, time_ms, operations, changes))
 
+/// The operators have recovered the mesh. All subscribers get it, whatever they have selected.
+struct recovery_event {
+  std::uint64_t kept_height = 0; ///< Events of later blocks that came before this one are void
+  std::string fingerprint;       ///< Of the plan
+  bool lossless = false;         ///< Then there were none
+  std::int64_t time_ms = 0;
+};
+BOOST_DESCRIBE_STRUCT(recovery_event, (), (kept_height, fingerprint, lossless, time_ms))
+
 /// Only in streams: the subscriber is so many blocks behind.
 struct behind_event {
   std::uint64_t blocks = 0;
@@ -90,12 +99,12 @@ struct error_event {
 BOOST_DESCRIBE_STRUCT(error_event, (), (code, detail))
 
 using event_data = std::variant<change_event, erase_event, delivery_event, contract_event,
-                                receipt_event, block_event>;
+                                receipt_event, block_event, recovery_event>;
 
 /// Something that happened on the chain.
 struct event {
   std::string id;   ///< Its place on the chain, the same at all nodes
-  std::string kind; ///< change, erase, delivery, contract, receipt or block
+  std::string kind; ///< change, erase, delivery, contract, receipt, block or recovery
   /// Has the schema KIND_event
   dynamic<event_data> data;
 };

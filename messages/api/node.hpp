@@ -116,6 +116,11 @@ BOOST_DESCRIBE_STRUCT(mesh_health, (health),
                       (height, last_block_ms, nodes, mesh_version, upgrade))
 
 /// Unknown values are left out.
+struct block_range {
+  std::int64_t first = 0, last = 0;
+};
+BOOST_DESCRIBE_STRUCT(block_range, (), (first, last))
+
 struct mesh_member {
   std::string node;
   std::int64_t number = 0;
@@ -132,11 +137,12 @@ struct mesh_member {
   std::optional<std::int64_t> lag;    ///< As in /v1/mesh
   /// As in /v1/mesh
   std::optional<std::string> display_name;
-  std::optional<std::string> release; ///< As in /v1/mesh
+  std::optional<std::string> release;   ///< As in /v1/mesh
+  std::optional<block_range> last_copy; ///< Old blocks that no other voter is known to hold
 };
 BOOST_DESCRIBE_STRUCT(mesh_member, (),
                       (node, number, tier, role, address, link_key, last_epoch, state, up,
-                       voter, votes, epoch, height, lag, display_name, release))
+                       voter, votes, epoch, height, lag, display_name, release, last_copy))
 
 struct member_list : health {
   std::string chain;
@@ -146,15 +152,16 @@ struct member_list : health {
   std::string vm;
   std::optional<std::string> next_vm; ///< Decided, but not sealed
   std::vector<mesh_member> nodes;
-  std::int64_t vote_lifetime_ms = 0;     ///< So long a vote on a node counts
-  std::int64_t min_voters = 0;           ///< No removal may leave fewer
-  std::int64_t quorum_after_removal = 0; ///< If one more voter leaves
-  std::int64_t mesh_version = 0;         ///< As in /v1/mesh
-  std::optional<api::upgrade> upgrade;   ///< As in /v1/mesh
+  std::int64_t vote_lifetime_ms = 0;      ///< So long a vote on a node counts
+  std::int64_t min_voters = 0;            ///< No removal may leave fewer
+  std::int64_t quorum_after_removal = 0;  ///< If one more voter leaves
+  std::int64_t mesh_version = 0;          ///< As in /v1/mesh
+  std::optional<api::upgrade> upgrade;    ///< As in /v1/mesh
+  std::optional<block_range> lost_blocks; ///< The newest ones that all voters lack
 };
 BOOST_DESCRIBE_STRUCT(member_list, (health),
                       (chain, height, epoch, sealed, vm, next_vm, nodes, vote_lifetime_ms,
-                       min_voters, quorum_after_removal, mesh_version, upgrade))
+                       min_voters, quorum_after_removal, mesh_version, upgrade, lost_blocks))
 
 struct diagnosis : health {
   struct finding {

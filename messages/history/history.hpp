@@ -97,10 +97,11 @@ struct proven_blocks {
   std::vector<entry> blocks;
   std::optional<certificate> finalization; ///< of one of them
   std::vector<digest> log_path;            ///< of the last one
+  std::vector<lane_tip> cut_before{};      ///< only for history_item::kind::start
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(blocks, finalization, log_path);
+    a(blocks, finalization, log_path, cut_before);
   }
 };
 constexpr std::size_t max_proven_blocks = 256;

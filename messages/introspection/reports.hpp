@@ -408,21 +408,36 @@ BOOST_DESCRIBE_STRUCT(disk_report, (),
 struct archive_report {
   std::int64_t height = 0, segments = 0, size_bytes = 0, damaged = 0;
   std::string first_damaged, problem;
-  std::int64_t missing_blocks = 0, fetch_from = 0;
+  std::int64_t missing_blocks = 0;
 };
 BOOST_DESCRIBE_STRUCT(archive_report, (),
                       (height, segments, size_bytes, damaged, first_damaged, problem,
-                       missing_blocks, fetch_from))
+                       missing_blocks))
 
 /// Heights of checkpoints; 0: there is none.
 struct checkpoint_report {
   std::int64_t served = 0;  ///< the newest one that this node serves
   std::int64_t differs = 0; ///< a quorum has certified another state than this node's
   std::int64_t joining = 0, joined_percent = 0;
-  std::int64_t stuck_at = 0; ///< an old block that this node lacks, and that no voter sends
 };
-BOOST_DESCRIBE_STRUCT(checkpoint_report, (),
-                      (served, differs, joining, joined_percent, stuck_at))
+BOOST_DESCRIBE_STRUCT(checkpoint_report, (), (served, differs, joining, joined_percent))
+
+/// Heights of old blocks; 0: there is none.
+struct history_report {
+  /// No other voter is known to hold these blocks.
+  struct last_copy {
+    std::string node;
+    std::int64_t first = 0, last = 0;
+  };
+
+  std::int64_t stuck_at = 0; ///< this node lacks it, and no voter sends it
+  /// So few voters hold these blocks that a fault which the mesh bears could lose them.
+  std::int64_t scarce_first = 0, scarce_last = 0, copies = 0;
+  std::vector<last_copy> last_copies;
+};
+BOOST_DESCRIBE_STRUCT(history_report::last_copy, (), (node, first, last))
+BOOST_DESCRIBE_STRUCT(history_report, (),
+                      (stuck_at, scarce_first, scarce_last, copies, last_copies))
 
 struct lane_tip_report {
   std::int64_t node = 0, batch = 0;
@@ -443,12 +458,13 @@ struct ledger_report {
   disk_report disk;
   archive_report archive;
   checkpoint_report checkpoint;
+  history_report history;
   std::vector<lane_tip_report> cut;
   std::vector<table_report> tables;
 };
 BOOST_DESCRIBE_STRUCT(ledger_report, (),
                       (height, view, time_ms, now_ms, block, execution, disk, archive,
-                       checkpoint, cut, tables))
+                       checkpoint, history, cut, tables))
 
 struct row_report {
   bytes key, digest;

@@ -129,6 +129,13 @@ static result<void> check_form(const fetched_execution& x) {
 static result<void> check_form(const fetched_checkpoints& x) {
   if (x.checkpoints.size() > max_served_checkpoints)
     return make_error(errc::too_large, "more than two checkpoints");
+  if (!x.lacking) return {};
+  if (x.lacking->size() > max_lacking_ranges)
+    return make_error(errc::too_large, "more than 16 ranges of blocks");
+  block_height end = 0;
+  for (const auto& [first, last] : *x.lacking)
+    if (first <= std::exchange(end, last) || last < first || last > INT64_MAX)
+      return make_error(errc::malformed, "ranges of blocks that are not ascending");
   return {};
 }
 static result<void> check_form(const fetched_history& x) {

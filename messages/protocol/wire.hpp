@@ -179,16 +179,31 @@ struct checkpoint_id {
 };
 constexpr std::size_t max_served_checkpoints = 2;
 
+/// Both are included. Zeros: no block.
+struct height_range {
+  block_height first = 0, last = 0;
+  std::uint64_t size() const { return first == 0 ? 0 : last - first + 1; }
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(first, last);
+  }
+  auto operator<=>(const height_range&) const = default;
+};
+constexpr std::size_t max_lacking_ranges = 16;
+
 struct fetch_checkpoints {
   template <class Archive>
   void serialize(Archive&) {}
 };
-/// Those that the sender serves.
+/// Those that the sender serves. Also sent unasked, when `lacking` changes (S41.7).
 struct fetched_checkpoints {
   std::vector<checkpoint_id> checkpoints;
+  /// The newest ranges of blocks that the sender cannot serve, ascending; none if it does not
+  /// know yet.
+  std::optional<std::vector<height_range>> lacking{};
   template <class Archive>
   void serialize(Archive& a) {
-    a(checkpoints);
+    a(checkpoints, lacking);
   }
 };
 
@@ -197,7 +212,7 @@ struct history_item {
   enum class kind : std::uint8_t {
     chunk,  ///< the checkpoint_chunk `number` of the checkpoint at `height`
     blocks, ///< a proven_blocks from the height `number` on, proven by the log up to `height`
-    execution, ///< the same with one block, and without batches
+    start,  ///< the same with one block, without batches, and with the cut before it (S41.6)
   };
   kind type{};
   block_height height = 0;
@@ -208,7 +223,7 @@ struct history_item {
   }
   auto operator<=>(const history_item&) const = default;
 };
-constexpr bool known(history_item::kind x) { return x <= history_item::kind::execution; }
+constexpr bool known(history_item::kind x) { return x <= history_item::kind::start; }
 
 struct fetch_history {
   history_item item;

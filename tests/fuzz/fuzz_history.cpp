@@ -14,6 +14,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     fuzzing::require_canonical<proven_blocks>(input);
     block_verifier verifier({history_item::kind::blocks, 5, data[0] / 2u}, {}, {}, keys);
     TALLYMESH_INVARIANT(verifier.verify(input) == copy_state::invalid);
+    start_verifier start({history_item::kind::start, 5, data[0] / 2u}, {}, keys, 1);
+    TALLYMESH_INVARIANT(start.verify(input) == copy_state::invalid);
     return 0;
   }
   fuzzing::require_canonical<checkpoint_chunk>(input);

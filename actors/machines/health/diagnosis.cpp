@@ -50,6 +50,7 @@ public:
     for (const auto& each : nodes_)
       each.is_voter ? look_at(each) : look_at_observer(each);
     look_at_usage();
+    look_at_history();
     look_at_fences();
     look_at_links();
     look_at_tables();
@@ -356,7 +357,7 @@ private:
     else if (checkpoint.joining > 0)
       add(weight::note, x.name, "joining",
           {{"height", checkpoint.joining}, {"percent", checkpoint.joined_percent}});
-    if (const auto height = x.ledger.checkpoint.stuck_at; height > 0)
+    if (const auto height = x.ledger.history.stuck_at; height > 0)
       add(weight::harms, x.name, "history_stuck", {{"height", height}});
     else if (archive.missing_blocks > 0)
       add(weight::note, x.name, "fetching_history", {{"blocks", archive.missing_blocks}});
@@ -374,6 +375,20 @@ private:
                max_queued = x.mempool.max_queued_operations;
     if (max_queued > 0 && queued * 10 > max_queued * 9)
       add(weight::harms, x.name, "queue_full", {{"operations", queued}});
+  }
+
+  /// All nodes know what the voters hold, so one report is enough.
+  void look_at_history() {
+    const node_facts* worst = nullptr;
+    for (const auto& witness : nodes_)
+      if (const auto& known = witness.ledger.history;
+          known.scarce_last > 0
+          && (worst == nullptr || known.copies < worst->ledger.history.copies))
+        worst = &witness;
+    if (worst == nullptr) return;
+    const auto& known = worst->ledger.history;
+    add(weight::harms, worst->name, known.copies == 0 ? "history_lost" : "few_copies",
+        {{"first", known.scarce_first}, {"last", known.scarce_last}, {"copies", known.copies}});
   }
 
   /// All nodes know the usage of all, so one report for each is enough.

@@ -78,10 +78,15 @@ constexpr wording wordings[] = {
      "it fetches them from other nodes; if none has them, copy them from a backup"},
     {"joining", "is joining from the checkpoint at height {height}: {percent} %"},
     {"fetching_history", "has joined, and is fetching the history: {blocks} blocks are left",
-     "until then, old reads fail at this node, and it confirms no erasure"},
-    {"history_stuck", "cannot fetch block {height} from the voters, so it confirms no erasure",
+     "until then, old reads fail at this node"},
+    {"history_stuck", "cannot fetch block {height} from the voters",
      "start all voters, and repair their archives; if none has the block, restore one from a "
      "backup"},
+    {"few_copies", "reports that few voters hold the blocks {first} to {last}: only {copies}",
+     "the others fetch them; until then, wipe or remove no voter"},
+    {"history_lost", "reports that no voter holds the blocks {first} to {last}",
+     "restore an archive from a backup; if there is none, the voters can go on without them: "
+     "`tally node give-up-history {last}`"},
     {"checkpoint_differs", "its tables differ from the certified checkpoint at height {height}",
      "`tally compare` names the table; stop the node, move its data directory away and start "
      "it again"},
@@ -163,8 +168,8 @@ constexpr wording wordings[] = {
     {"not_running", "is not running", "run `tally up`"},
     {"crashed", "is not running; last error: {reason}", "run `tally up`"},
     {"key_refused", "does not accept this operator key, so its state is unknown",
-     "ask its operator to run `why`, or to add this key to the [[operator]] entries in its "
-     "node.toml"},
+     "run `why` as a user who can read the link key of a member; or ask the node's operator to "
+     "add this key to the [[operator]] entries in its node.toml"},
     {"unreachable", "cannot be reached: {reason}", start_it},
     {"unreachable_from_here", "cannot be reached from here: {reason}",
      "check the network from here, and its limit of operator connections"},

@@ -211,4 +211,37 @@ copy_state block_verifier::verify(bytes_view encoded) {
                                                        : copy_state::complete;
 }
 
+// --- start_verifier
+
+std::vector<digest> left_subtrees(const history_item& item, std::span<const digest> path) {
+  std::vector<digest> roots;
+  const proofs::known_leaf leaf{item.number - 1};
+  auto sibling = path.begin(); // from the leaf upwards
+  proofs::inclusion_path({&leaf, 1}, item.height, [&](std::uint64_t, std::uint64_t end) {
+    if (end <= leaf.index) roots.insert(roots.begin(), *sibling);
+    return *sibling++;
+  });
+  return roots;
+}
+
+copy_state start_verifier::verify(bytes_view encoded) {
+  if (first_block_.verify(encoded) == copy_state::invalid) return copy_state::invalid;
+  const auto copy = decode<proven_blocks>(encoded).value();
+  const auto& cut = copy.cut_before;
+  const auto lanes = keys_.lanes(copy.blocks.front().block->content.epoch);
+  if (std::ranges::adjacent_find(cut, std::greater_equal(), &lane_tip::lane) != cut.end()
+      || std::ranges::any_of(
+          cut, [&](const auto& tip) { return tip.lane >= lanes || tip.seq == 0; }))
+    return copy_state::invalid;
+  log_edge_ = left_subtrees(item_, copy.log_path);
+  return ++cuts_[cut] < witnesses_ ? copy_state::lacks_content : copy_state::complete;
+}
+
+std::optional<std::vector<lane_tip>> start_verifier::cut() const {
+  const auto count_of = [](const auto& each) { return each.second; };
+  const auto most = std::ranges::max_element(cuts_, {}, count_of);
+  if (std::ranges::count(cuts_, most->second, count_of) > 1) return std::nullopt;
+  return most->first;
+}
+
 } // namespace tallymesh::history

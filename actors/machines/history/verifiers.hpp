@@ -105,4 +105,30 @@ private:
   std::vector<verified_block> gathered_;
 };
 
+/// The edge of the log before the first block of `item`, from its verified path.
+std::vector<digest> left_subtrees(const history_item& item, std::span<const digest> path);
+
+/// S41.6: what a node needs of the last block that is given up, to fetch the later ones.
+class start_verifier {
+public:
+  /// `item`: of the kind start. `witnesses`: so many equal cuts are enough.
+  start_verifier(history_item item, const digest& log_root, epoch_keys keys,
+                 std::size_t witnesses)
+      : item_(item), first_block_(item, log_root, {}, keys), keys_(std::move(keys)),
+        witnesses_(witnesses) {}
+  /// Nothing proves the cut, so a copy lacks content until enough peers agree.
+  copy_state verify(bytes_view encoded);
+  /// The one that most valid copies had; none if two are equally frequent.
+  std::optional<std::vector<lane_tip>> cut() const;
+  const std::vector<digest>& log_edge() const { return log_edge_; } ///< from left to right
+
+private:
+  history_item item_;
+  block_verifier first_block_;
+  epoch_keys keys_;
+  std::size_t witnesses_;
+  std::map<std::vector<lane_tip>, std::size_t> cuts_; ///< with their counts
+  std::vector<digest> log_edge_;
+};
+
 } // namespace tallymesh::history

@@ -62,7 +62,8 @@ bool balance::is_reserved(const operation& operation) const {
   return author != nullptr && author->is_admin && author->is_active
          && is_one_of(operation, "mesh",
                       {"add_node", "remove_node", "keep_node", "rekey_node", "move_node",
-                       "set_budget", "upgrade_vm", "approve", "reject", "change_account"});
+                       "set_budget", "upgrade_vm", "give_up_history", "approve", "reject",
+                       "change_account"});
 }
 
 std::uint64_t balance::room() const {

@@ -214,10 +214,10 @@ return {
       fields = { height = natural, node = name, digest = digest },
       read   = anyone,
     },
-    -- Ids that were executed up to this height count as unused (S42).
+    -- Ids that were executed up to this height count as unused (S42); no node fetches history up to its height (S41.6).
     horizon = {
       key    = { "name" },
-      fields = { name = one_of{"ids"}, height = natural },
+      fields = { name = one_of{"ids", "history"}, height = natural },
       read   = anyone,
     },
     -- Rows before `floor` retire. While steps do that, `cursor` is the next key; `height` is that of the last step.
@@ -245,6 +245,8 @@ return {
       params = { name = name, bytes_per_day = budget } },
     upgrade_vm = { may = anyone, doc = "Vote for the VM of the next epoch.",
       params = { version = name, prices = digest } },
+    give_up_history = { may = anyone, doc = "Vote that no node needs the blocks up to a height any more.",
+      params = { height = int64{min=1} } },
     ready = { may = anyone, doc = "Offer a vote key for the next epoch; by nodes only.",
       params = { epoch = epoch, vote_key = digest, vm = digest, height = int64{min=0},
                  vote_proof = proof, link_proof = proof } },

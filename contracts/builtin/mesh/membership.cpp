@@ -4,6 +4,7 @@
 #include "contracts/builtin/mesh/accounts.hpp"
 #include "contracts/builtin/mesh/lifecycle.hpp"
 #include "contracts/builtin/settlement/settlement_book.hpp"
+#include "contracts/execution/floors.hpp"
 
 #include <charconv>
 
@@ -216,11 +217,21 @@ result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_m
   return set_mesh(tx, std::move(mesh));
 }
 
+/// S41.6
+result<void, refusal> give_up_history(transaction& tx, mesh_facts, const value_map& arguments) {
+  const auto height = number_in(arguments, "height");
+  if (std::cmp_greater_equal(height, tx.facts().height)) return refused("no_such_block");
+  TALLYMESH_TRY(const auto before, tx.get(horizon_table, {"history"}));
+  if (before && number_in(*before, "height") >= height) return refused("given_up");
+  return tx.put(horizon_table, make_row({{"name", "history"}, {"height", height}}));
+}
+
 using decision = result<void, refusal> (*)(transaction&, mesh_facts, const value_map&);
 constexpr std::pair<std::string_view, decision> decisions[] = {
-    {"add_node", add_node},     {"remove_node", remove_node}, {"keep_node", keep_node},
-    {"rekey_node", rekey_node}, {"move_node", move_node},     {"upgrade_vm", upgrade_vm},
-    {"set_budget", set_budget}};
+    {"add_node", add_node},     {"remove_node", remove_node},
+    {"keep_node", keep_node},   {"rekey_node", rekey_node},
+    {"move_node", move_node},   {"upgrade_vm", upgrade_vm},
+    {"set_budget", set_budget}, {"give_up_history", give_up_history}};
 
 // --- votes
 
@@ -263,7 +274,10 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
                                 value_map arguments) {
   const auto& mesh = tx.rules().mesh();
   const auto& account = tx.facts().author;
-  const std::string subject = decide == upgrade_vm ? "vm" : text_in(arguments, "name");
+  const std::string subject = decide == upgrade_vm ? "vm"
+                              : decide == give_up_history
+                                  ? std::to_string(number_in(arguments, "height"))
+                                  : text_in(arguments, "name");
   const bool alone = decide == move_node && subject == account.node; // S20.2
   const auto* author = mesh.find_account(full_name(account));
   if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, account.node)))

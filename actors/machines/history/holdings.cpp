@@ -1,0 +1,50 @@
+#include "actors/machines/history/holdings.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::history {
+
+std::vector<holdings::run> holdings::runs(const std::set<node_index>& voters,
+                                          block_height given_up) const {
+  // After each of these heights, some voters begin or cease to lack blocks.
+  std::map<block_height, std::vector<node_index>> turns;
+  for (const auto& [node, ranges] : lacking_)
+    for (const auto& [first, last] : ranges)
+      if (voters.contains(node) && last > given_up)
+        for (const auto height : {std::max(first - 1, given_up), last})
+          turns[height].push_back(node);
+  std::vector<run> found;
+  std::set<node_index> lacking;
+  for (auto at = turns.begin(); at != turns.end(); ++at) {
+    for (const auto node : at->second)
+      if (lacking.erase(node) == 0) lacking.insert(node);
+    if (!lacking.empty()) found.push_back({{at->first + 1, std::next(at)->first}, lacking});
+  }
+  return found;
+}
+
+block_copies holdings::scarcest(const std::set<node_index>& voters,
+                                block_height given_up) const {
+  block_copies fewest{{}, voters.size()};
+  for (const auto& [heights, lacking] : runs(voters, given_up))
+    if (const auto copies = voters.size() - lacking.size(); copies <= fewest.copies)
+      fewest = {heights, copies};
+  return fewest;
+}
+
+std::map<node_index, height_range> holdings::last_copies(const std::set<node_index>& voters,
+                                                         block_height given_up) const {
+  std::map<node_index, height_range> found;
+  for (const auto& [heights, lacking] : runs(voters, given_up)) {
+    std::vector<node_index> holders, unknown;
+    for (const auto voter : voters)
+      if (!lacking.contains(voter))
+        (lacking_.contains(voter) ? holders : unknown).push_back(voter);
+    if (holders.size() > 1) continue;
+    for (const auto voter : holders.empty() ? unknown : holders)
+      found[voter] = heights;
+  }
+  return found;
+}
+
+} // namespace tallymesh::history
