@@ -32,6 +32,7 @@ void read_duration(section& section, std::string_view key, milliseconds& out, st
 void read_link(section section, link_config& out) {
   section.address("listen", out.listen, presence::optional);
   read_duration(section, "peer_timeout_ms", out.peer_timeout, 2000, 600'000); // two heartbeats
+  section.flag("admit_members", out.admit_members);
   // The largest frame must fit.
   section.number("queue_bytes", out.queue_bytes, limits::max_frame_bytes, 1024 * mebibyte);
 }
@@ -226,7 +227,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
                {"node", "number", "genesis", "data_directory", "link_key_file", "vote_key_file",
                 "link", "gateway", "mempool", "consensus", "log", "erasure", "operator", "xml",
                 "login", "audit", "archive"});
-  auto link = root.table("link", {"listen", "peer_timeout_ms", "queue_bytes"});
+  auto link = root.table("link", {"listen", "peer_timeout_ms", "queue_bytes", "admit_members"});
   auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
                                         "client_certificates", "tokens_file", "max_connections",
                                         "max_request_bytes", "max_staleness_ms",
@@ -443,6 +444,7 @@ std::vector<config_value> values_of(const node_config& config) {
   add("link_key_file", config.link_key_file.string());
   add("vote_key_file", config.vote_key_file.string());
   add("link.listen", config.link.listen.to_text(), "genesis");
+  add("link.admit_members", config.link.admit_members ? "true" : "false");
   add("link.peer_timeout_ms", number(config.link.peer_timeout.count()));
   add("link.queue_bytes", number(config.link.queue_bytes));
   add("gateway.listen", config.gateway.listen.to_text());

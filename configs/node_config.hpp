@@ -21,7 +21,8 @@ struct link_config {
   endpoint listen;                 ///< default: the node's address in genesis
   milliseconds peer_timeout{2500}; ///< a peer that sends nothing for this long is down
   std::size_t queue_bytes =
-      16 * 1024 * 1024; ///< for each peer; what does not fit is dropped and fetched later
+      16 * 1024 * 1024;      ///< for each peer; what does not fit is dropped and fetched later
+  bool admit_members = true; ///< their operators, with the role `read`
 };
 
 /// What webhooks may reach besides public addresses over HTTPS.

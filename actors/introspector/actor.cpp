@@ -169,10 +169,11 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       [=](node::wired_atom, const node::wiring_ptr& wired) { self->state.wired = wired; },
       [=](operator_up_atom, std::uint64_t serial, const public_key& key,
           const std::string& address, const caf::actor& handle) {
-        const auto known = self->state.context->admitted.all();
-        const auto known_operator = std::find_if(
-            known->begin(), known->end(), [&](const auto& each) { return each.key == key; });
-        if (known_operator == known->end())
+        auto known = *self->state.context->admitted.all();
+        std::ranges::move(node::member_operators(*self->state.context),
+                          std::back_inserter(known));
+        const auto known_operator = std::ranges::find(known, key, &configs::node_operator::key);
+        if (known_operator == known.end())
           return; // no longer listed: peer links will end the connection
         auto& x = self->state.sessions[serial];
         if (x.handle != handle) x.since_ms = node::now().wall_ms;

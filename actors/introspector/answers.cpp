@@ -82,7 +82,7 @@ hello_report hello(const node::context& context, const configs::node_operator& i
 
 static std::vector<encrypted_field_report> keys_at_risk(const node::context& context) {
   constexpr std::size_t max_fields = 10, max_nodes = 40;
-  auto fields = context.data_keys.get();
+  auto fields = context.reports.data_keys.get();
   for (auto& field : fields) {
     std::erase_if(field.nodes, [](const auto& each) { return each.alone + each.missing == 0; });
     field.nodes.resize(std::min(field.nodes.size(), max_nodes));
@@ -163,7 +163,7 @@ tree_report tree(const node::context& context) {
                          count(sync.oldest_pending_ms), count(sync.refused),
                          count(sync.conflicts), count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
-  out.erasure = context.erasures.get();
+  out.erasure = context.reports.erasures.get();
   out.upgrade = context.upgrade();
   out.audit_problem = context.audit->problem();
   out.usage = usage(context);
@@ -207,7 +207,7 @@ result<actor_details> one_actor(const node::context& context, const std::string&
 result<ledger_report> ledger(const node::context& context) {
   const auto head = context.ledger->head();
   if (!head) return head.error();
-  const auto tables = context.ledger->tables();
+  const auto tables = context.ledger->tables.counts();
   if (!tables) return tables.error();
   ledger_report out;
   out.height = head->height;
@@ -216,9 +216,10 @@ result<ledger_report> ledger(const node::context& context) {
   out.execution = head->execution.hex();
   out.time_ms = head->time_ms;
   out.now_ms = node::now().wall_ms;
-  out.disk = context.disk.get();
-  out.archive = context.archive.get();
+  out.disk = context.reports.disk.get();
+  out.archive = context.reports.archive.get();
   out.checkpoint = context.checkpoints();
+  out.history = context.reports.history.get();
   for (const auto& tip : head->full_cut) {
     auto& each = out.cut.emplace_back();
     each.node = tip.lane;
@@ -273,7 +274,7 @@ result<folded_rows> fold_rows(const storage::ledger& ledger, const std::string& 
   folded_rows out;
   while (out.count < limit) {
     const auto slice_rows = std::min(at_once, limit - out.count);
-    TALLYMESH_TRY(const auto page, ledger.rows(table, after, slice_rows));
+    TALLYMESH_TRY(const auto page, ledger.tables.rows(table, after, slice_rows));
     for (const auto& row : page) {
       const auto one = hash(digest_kind::record, {salt, row.key, row.row});
       out.all = hash(digest_kind::table, {out.all.raw, one.raw});
@@ -309,7 +310,7 @@ result<rows_report> rows(const node::context& context, const rows_arguments& arg
       return make_error(errc::not_found, "unknown position; read the table from the start");
     after = *place;
     if (head->height > 0) {
-      const auto block = context.ledger->block(head->height);
+      const auto block = context.ledger->blocks.at(head->height);
       if (!block) return block.error();
       const auto& secret = block->block->signed_by.raw;
       salt.insert(salt.end(), secret.begin(), secret.end());
@@ -378,6 +379,7 @@ config_report config(const node::context& context) {
   config_report out;
   auto in_force = context.config;
   in_force.operators = *context.admitted.all();
+  in_force.link.admit_members = context.admitted.admits_members();
   for (const auto& each : configs::values_of(in_force)) {
     auto& one = out.values.emplace_back();
     one.key = each.key;
@@ -444,7 +446,7 @@ result<bool> find_deferred(const node::context& context, const operation_id& id,
                            operation_report& out) {
   constexpr std::size_t max_bytes = 16 << 20;
   std::size_t read_bytes = 0;
-  TALLYMESH_TRY(const auto usage, context.ledger->usage());
+  TALLYMESH_TRY(const auto usage, context.ledger->blocks.usage());
   for (const auto& node : usage)
     for (const auto& waiting : node.backlog) {
       if (read_bytes > max_bytes) {
@@ -468,7 +470,7 @@ result<operation_report> find_operation(const node::context& context, const oper
   const auto head = context.ledger->head();
   if (!head) return head.error();
   operation_report out;
-  TALLYMESH_TRY(const auto found, context.ledger->receipts(id, 1));
+  TALLYMESH_TRY(const auto found, context.ledger->receipts.with_id(id, 1));
   if (!found.empty()) {
     add_receipt(out, found.front(), static_cast<std::int64_t>(head->height));
     return out;

@@ -194,7 +194,10 @@ bool hub::cleanup(caf::error&& reason, caf::execution_unit* host) {
 // --- opening
 
 result<void> hub::make_identity() {
-  TALLYMESH_TRY(auto identity, tls_context::make(settings_.link_key));
+  std::optional<voucher> vouched;
+  if (settings_.member_key)
+    vouched = voucher::make(*settings_.member_key, settings_.link_key.public_part());
+  TALLYMESH_TRY(auto identity, tls_context::make(settings_.link_key, vouched));
   identity_ = std::move(identity);
   return {};
 }
@@ -364,8 +367,10 @@ bool hub::admit(connection& x, const public_key& key) {
       x.with = peer;
       return true;
     }
-  for (const auto& each : *operators_)
-    if (each.key == key) {
+  const auto& vouched = x.tls->peer_voucher();
+  for (const auto& each : *operators_) // members are last
+    if (each.is_member ? vouched && vouched->member == each.key && vouched->is_for(key)
+                       : each.key == key) {
       x.with = std::make_shared<operator_session>(each, settings_.limits, operators_sink_);
       return true;
     }

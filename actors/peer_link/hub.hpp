@@ -102,7 +102,7 @@ private:
   void replace_operators(operator_list list);
   void block(connection& x, const std::string& why);
   std::string reason_to_refuse(const connection& x);
-  std::string make_room_for_operator(const public_key& key);
+  std::string make_room_for_operator(const operator_session& arriving);
 
   // Nodes that run twice, see twins.cpp
   bool is_dialed_by_us(const peer_session& peer) const;

@@ -30,8 +30,8 @@ void hub::replace_operators(operator_list list) {
 
 /// Ends the connection and refuses its key for a while, so that reconnecting does not help.
 void hub::block(connection& x, const std::string& why) {
-  if (x.tls && x.tls->peer())
-    blocked_until_[*x.tls->peer()] = now_ + settings_.limits.operator_kept_out;
+  if (const auto* session = dynamic_cast<const operator_session*>(x.with.get()))
+    blocked_until_[session->key] = now_ + settings_.limits.operator_kept_out;
   finish(x, ending::at_once, why);
 }
 
@@ -49,18 +49,23 @@ std::string hub::reason_to_refuse(const connection& x) {
     return fmt::format(
         "this key is blocked for {} s, because it sent too much or invalid questions",
         left.count());
-  return make_room_for_operator(session->key);
+  return make_room_for_operator(*session);
 }
 
-/// If all places are taken, disconnects an operator that has several for one that has none.
+/// If all places are taken, disconnects an operator that has several for one that has none,
+/// or else that of a member for one that is listed.
 /// Returns why there is no room, or an empty text.
-std::string hub::make_room_for_operator(const public_key& key) {
+std::string hub::make_room_for_operator(const operator_session& arriving) {
+  connection* of_member = nullptr;
   std::map<public_key, std::vector<connection*>> by_key;
   std::size_t count = 0;
   for (const auto& [connection, session] : operator_links())
-    if (connection->at == connection::stage::up)
-      by_key[session->key].push_back(connection), ++count;
-  const auto same_key = by_key.find(key);
+    if (connection->at == connection::stage::up) {
+      by_key[session->key].push_back(connection);
+      ++count;
+      if (session->is_member && !arriving.is_member) of_member = connection;
+    }
+  const auto same_key = by_key.find(arriving.key);
   if (same_key != by_key.end()
       && same_key->second.size() >= settings_.limits.operator_connections_a_key)
     return fmt::format(
@@ -72,14 +77,16 @@ std::string hub::make_room_for_operator(const public_key& key) {
       std::max_element(by_key.begin(), by_key.end(), [](const auto& a, const auto& b) {
         return a.second.size() < b.second.size();
       });
-  if (same_key != by_key.end() || busiest->second.size() < 2)
+  if (of_member == nullptr && (same_key != by_key.end() || busiest->second.size() < 2))
     return fmt::format(
         "{} operators are connected, which is the maximum; close a shell, or try "
         "again later",
         count);
-  auto& displaced =
-      **std::min_element(busiest->second.begin(), busiest->second.end(),
-                         [](const auto* a, const auto* b) { return a->serial < b->serial; });
+  auto& displaced = of_member != nullptr
+                        ? *of_member
+                        : **std::min_element(
+                            busiest->second.begin(), busiest->second.end(),
+                            [](const auto* a, const auto* b) { return a->serial < b->serial; });
   send_refusal(displaced, "disconnected to make room for another operator");
   return "";
 }

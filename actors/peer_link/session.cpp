@@ -58,7 +58,8 @@ operator_session::operator_session(const operator_identity& identity, const link
                                             all.operator_frame_bytes,
                                             all.operator_receive_bytes,
                                             false}),
-      key(identity.key), sink_(sink), frames_(limit_a_second(all.operator_frames_a_second)),
+      key(identity.key), is_member(identity.is_member), sink_(sink),
+      frames_(limit_a_second(all.operator_frames_a_second)),
       bytes_(limit_a_second(all.operator_bytes_a_second)) {}
 
 void operator_session::report_up(const connection& x) const {

@@ -99,6 +99,7 @@ public:
                    steady_clock::time_point now) override;
 
   const public_key key;
+  const bool is_member; ///< see operator_identity
 
 private:
   const caf::actor& sink_;

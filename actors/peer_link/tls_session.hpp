@@ -16,11 +16,22 @@ namespace tallymesh::peer_link {
 
 enum class tls_role { accepting, dialing };
 
+/// The holder of a member's link key says that another key is its operator's.
+struct voucher {
+  public_key member;
+  signature signed_by;
+
+  static voucher make(const signing_key& member_key, const public_key& operator_key);
+  bool is_for(const public_key& operator_key) const;
+};
+
 /// This side's key, and a certificate that is created from it.
 class tls_context {
 public:
-  /// Errors: unsupported (OpenSSL lacks a feature).
-  static result<tls_context> make(const signing_key& link_key);
+  /// The certificate has the `voucher`, if there is one. Errors: unsupported (OpenSSL lacks a
+  /// feature).
+  static result<tls_context> make(const signing_key& link_key,
+                                  const std::optional<voucher>& vouched = {});
 
 private:
   friend class tls_session;
@@ -63,8 +74,11 @@ public:
   /// The other side's key, once admitted.
   const std::optional<public_key>& peer() const { return peer_; }
 
+  /// That of the other side's certificate, from the call of `admission` on. Not verified.
+  const std::optional<voucher>& peer_voucher() const { return voucher_; }
+
   /// Used by OpenSSL's verification callback.
-  bool judge(const public_key& key);
+  bool judge(const public_key& key, std::optional<voucher> vouched);
 
 private:
   result<void> advance_handshake();
@@ -73,6 +87,7 @@ private:
   std::unique_ptr<ssl_st, void (*)(ssl_st*)> ssl_;
   admission admit_;
   std::optional<public_key> peer_;
+  std::optional<voucher> voucher_;
   std::size_t handshake_bytes_ = 0;
   bool refused_ = false;
   bool established_ = false;

@@ -1,5 +1,6 @@
 // Connections of operators: authentication, delivery to the introspector only, and limits.
 #include "actors/peer_link/framing.hpp"
+#include "actors/peer_link/tls_session.hpp"
 #include "actors/runtime/inspection/inspected.hpp"
 #include "tests/unit/actors/peer_link_fixture.hpp"
 
@@ -77,7 +78,8 @@ struct node_with_operators {
     auto out = mesh.settings(1);
     out.operators = {{"alice", alice.public_part()},
                      {"bob", bob.public_part()},
-                     {"carol", carol.public_part()}};
+                     {"carol", carol.public_part()},
+                     {"@n0", mesh.keys[0].public_part(), true}};
     out.limits.operator_queue_bytes = 1024 * 1024;
     out.limits.operator_kept_out = 2s;
     out.limits.operator_frames_a_second = 200;
@@ -129,6 +131,17 @@ BOOST_AUTO_TEST_CASE(an_unknown_key_is_refused) {
   node shell_of_stranger(shell(signing_key::generate()));
   BOOST_TEST(!shell_of_stranger.wait_up(1, 1s));
   operators->change([](introspector_log& x) { BOOST_TEST(x.sessions.empty()); });
+}
+
+BOOST_AUTO_TEST_CASE(only_a_member_can_vouch_for_an_unknown_key) {
+  const auto key = signing_key::generate();
+  auto vouched = shell(key);
+  vouched.member_key = alice;
+  BOOST_TEST(!node(vouched).wait_up(1, 1s));
+  vouched.member_key = mesh.keys[0];
+  BOOST_TEST(node(vouched).wait_up(1));
+  const auto seen = voucher::make(mesh.keys[0], key.public_part());
+  BOOST_TEST((seen.is_for(key.public_part()) && !seen.is_for(bob.public_part())));
 }
 
 BOOST_AUTO_TEST_CASE(the_key_of_a_node_does_not_authenticate_an_operator) {

@@ -97,10 +97,6 @@ exit_code run_backup(const invocation& args, const backup_options& options) {
       backup::create(options.locations(), *node, recipient, !options.without_archive);
   if (!manifest) return report(manifest.error());
   auto notes = what_it_reveals(options, recipient);
-  if (const auto key = std::filesystem::path(options.mesh) / "operator.key";
-      exists(key) && !manifest->files.contains("mesh/operator.key"))
-    notes.push_back("It lacks " + key.string()
-                    + ", which this user cannot read. Keep a copy, for `tally shell`.");
   if (manifest->files.contains("mesh/operator.key"))
     notes.emplace_back("It also has operator.key, which can inspect all nodes that admit it.");
   return print_backup(args, "Created", *manifest, recipient.has_value(), notes);

@@ -22,7 +22,7 @@ namespace fs = std::filesystem;
 
 namespace {
 
-constexpr std::size_t max_first_contracts = 256, max_node_operators = 64; // configs/README.md
+constexpr std::size_t max_first_contracts = 256; // configs/README.md
 constexpr int gateway_port_offset = 1300;
 
 std::string now_text() {
@@ -81,11 +81,8 @@ struct founding {
     return {};
   }
 
-  /// The nodes of one mesh directory share their operator key. All other keys must differ.
   result<void> check_keys() const {
     std::map<public_key, std::string> owners;
-    for (const auto& each : founders)
-      owners.emplace(each.operator_key, each.node);
     for (const auto& each : founders)
       for (const auto& key : {each.link_key, each.vote_key})
         if (const auto [other, is_new] = owners.emplace(key, each.node); !is_new)
@@ -126,12 +123,12 @@ struct founding {
     return genesis.chain;
   }
 
-  /// Also covers addresses and operator keys, which the id of the chain does not. It has 192
+  /// Also covers addresses, which the id of the chain does not. It has 192
   /// bits, because the sender can search for two files with the same fingerprint.
   std::string fingerprint(const digest& id) const {
     auto text = "tallymesh founding 1\n" + id.hex();
     for (const auto& each : founders)
-      text += "\n" + plain_sha256(as_bytes(each.address + " " + each.operator_key.hex())).hex();
+      text += "\n" + plain_sha256(as_bytes(each.address)).hex();
     const auto sum = plain_sha256(as_bytes(text));
     auto groups = sum.fingerprint();
     for (std::size_t at = 32; at < 48; at += 4)
@@ -221,25 +218,12 @@ result<void> write_shared_file(const fs::path& file, const std::string& text) {
   return {};
 }
 
-/// The operators of the other founders may read, so that `why` can ask all nodes.
-std::string other_operators(const founding& agreed, const public_key& own_key) {
-  std::string text;
-  std::set<public_key> known{own_key};
-  for (const auto& each : agreed.founders)
-    if (known.size() < max_node_operators && each.node != "operator"
-        && known.insert(each.operator_key).second)
-      text += "\n" + membership::operator_toml(each.node, each.operator_key, false);
-  return text;
-}
-
 /// Each step can be repeated after an interruption.
-result<void> finish_founder(const fs::path& mesh, const founding& agreed,
-                            const membership::invitation& own) {
+result<void> finish_founder(const fs::path& mesh, const membership::invitation& own) {
   const auto directory = mesh / own.node, file = directory / "node.toml";
   const auto next = directory / membership::next_config;
   if (exists(next)) {
-    TALLYMESH_TRY(auto text, configs::read_bounded(next));
-    text += other_operators(agreed, own.operator_key);
+    TALLYMESH_TRY(const auto text, configs::read_bounded(next));
     TALLYMESH_CHECK(configs::parse_node(text, file));
     TALLYMESH_CHECK(configs::replace_file(file, text));
     fs::remove(next);
@@ -440,7 +424,7 @@ result<exit_code> join_as_founder(const fs::path& mesh, const json::value& welco
   if (has_consent) {
     TALLYMESH_CHECK(write_shared_file(mesh / "genesis.toml", genesis));
     for (const auto& each : own) {
-      TALLYMESH_CHECK(finish_founder(mesh, agreed, each));
+      TALLYMESH_CHECK(finish_founder(mesh, each));
       services += " tallyd@" + each.node;
     }
   }

@@ -69,6 +69,7 @@ bool node_change::show_plan(const std::function<plan()>& make,
   report_["before"] = tolerance_json(now_.voters(), now_.alive());
   report_["after"] = tolerance_json(plan.voters, plan.alive);
   if (!plan.refusal.empty()) return end("refused", plan.refusal);
+  if (!plan.warning.empty()) note("warning", plan.warning, "  warning:    " + plan.warning);
   if (const auto lines = encryption ? encryption() : std::vector<std::string>();
       !lines.empty()) {
     for (const auto& each : lines)
@@ -117,7 +118,8 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
   for (const auto& voter_gateway : voters) {
     client::connection voter(voter_gateway.target);
     TALLYMESH_TRY(const auto receipt, perform(voter, {"mesh", std::string(action), arguments}));
-    if (receipt.detail == "same_budget") return true; // the command was repeated
+    if (receipt.detail == "same_budget" || receipt.detail == "given_up")
+      return true; // the command was repeated
     if (!receipt.ok) return end("refused", refusal_in(receipt));
     const auto count = count_in(receipt);
     report_["votes"] = number_at(count, "votes");

@@ -18,7 +18,7 @@ struct change_options {
 struct plan {
   std::string title;
   std::int64_t voters = 0, alive = 0; ///< afterwards
-  std::string refusal = {};
+  std::string refusal = {}, warning = {};
 };
 
 /// A step returns false if the command ends with it, and has then printed why.

@@ -173,6 +173,34 @@ public:
     return decided && end("in_force", rule);
   }
 
+  result<bool> give_up_history() {
+    if (!configs::is_digits(name_) || name_.size() > 18 || std::stoll(name_) == 0)
+      return make_error(errc::malformed, "the height is " + configs::in_quotes(name_)
+                                             + ", expected the one that `why` names");
+    const std::int64_t height = std::stoll(name_);
+    const auto make_plan = [&] {
+      plan out{fmt::format("give up the history up to height {}", height), now().voters(),
+               now().alive()};
+      out.warning =
+          "this cannot be undone. Nodes keep the blocks that they have, but never fetch "
+          "one of these again, and delete what is left of them in a damaged segment";
+      const auto& lost = now().answer.lost_blocks;
+      if (!options_.force && (!lost || lost->last < height))
+        out.refusal =
+            (lost ? fmt::format("only blocks up to height {} are known to be lost", lost->last)
+                  : "no block is known to be lost, or it is given up already")
+            + "; start all voters, so that they tell what they hold, or use --force";
+      return out;
+    };
+    if (!show_plan(make_plan)) return false;
+    TALLYMESH_TRY(const bool decided, vote("give_up_history", {{"height", height}}));
+    return decided
+           && end("in_force",
+                  fmt::format("No node needs the blocks up to height {} any more. New nodes "
+                              "need a later checkpoint; see `tally node checkpoint`",
+                              height));
+  }
+
   result<bool> move() {
     const auto address = configs::endpoint::from_text(options_.address);
     if (!address)
@@ -289,7 +317,16 @@ private:
         ++out.voters;
         out.alive += each.votes;
       }
-    if (role() != "voter") return out;
+    if (const auto blocks = subject().last_copy) {
+      const auto loss = fmt::format("no other voter is known to hold the blocks {} to {}",
+                                    blocks->first, blocks->last);
+      if (options_.force || role() != "voter")
+        out.warning = loss + "; keep " + name_ + "'s data directory and archive";
+      else
+        out.refusal =
+            loss + "; wait until `why` no longer says so, or accept their loss with --force";
+    }
+    if (role() != "voter" || !out.refusal.empty()) return out;
     const auto needed = out.voters - faulty_of(out.voters);
     if (out.voters < now().answer.min_voters)
       out.refusal = "a mesh needs at least " + std::to_string(now().answer.min_voters)
@@ -449,8 +486,9 @@ private:
 using options_ptr = std::shared_ptr<change_options>;
 
 command& declare_change(command& to, const options_ptr& options,
-                        result<bool> (node_command::*run)()) {
-  to.argument("NAME", options->name, "Name of the node");
+                        result<bool> (node_command::*run)(), const char* subject = "NAME",
+                        const char* meaning = "Name of the node") {
+  to.argument(subject, options->name, meaning);
   to.flag("--dry-run", options->dry_run, "Only print the plan");
   to.timeout_option(options->timeout_s, "How long to wait until the change is in force", 1,
                     86'400);
@@ -600,7 +638,17 @@ void add_node(command& program) {
                           {"tally node remove hq --dry-run", "tally node remove hq"}),
                  options, &node_command::remove)
       .flag("--force", options->force,
-            "Also if it has unsettled money, which stays in the books");
+            "Also if it has unsettled money, which stays in the books, or the last copy of old "
+            "blocks");
+  declare_change(node.add("give-up-history",
+                          "Vote that no node needs old blocks that are lost for good.\nNodes "
+                          "that lack them stop fetching them, and their erasures and backups "
+                          "work again.\n`why` names the height.",
+                          {"tally node give-up-history 4711 --dry-run",
+                           "tally node give-up-history 4711"}),
+                 options, &node_command::give_up_history, "HEIGHT",
+                 "Of the last block that is lost")
+      .flag("--force", options->force, "Also if a voter says that it holds them, or is down");
   declare_change(node.add("keep", "Vote to take back a removal that is not in force yet.",
                           {"tally node keep hq"}),
                  options, &node_command::keep);

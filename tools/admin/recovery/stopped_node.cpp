@@ -31,7 +31,7 @@ result<stopped_node> stopped_node::open(configs::node_config config) {
   TALLYMESH_TRY(out.batches_, storage::batch_store::open(data / "batches", domain,
                                                          out.ledger_.get(), version));
   TALLYMESH_TRY(out.head_, out.ledger_->head());
-  TALLYMESH_TRY(out.handovers_, out.ledger_->handovers());
+  TALLYMESH_TRY(out.handovers_, out.ledger_->blocks.handovers());
   return out;
 }
 
@@ -78,7 +78,7 @@ result<bool> stopped_node::give_up_vote_keys() const {
 
 result<std::string> stopped_node::address_in_tables() const {
   TALLYMESH_TRY(const auto rows,
-                ledger_->rows(contracts::members_table, {}, limits::max_members));
+                ledger_->tables.rows(contracts::members_table, {}, limits::max_members));
   for (const auto& each : rows)
     if (const auto row = contracts::stored_row(each.row);
         contracts::text_in(row, "name") == config_.node)
@@ -89,7 +89,7 @@ result<std::string> stopped_node::address_in_tables() const {
 result<void> stopped_node::add_ledger(statement& out) const {
   const auto start = handovers_.empty() ? 0 : handovers_.back().height();
   for (auto height = head_.height; height > start; --height) {
-    TALLYMESH_TRY(const auto stored, ledger_->block(height));
+    TALLYMESH_TRY(const auto stored, ledger_->blocks.at(height));
     out.executed.insert(out.executed.begin(), stored.block);
     if (!stored.finalization) continue;
     out.certificates.push_back(*stored.finalization);
@@ -181,7 +181,7 @@ result<std::string> stopped_node::describe_loss(block_height first) const {
   std::uint64_t operations = 0;
   std::map<std::string, std::uint64_t> changes;
   for (auto height = first; height <= head_.height; ++height) {
-    TALLYMESH_TRY(const auto executed, ledger_->execution_of(height));
+    TALLYMESH_TRY(const auto executed, ledger_->blocks.execution_of(height));
     operations += executed.receipts.size();
     for (const auto& each : executed.changes)
       ++changes[each.table];
@@ -204,7 +204,7 @@ result<void> stopped_node::check(const recovery::computed_plan& computed,
            || departs_from(history, *each.proof.blocks[0]);
   });
   if (!must_rewind && head_.height > 0) {
-    TALLYMESH_TRY(const auto head, ledger_->block(head_.height));
+    TALLYMESH_TRY(const auto head, ledger_->blocks.at(head_.height));
     must_rewind = !computed.continues(*head.block) || departs_from(history, *head.block);
   }
   if (must_rewind) { // S30.7

@@ -177,10 +177,12 @@ struct mesh_client::running_system {
 };
 
 mesh_client::mesh_client(const configs::genesis& mesh, const signing_key& key,
-                         const std::vector<node_index>& nodes)
+                         const std::vector<node_index>& nodes,
+                         std::optional<signing_key> member_key)
     : state_(std::make_shared<shared_state>()) {
   peer_link::link_settings settings{.own_index = 0, .link_key = key, .chain = mesh.chain};
   settings.as_operator = true;
+  settings.member_key = std::move(member_key);
   settings.timing.handshake_deadline = milliseconds(2000); // a user is waiting
   for (const auto index : nodes) {
     const auto& each = mesh.nodes[index];

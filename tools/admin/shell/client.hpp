@@ -14,9 +14,10 @@ using std::chrono::milliseconds;
 
 class mesh_client {
 public:
-  /// Starts connecting to `nodes` (indexes in `mesh.nodes`).
+  /// Starts connecting to `nodes` (indexes in `mesh.nodes`). `member_key`: the link key of a
+  /// member, for nodes that do not list `key`.
   mesh_client(const configs::genesis& mesh, const signing_key& key,
-              const std::vector<node_index>& nodes);
+              const std::vector<node_index>& nodes, std::optional<signing_key> member_key = {});
   ~mesh_client();
   mesh_client(const mesh_client&) = delete;
   mesh_client& operator=(const mesh_client&) = delete;

@@ -32,6 +32,7 @@ void shell_members::read_files(const std::filesystem::path& directory) {
   for (const auto& each : local) {
     const auto key = signing_key::load(each.link_key_file);
     if (!key) continue;
+    if (!member_key) member_key = *key;
     set(each.self, each.node, each.link.listen.to_text(), key->public_part());
     if (present.insert(each.self).second) without_vote.insert(each.self);
   }

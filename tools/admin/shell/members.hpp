@@ -11,6 +11,7 @@ namespace tallymesh::tally {
 struct shell_members {
   configs::genesis mesh; ///< its nodes are replaced by those of today
   std::set<node_index> present = {}, without_vote = {};
+  std::optional<signing_key> member_key{}; ///< the link key of a node of the directory
 
   /// Uses the files `epochs` and the node directories in a mesh directory.
   void read_files(const std::filesystem::path& directory);

@@ -36,10 +36,12 @@ result<configs::genesis> genesis_of(const shell_options& options) {
   return mesh;
 }
 
-result<signing_key> key_of(const shell_options& options) {
+/// `is_vouched`: then any key will do.
+result<signing_key> key_of(const shell_options& options, bool is_vouched) {
   const auto file =
       options.key.empty() ? fs::path(options.mesh) / key_name : fs::path(options.key);
   auto key = signing_key::load(file);
+  if (!key && is_vouched && ::access(file.c_str(), R_OK) != 0) return signing_key::generate();
   if (!key && key.error().code == errc::not_found)
     return make_error(
         errc::not_found,
@@ -125,17 +127,18 @@ exit_code run_script(shell_session& session) {
 exit_code run_shell(const shell_options& options, const invocation& args) {
   const auto mesh = genesis_of(options);
   if (!mesh) return report(mesh.error());
-  const auto key = key_of(options);
-  if (!key) return report(key.error());
   std::error_code failed;
   const fs::path where = options.mesh;
   const bool is_directory = fs::is_directory(where, failed);
   shell_members members{*mesh};
   members.read_files(is_directory ? where : where.parent_path());
+  const auto member_key = options.key.empty() ? members.member_key : std::nullopt;
+  const auto key = key_of(options, member_key.has_value());
+  if (!key) return report(key.error());
   std::optional<mesh_client> client;
   // `why` and `mesh` need all nodes. Nodes that do not answer in time are reported.
   const auto connect = [&] {
-    client.emplace(members.mesh, *key, members.everyone());
+    client.emplace(members.mesh, *key, members.everyone(), member_key);
     client->wait_for(members.everyone(), std::chrono::seconds(options.wait_s));
   };
   connect();
@@ -183,7 +186,8 @@ void add_shell(command& program) {
   auto& shell = program.add(
       "shell",
       "Inspect running nodes and diagnose problems.\nConnects to the nodes with an operator "
-      "key (default: operator.key in the mesh directory). Reads\ncommands from -c, the "
+      "key (default: operator.key in the mesh directory), or as a member, with\nthe link key "
+      "of a node there. Reads commands from -c, the "
       "terminal or standard input. Start with the command `why`; `help` lists all.\nThe exit "
       "code is 1 if `why` has found a problem or could not ask a node.",
       {"tally shell hq", "tally shell --all -c 'why'",

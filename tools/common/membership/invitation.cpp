@@ -10,7 +10,6 @@ static json::object fields_of(const invitation& x) {
                       {"address", x.address}, {"link_key", x.link_key.hex()}};
   if (x.purpose != "founder") return fields;
   fields["vote_key"] = x.vote_key.hex();
-  fields["operator_key"] = x.operator_key.hex();
   return fields;
 }
 
@@ -56,14 +55,10 @@ result<invitation> parse_invitation(std::string_view text, const fs::path& file)
   invitation invitation{field("chain"), field("purpose"), field("node"),
                         field("tier"),  field("address"), *key};
   if (const auto vote = public_key::from_hex(field("vote_key"))) invitation.vote_key = *vote;
-  if (const auto own = public_key::from_hex(field("operator_key")))
-    invitation.operator_key = *own;
   if (const auto valid = invitation.check(); !valid)
     return make_error(errc::malformed, file.string() + ": " + valid.error().context);
-  if (invitation.purpose == "founder"
-      && (invitation.vote_key == public_key{} || invitation.operator_key == public_key{}))
-    return make_error(errc::malformed,
-                      file.string() + " lacks a valid vote key or operator key");
+  if (invitation.purpose == "founder" && invitation.vote_key == public_key{})
+    return make_error(errc::malformed, file.string() + " lacks a valid vote key");
   if (!verify(*key, as_bytes(signed_text(invitation)), signature))
     return make_error(errc::bad_signature,
                       file.string() + " was changed after it was signed; ask for it again");
@@ -150,9 +145,7 @@ result<invitation> prepare(const fs::path& mesh, invitation request) {
     TALLYMESH_CHECK(create_node(mesh, request));
   if (is_founder) {
     TALLYMESH_TRY(const auto vote_key, load_or_generate(directory / "vote.key"));
-    TALLYMESH_TRY(const auto operator_key, load_or_generate(mesh / "operator.key"));
     request.vote_key = vote_key.public_part();
-    request.operator_key = operator_key.public_part();
   }
   TALLYMESH_TRY(const auto key, load_or_generate(directory / next_key));
   request.link_key = key.public_part();

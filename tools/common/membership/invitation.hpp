@@ -15,7 +15,7 @@ struct invitation {
   std::string node, tier;
   std::string address; ///< can be empty for "rekey"
   public_key link_key = {};
-  public_key vote_key = {}, operator_key = {}; ///< only for "founder"
+  public_key vote_key = {}; ///< only for "founder"
 
   /// Errors: malformed.
   result<void> check() const;
