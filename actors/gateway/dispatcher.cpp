@@ -241,9 +241,10 @@ screened dispatcher::accept(const route& found, call accepted) {
     const auto respond = responder_for(found, handled, kind, std::move(answer));
     if (handled->api.is_stopping)
       return respond(make_error(errc::unavailable, "the node is stopping"));
-    auto step = [&found, kind, handled, respond, place] {
-      if (const auto started = start(found, kind, handled, respond); !started)
-        respond(started.error());
+    auto step = [&found, kind, account, handled, respond, place] {
+      handled->api.read(account, respond, [=, &found, kept = place] {
+        return start(found, kind, handled, respond);
+      });
     };
     // Probes need no worker, so they are answered however busy those are.
     is_open ? respond.guard(step) : handled->api.run(kind, account, respond, std::move(step));

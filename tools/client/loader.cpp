@@ -27,7 +27,7 @@ constexpr auto tick = std::chrono::milliseconds(100);
 
 /// A temporary refusal that does not concern the row itself.
 bool comes_later(std::string_view code) {
-  return code == "overloaded" || code == "unavailable";
+  return code == "overloaded" || code == "unavailable" || code == "archived";
 }
 
 /// Removes "step 3: " from the refusal of a transaction, and returns the number; otherwise 0.

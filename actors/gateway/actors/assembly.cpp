@@ -86,8 +86,8 @@ std::vector<node::child_spec> child_specs(const assembly_ptr& parts) {
           [kind = each.kind, i](caf::actor_system& system, const assembly_ptr& shared) {
             return spawn_worker(system, shared, kind, i);
           });
-      if (each.kind == workload::scan || each.kind == workload::lookup
-          || each.kind == workload::login)
+      if (each.kind == workload::scan || each.kind == workload::archive
+          || each.kind == workload::lookup || each.kind == workload::login)
         specs.back().patience = node::long_job_patience;
     }
   add("audit", false, spawn_audit); // it stops last, and writes the last sums

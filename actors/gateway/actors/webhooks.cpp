@@ -23,7 +23,7 @@ caf::behavior webhooks_behavior(io_actor<webhooks_state>* self, assembly_ptr par
   auto& state = self->state;
   state.parts = parts;
   node::prepare(self);
-  storage::allow_archive_reads();
+  storage::allow_archive_reads(storage::archive_access::local);
   state.hooks.emplace(parts->api, parts->settings.webhooks, self->io());
   if (const auto started = state.hooks->start(); !started) {
     self->quit(exit_reason_of(started.error()));

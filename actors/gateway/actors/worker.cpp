@@ -32,7 +32,9 @@ caf::behavior worker_behavior(introspector::inspected_actor<worker_state>* self,
   state.queue = &pool.queue;
   state.number = number;
   node::prepare(self);
-  storage::allow_archive_reads();
+  storage::allow_archive_reads(workloads[kind].kind == workload::archive
+                                   ? storage::archive_access::all
+                                   : storage::archive_access::local);
   std::ignore = ::nice(workloads[kind].niceness); // on Linux, only for this thread
   pool.workers[number].set(self->address());
   self->send(self, work_atom::value);

@@ -118,7 +118,15 @@ void node_api::check_repeated(const requester& author, submission_result& result
   });
   for (const auto& [index, request] : std::exchange(result.repeated, {})) {
     auto& status = result.operations[index];
-    const auto* found = executed.find(*status.receipt);
+    const operation* found = nullptr;
+    const auto searched = attempt([&]() -> tallymesh::result<void> {
+      found = executed.find(*status.receipt);
+      return {};
+    });
+    if (!searched) {
+      status = {status.id, operation_state::refused, unreadable_receipt(searched.error())};
+      continue;
+    }
     if (found && found->erased) continue;
     bool is_unknown = !found;
     if (found && clear_request_digest(context, *found, true, &is_unknown) == request) continue;

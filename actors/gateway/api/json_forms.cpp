@@ -99,6 +99,12 @@ api::event_data published(chain_event event) {
           [](const receipt_event& executed) -> data {
             return api::receipt_event{published(executed.receipt, executed.lane)};
           },
+          [&](const recovery_event& plan) -> data {
+            return api::recovery_event{.kept_height = event.at.height - 1,
+                                       .fingerprint = plan.fingerprint,
+                                       .lossless = plan.is_lossless,
+                                       .time_ms = event.time_ms};
+          },
           [&](const block_event& block) -> data {
             return api::block_event{.height = event.at.height,
                                     .time_ms = event.time_ms,

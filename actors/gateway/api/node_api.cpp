@@ -143,9 +143,6 @@ void node_api::submit_one(const requester& author, contracts::checked_operation 
 void node_api::find_operation(const requester& reader, const account_id& author,
                               const operation_id& id, wait_options wait,
                               const callback<operation_status>& done) {
-  if (const auto stored = node.ledger.receipt(id, author);
-      !stored && stored.error().code != errc::not_found)
-    return done(stored.error());
   const auto client = std::make_shared<waiting_client>();
   client->author = author;
   client->is_lookup = true;
@@ -169,14 +166,31 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
   client->until = wait.until;
   client->deadline = std::chrono::steady_clock::now() + wait.timeout;
   client->is_ordered = wait.is_ordered;
-  bool has_earlier_events = false; // completing such a receipt can need the archive
-  const auto searched = client->find_executed(
-      node.ledger, false, [&](std::size_t index, const receipt& executed) {
-        client->keep(index, executed, limits.submissions.event_bytes);
-        has_earlier_events = has_earlier_events || !executed.events.empty();
-      });
-  if (!searched) return done(searched.error());
-  client->done = [this, done, caller, has_earlier_events,
+  read(client->account, done, [=, this]() -> result<void> {
+    TALLYMESH_CHECK(client->find_executed(
+        node.ledger, false, [&](std::size_t index, const receipt& executed) {
+          client->keep(index, executed, limits.submissions.event_bytes);
+        }));
+    await_receipts(caller, client, done);
+    return {};
+  });
+}
+
+void node_api::await_receipts(const requester& caller, const waiting_client_ptr& client,
+                              const callback<submission_result>& done) {
+  // Completing the receipt of a repeated operation reads it again.
+  bool has_earlier_events = false, has_archived = false;
+  for (const auto& status : client->result.operations) {
+    if (!status.receipt) continue;
+    has_earlier_events = has_earlier_events || !status.receipt->events.empty();
+    has_archived =
+        has_archived
+        || status.receipt->height <= node.ledger.catalogue.archived_through().value();
+  }
+  const auto kind = has_archived && (has_earlier_events || !client->result.repeated.empty())
+                        ? workload::archive
+                        : workload::bulk;
+  client->done = [this, done, caller, has_earlier_events, kind,
                   author = client->author](result<submission_result> finished) {
     if (!finished) return done(std::move(finished));
     const bool is_long = finished->operations.size() > max_quick_operations
@@ -195,7 +209,7 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
         done(std::move(*moved));
       });
     };
-    is_long ? offload(caller.full_name(), answer) : answer();
+    is_long ? offload(caller.full_name(), answer, kind) : answer();
   };
   for (std::size_t i = 0; i < client->requests.size(); ++i)
     if (client->is_open(i)) return ports_.submissions(client);
@@ -217,10 +231,13 @@ void node_api::complete_receipts(const account_id& author, submission_result& re
     }
     // A client can wait for minutes with the receipts of its first operations.
     if (executed.events.empty()) continue;
-    if (!erased_through) erased_through = node.ledger.unreadable_through();
+    if (!erased_through) erased_through = node.ledger.erasures.unreadable_through();
     if (*erased_through && **erased_through < executed.height) continue;
-    const auto stored = node.ledger.receipt(executed.id, author);
-    if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
+    const auto stored = node.ledger.receipts.find(executed.id, author);
+    if (!stored && storage::is_archived(stored.error())) {
+      status = {status.id, operation_state::refused, unreadable_receipt(stored.error())};
+      continue;
+    }
     if (!stored || stored->events_erased) erase_events(executed);
     if (stored && has_concealed_result(stored->events)) conceal_result(executed.events);
   }
@@ -300,7 +317,7 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
       return read_events(subscription, heartbeat, done);
     done(event_batch{.is_last = woken->cause == wakeup::reason::stopping});
   };
-  const auto read = [=, this]() -> result<void> {
+  const auto read_batch = [=, this]() -> result<void> {
     auto& [subscriber, token, filter, at, level, poll_for] = *subscription;
     TALLYMESH_CHECK(reauthenticate(token));
     TALLYMESH_CHECK(check_staleness(level));
@@ -319,9 +336,8 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
                             on_wakeup});
     return {};
   };
-  run(workload::page, subscription->subscriber.full_name(), done, [read, done] {
-    if (const auto started = read(); !started) done(started.error());
-  });
+  const auto account = subscription->subscriber.full_name();
+  run(workload::page, account, done, [=, this] { read(account, done, read_batch); });
 }
 
 /// Each reading has the rights of its time: the subscriber can lose them while it waits.
@@ -333,6 +349,9 @@ void node_api::poll_inbox(const requester& subscriber, const inbox_query& query,
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
   auto page = read_inbox(query_as(subscriber.with_rights(present)), query);
+  if (!page && needs_archive_worker(page.error()))
+    return run(workload::archive, account, done,
+               [=, this] { poll_inbox(subscriber, query, deadline, done); });
   if (!page || page->is_news || deadline <= std::chrono::steady_clock::now())
     return done(std::move(page));
   const auto on_wakeup = [=, this](result<wakeup> woken) {
@@ -344,6 +363,16 @@ void node_api::poll_inbox(const requester& subscriber, const inbox_query& query,
     return tables.contains(contracts::distribution::deliveries_table);
   };
   ports_.subscriptions({account, true, head->height + 1, has_deliveries, deadline, on_wakeup});
+}
+
+result<void> node_api::attempt(const std::function<result<void>()>& step) try {
+  return step();
+} catch (const request_failure& failure) {
+  return failure.cause;
+}
+
+bool node_api::needs_archive_worker(const error& failure) {
+  return storage::would_wait(failure);
 }
 
 result<std::shared_ptr<fair_quota::share>> node_api::reserve(workload kind,

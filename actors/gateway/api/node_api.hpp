@@ -155,13 +155,29 @@ public:
                     [done, task = std::move(task)]() mutable { done.guard(task); }))
       done(too_busy());
   }
+  /// Runs `step` on this worker. If that needs a bucket, it runs again on a worker that may
+  /// wait for one, so it must change nothing before. `done` gets its errors.
+  template <class T>
+  void read(const std::string& account, const callback<T>& done,
+            const std::function<result<void>()>& step) {
+    const auto outcome = attempt(step);
+    if (outcome) return;
+    if (!needs_archive_worker(outcome.error())) return done(outcome.error());
+    run(workload::archive, account, done, [done, step] {
+      if (const auto repeated = step(); !repeated) done(repeated.error());
+    });
+  }
   /// For work that must not be lost: without room, it runs on the caller's thread.
-  void offload(const std::string& account, const std::function<void()>& task) {
-    if (!ports_.run(workload::bulk, account, task)) task();
+  void offload(const std::string& account, const std::function<void()>& task,
+               workload kind = workload::bulk) {
+    if (!ports_.run(kind, account, task)) task();
   }
 
 private:
   using time_point = std::chrono::steady_clock::time_point;
+  /// With the error of a request_failure.
+  static result<void> attempt(const std::function<result<void>()>& step);
+  static bool needs_archive_worker(const error& failure);
   struct encryption_job;
   void continue_encrypting(const std::shared_ptr<encryption_job>& job,
                            const callback<encrypted_operations>& done);
@@ -171,6 +187,8 @@ private:
                         wait_options wait, callback<submission_result> done);
   void hand_over(const requester& caller, const waiting_client_ptr& client, wait_options wait,
                  callback<submission_result> done);
+  void await_receipts(const requester& caller, const waiting_client_ptr& client,
+                      const callback<submission_result>& done);
   /// Refuses those of `result.repeated` that differ from their first attempt.
   void check_repeated(const requester& author, submission_result& result) const;
   void complete_receipts(const account_id& author, submission_result& result) const;

@@ -50,5 +50,7 @@ struct submission_result {
 
 /// The account has used this id for another operation.
 error id_taken(const operation_id& id);
+/// The account has used this id, and the archive has failed with `cause`.
+error unreadable_receipt(error cause);
 
 } // namespace tallymesh::gateway

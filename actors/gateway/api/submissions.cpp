@@ -13,6 +13,11 @@ error id_taken(const operation_id& id) {
                         + " for another operation; send this one with a new id");
 }
 
+error unreadable_receipt(error cause) {
+  cause.context = "an operation with this id was executed, but " + cause.context;
+  return cause;
+}
+
 namespace {
 
 error refusal_of(admission verdict, const operation_id& id) {
@@ -77,9 +82,9 @@ void waiting_client::keep(std::size_t index, const receipt& executed,
     result.event_bytes += each.name.size() + encode(each.fields).size();
 }
 
-result<void> waiting_client::find_executed(
-    const storage::ledger& ledger, bool all,
-    const std::function<void(std::size_t, const receipt&)>& found) const {
+result<void>
+waiting_client::find_executed(const storage::ledger& ledger, bool all,
+                              const std::function<void(std::size_t, const receipt&)>& found) {
   std::vector<std::size_t> indexes;
   std::vector<operation_id> ids;
   for (std::size_t i = 0; i < requests.size(); ++i) {
@@ -88,16 +93,20 @@ result<void> waiting_client::find_executed(
     ids.push_back(*result.operations[i].id);
   }
   if (ids.empty()) return {};
-  const auto known = ledger.executed(author, ids);
+  const auto known = ledger.receipts.executed(author, ids);
   if (!known) return {}; // the executor checks again
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(10);
   for (std::size_t i = 0; i < ids.size(); ++i) {
     if (!(*known)[i]) continue;
-    const auto executed = ledger.receipt(ids[i], author);
-    if (!executed && storage::is_archived(executed.error())) return executed.error();
+    const auto executed = ledger.receipts.find(ids[i], author);
+    if (!executed && storage::would_wait(executed.error())) return executed.error();
+    if (!executed && is_lookup && !storage::is_archived(executed.error()))
+      return executed.error();
+    if (!executed && storage::is_archived(executed.error()) && !is_waiting)
+      refuse(result.operations[indexes[i]], unreadable_receipt(executed.error()));
     if (!executed) continue;
     if (std::chrono::steady_clock::now() > end
-        && executed->height <= ledger.archived_through().value())
+        && executed->height <= ledger.catalogue.archived_through().value())
       return make_error(
           errc::too_large,
           "this request repeats too many archived operations; send fewer at once");

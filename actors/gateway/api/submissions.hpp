@@ -59,10 +59,11 @@ struct waiting_client {
   /// Takes the receipt, or refuses the operation if the receipt is that of another one.
   void keep(std::size_t index, const receipt& executed, std::size_t max_event_bytes);
   /// The receipts that the ledger has of open operations, by their index. `all`: also of those
-  /// whose id is new. Errors: too_large, and see storage::is_archived.
+  /// whose id is new. One whose receipt the archive does not have is refused. Errors:
+  /// too_large, and see storage::would_wait.
   tallymesh::result<void>
   find_executed(const storage::ledger& ledger, bool all,
-                const std::function<void(std::size_t, const receipt&)>& found) const;
+                const std::function<void(std::size_t, const receipt&)>& found);
 };
 using waiting_client_ptr = std::shared_ptr<waiting_client>;
 

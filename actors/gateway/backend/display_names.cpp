@@ -13,7 +13,7 @@ std::optional<std::string> display_name_of(const backend& local, const std::stri
   if (table == nullptr) return std::nullopt;
   const auto key = contracts::key_of(*table, value_list{node, std::string(account)});
   if (!key) return std::nullopt;
-  const auto stored = local.ledger.row(table->full_name, *key);
+  const auto stored = local.ledger.tables.row(table->full_name, *key);
   if (!stored || !stored->row) return std::nullopt;
   return contracts::text_in(contracts::stored_row(*stored->row), "display_name");
 }

@@ -30,7 +30,7 @@ const operation* executed_operations::find(const receipt& executed) {
 
 batch_ptr executed_operations::read_batch(const receipt& executed, const batch_ptr& last) {
   if (node_.batches == nullptr || read_bytes_ >= max_bytes_) return nullptr;
-  const auto stored = node_.ledger.block(executed.height);
+  const auto stored = node_.ledger.blocks.at(executed.height);
   if (!stored) return unreadable_batch(stored.error());
   const auto tip = std::ranges::find(stored->full_cut, executed.lane, &lane_tip::lane);
   if (tip == stored->full_cut.end()) return nullptr;

@@ -73,6 +73,12 @@ public:
     out.quorum_after_removal = left - (left - 1) / 3;
     out.mesh_version = status_.mesh_version;
     out.upgrade = upgrade();
+    const auto& history = report_.ledger.history;
+    for (const auto& [node, first, last] : history.last_copies)
+      if (const auto number = mesh_->index_of(node))
+        out.nodes[*number].last_copy = api::block_range{first, last};
+    if (history.scarce_last > 0 && history.copies == 0)
+      out.lost_blocks = api::block_range{history.scarce_first, history.scarce_last};
     return out;
   }
 
@@ -190,7 +196,8 @@ private:
       if (!each.height || !each.link.up) continue;
       each.lag = std::max<std::int64_t>(highest_ - *each.height, 0);
       if (each.lag == 0 || each.link.node == node_.name) continue;
-      const auto next_ms = node_.ledger.time_of(static_cast<block_height>(*each.height) + 1);
+      const auto next_ms =
+          node_.ledger.blocks.time_of(static_cast<block_height>(*each.height) + 1);
       if (!next_ms || now_ms_ - *next_ms < recent_ms) each.lag = 0;
     }
   }

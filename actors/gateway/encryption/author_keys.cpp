@@ -25,7 +25,7 @@ struct scope_readers {
 result<change_place> last_change(const query_context& context, std::string_view table,
                                  const std::string& name) {
   const auto key = *contracts::key_of(*context.rules->find_table(table), {name});
-  TALLYMESH_TRY(const auto stored, context.node.ledger.row(table, key));
+  TALLYMESH_TRY(const auto stored, context.node.ledger.tables.row(table, key));
   return stored.last;
 }
 

@@ -140,7 +140,7 @@ result<encryptor::known_values*> encryptor::known_at(const encryption::argument&
                                           "encrypted fields; send this operation again");
     }
     TALLYMESH_TRY(auto stored,
-                  context_.node.ledger.row(argument.table->full_name, argument.row_key));
+                  context_.node.ledger.tables.row(argument.table->full_name, argument.row_key));
     last_row_ = {argument.table, argument.row_key, std::move(stored.row)};
     if (last_row_.content) compared_bytes_ += last_row_.content->size();
   }

@@ -41,8 +41,9 @@ result<stored_value> read_stored(const query_context& context, const disclosure&
                                        + valid_utf8(named.field.substr(0, 64)) + "'");
   TALLYMESH_TRY(auto key, encoded_key(*table, named.row.key));
   stored_value found{table, table->find_field(named.field), std::move(key)};
-  TALLYMESH_TRY(found.time_ms, context.node.ledger.time_of(named.height));
-  const auto stored = context.node.ledger.row_at(table->full_name, found.key, named.height);
+  TALLYMESH_TRY(found.time_ms, context.node.ledger.blocks.time_of(named.height));
+  const auto stored =
+      context.node.ledger.tables.row_at(table->full_name, found.key, named.height);
   if (!stored && stored.error().code != errc::not_found) return stored.error();
   if (!stored || !stored->row) return found;
   const auto content = contracts::row_view(*stored->row).value_of(named.field);

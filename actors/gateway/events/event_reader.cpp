@@ -104,7 +104,8 @@ bool event_filter::wants_contract(std::string_view name) const {
 bool event_filter::may_match(const std::set<std::string>& changed_tables) const {
   if (!selects_rows() && (wants("receipt") || wants("block"))) return true;
   return std::ranges::any_of(changed_tables, [&](const auto& name) {
-    return (wants("change") && wants_table(name))
+    return name == "mesh.epochs" // it can be a recovery
+           || (wants("change") && wants_table(name))
            || (wants("delivery") && name == deliveries_table)
            || (wants("contract") && name == contracts_table)
            || (wants("erase") && name == orders_table);
@@ -128,8 +129,8 @@ result<event_filter> make_event_filter(const query_context& context,
   for (const auto& kind : filter.kinds)
     if (std::ranges::count(std::span(event_kinds).subspan(1), kind) == 0)
       return make_error(errc::malformed,
-                        "kinds are change, erase, delivery, contract, receipt and "
-                        "block, separated by commas");
+                        "kinds are change, erase, delivery, contract, receipt, block and "
+                        "recovery, separated by commas");
   if (selected.contract) {
     TALLYMESH_CHECK(context.contract(filter.contract));
     TALLYMESH_CHECK(context.reader.require(contracts::permission::read, filter.contract));
@@ -188,11 +189,20 @@ bool event_reader::read(const execution& block, event_place& at) {
   const auto advance = [&](auto read_event) {
     if (++place_.number <= at.number) return true;
     if (out_.bytes >= context_.page_bytes) return false;
-    read_event();
+    try {
+      read_event();
+    } catch (const request_failure& failed) { // the events before it must still arrive
+      failure_ = failed.cause;
+    }
     if (failure_) return false;
     at = place_;
     return true;
   };
+  for (const auto& plan : context_.node.recoveries)
+    if (plan.block->id == block.block && !advance([&] {
+          add(recovery_event{plan.fingerprint(), plan.terms.is_lossless});
+        }))
+      return false;
   auto change = block.changes.begin();
   for (const auto& receipt : block.receipts) {
     const auto end = std::find_if(change, block.changes.end(), [&](const auto& each) {

@@ -14,6 +14,7 @@ namespace tallymesh::gateway {
 /// block from 1: for each operation its changes, then its receipt; at last the block itself. 0
 /// is before all of them. A new version of a contract comes before the changes of its
 /// operation. A new delivery or order to erase has two: its own event, then the change.
+/// A recovery is the first event of its block.
 struct event_place {
   block_height height = 0;
   std::uint32_t number = 0;
@@ -60,14 +61,19 @@ struct block_event {
   std::size_t operations = 0, changes = 0;
 };
 
+struct recovery_event {
+  std::string fingerprint;
+  bool is_lossless = false;
+};
+
 /// In the order of chain_event::data. "test" is no event of the chain.
 inline constexpr std::string_view event_kinds[] = {"test",     "change",  "erase", "delivery",
-                                                   "contract", "receipt", "block"};
+                                                   "contract", "receipt", "block", "recovery"};
 struct chain_event {
   event_place at;
   std::int64_t time_ms = 0; ///< of the block
   std::variant<std::monostate, attributed_change, erase_event, delivery_event, contract_event,
-               receipt_event, block_event>
+               receipt_event, block_event, recovery_event>
       data{};
 
   std::string_view kind() const { return event_kinds[data.index()]; }

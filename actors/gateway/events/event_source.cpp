@@ -68,7 +68,7 @@ std::shared_ptr<const execution> event_source::keep(std::shared_ptr<const execut
 }
 
 result<std::shared_ptr<const execution>> event_source::block(block_height height) const {
-  TALLYMESH_TRY(const auto erased_through, node_.ledger.unreadable_through());
+  TALLYMESH_TRY(const auto erased_through, node_.ledger.erasures.unreadable_through());
   {
     const std::lock_guard lock(mutex_);
     read_until_ = std::chrono::steady_clock::now() + keep_for;
@@ -78,7 +78,7 @@ result<std::shared_ptr<const execution>> event_source::block(block_height height
     for (const auto& each : kept_)
       if (each.block->height == height) return each.block;
   }
-  TALLYMESH_TRY(auto stored, node_.ledger.execution_of(height));
+  TALLYMESH_TRY(auto stored, node_.ledger.blocks.execution_of(height));
   // A large block is sent in many parts.
   return keep(std::make_shared<const execution>(std::move(stored)), erased_through);
 }
@@ -100,13 +100,14 @@ result<std::vector<chain_event>> event_source::read(const requester& subscriber,
   TALLYMESH_TRY(const auto head, node_.ledger.head());
   const query_context context(node_, subscriber.with_rights(std::move(account)), max_bytes);
   const auto deadline = std::chrono::steady_clock::now() + max_archive_wait;
-  TALLYMESH_TRY(const auto archived, node_.ledger.archived_through());
+  TALLYMESH_TRY(const auto archived, node_.ledger.catalogue.archived_through());
   event_list out;
   event_reader reader(context, filter, out);
   for (std::size_t blocks = 0; at.height <= head.height && blocks < max_blocks_read; ++blocks) {
-    TALLYMESH_TRY(const auto next, block(at.height));
-    if (!reader.read(*next, at)) break;
-    at = {next->height + 1, 0};
+    const auto next = block(at.height);
+    if (!next && out.events.empty()) return next.error();
+    if (!next || !reader.read(**next, at)) break; // `at` is behind the events so far
+    at = {(*next)->height + 1, 0};
     if (at.height <= archived && std::chrono::steady_clock::now() > deadline) break;
   }
   if (reader.failure() && out.events.empty()) return *reader.failure();

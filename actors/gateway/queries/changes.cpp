@@ -149,17 +149,18 @@ result<change_place> place_before_row(const query_context& context,
                                       const storage::history_entry& entry) {
   const auto& changed = entry.change;
   if (entry.place == changed.created) return changed.previous;
-  TALLYMESH_TRY(const auto keys, context.node.ledger.row(contracts::row_keys::table_name,
-                                                         contracts::row_keys::entry_key(
-                                                             *context.rules, changed.table,
-                                                             changed.key, changed.created)));
+  TALLYMESH_TRY(const auto keys,
+                context.node.ledger.tables.row(
+                    contracts::row_keys::table_name,
+                    contracts::row_keys::entry_key(*context.rules, changed.table, changed.key,
+                                                   changed.created)));
   return keys.row ? changed.previous : changed.created;
 }
 
 /// All receipts with this id in the block at its height.
 result<std::vector<receipt>> receipts_in_block(const query_context& context,
                                                const operation_name& name) {
-  TALLYMESH_TRY(auto executed, context.node.ledger.execution_of(*name.height));
+  TALLYMESH_TRY(auto executed, context.node.ledger.blocks.execution_of(*name.height));
   std::erase_if(executed.receipts, [&](const receipt& each) { return each.id != name.id; });
   return std::move(executed.receipts);
 }
@@ -169,11 +170,11 @@ result<std::vector<receipt>> indexed_receipts(const storage::ledger& ledger,
                                               const operation_name& name,
                                               const account_id& author) {
   constexpr std::size_t max_named = 8;
-  auto own = ledger.receipt(name.id, author);
+  auto own = ledger.receipts.find(name.id, author);
   if (own) return std::vector{std::move(*own)};
   if (own.error().code != errc::not_found) return own.error();
   if (name.author) return std::vector<receipt>();
-  return ledger.receipts(name.id, max_named);
+  return ledger.receipts.with_id(name.id, max_named);
 }
 
 } // namespace
@@ -243,7 +244,7 @@ result<change_page> row_history(const query_context& context, const row_name& na
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(5);
   std::size_t skipped = 0;
   do {
-    const auto read = context.node.ledger.history(
+    const auto read = context.node.ledger.tables.history(
         name.table, earlier_key.empty() ? key : earlier_key, next, 1);
     if (!read && read.error().code != errc::not_found) return read.error();
     if (!read || read->entries.empty()) return no_such_row(*table);
@@ -298,7 +299,7 @@ result<change_page> list_changes(const query_context& context, const change_quer
   const bool shows_all = visible.has_all() && !query.author && !query.field;
   for (std::size_t reads = 0; reads < max_page_reads; ++reads) {
     TALLYMESH_TRY(const auto read,
-                  context.node.ledger.table_history(
+                  context.node.ledger.tables.table_history(
                       query.table, next, query.since_ms,
                       shows_all ? query.page.limit : max_page_rows, context.page_bytes));
     for (const auto& entry : read.entries) {
@@ -317,15 +318,15 @@ result<operation_trace> trace_operation(const query_context& context,
                                         const operation_name& name, bool with_call) {
   const auto& ledger = context.node.ledger;
   TALLYMESH_TRY(const auto executed, receipt_named(context, name));
-  TALLYMESH_TRY(const auto stored, ledger.block(executed.height));
+  TALLYMESH_TRY(const auto stored, ledger.blocks.at(executed.height));
   operation_trace trace{executed, stored.block,
                         call_finder(context, with_call).call_of(executed)};
   std::size_t page_bytes = 0;
   std::uint32_t next = 0;
   std::map<const contracts::table*, table_versions> versions;
   do {
-    TALLYMESH_TRY(const auto read, ledger.changes_of(executed.height, executed.position, next,
-                                                     context.page_bytes));
+    TALLYMESH_TRY(const auto read, ledger.blocks.changes_of(executed.height, executed.position,
+                                                            next, context.page_bytes));
     for (const auto& changed : read.changes) {
       const auto* table = context.rules->find_table(changed.table);
       if (!table || retires_only_key(changed)) continue;

@@ -54,7 +54,7 @@ result<bytes> query_context::position_of(const std::optional<std::string>& curso
 
 result<storage::stored_row> query_context::row_at(const contracts::table& declared,
                                                   bytes_view key, block_height height) const {
-  TALLYMESH_TRY(auto stored, node.ledger.row_at(declared.full_name, key, height));
+  TALLYMESH_TRY(auto stored, node.ledger.tables.row_at(declared.full_name, key, height));
   if (stored.row) TALLYMESH_CHECK(convert(declared, key, *stored.row, stored.last, height));
   return stored;
 }
@@ -64,7 +64,7 @@ result<std::string> query_context::floor_of(const contracts::table& declared,
   if (!declared.retire) return std::string();
   const auto& floors = *rules->find_table(contracts::floors_table);
   const auto key = *contracts::key_of(floors, value_list{declared.full_name});
-  const auto stored = node.ledger.row_at(floors.full_name, key, height);
+  const auto stored = node.ledger.tables.row_at(floors.full_name, key, height);
   if (!stored && stored.error().code != errc::not_found) return stored.error();
   if (!stored || !stored->row) return std::string();
   return contracts::text_in(contracts::stored_row(*stored->row), "floor");
@@ -137,14 +137,14 @@ value query_context::clear_value(const contracts::table& declared, const contrac
 }
 
 std::optional<account_id> query_context::author_of(change_place change) const {
-  auto found = node.ledger.authorship_of(change);
+  auto found = node.ledger.receipts.authorship_of(change);
   return found ? std::optional(std::move(found->author)) : std::nullopt;
 }
 
 std::optional<change_place> query_context::creation_of(const contracts::table& declared,
                                                        bytes_view key,
                                                        block_height height) const {
-  const auto stored = node.ledger.row_at(declared.full_name, key, height);
+  const auto stored = node.ledger.tables.row_at(declared.full_name, key, height);
   // Otherwise an answer would silently lack the row.
   if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
   if (!stored) return std::nullopt;
@@ -152,7 +152,7 @@ std::optional<change_place> query_context::creation_of(const contracts::table& d
     return stored->created;
   // The author must still learn of the erasure of a row that has retired, or that was deleted
   // before this node joined.
-  const auto past = node.ledger.history(declared.full_name, key, stored->last, 1);
+  const auto past = node.ledger.tables.history(declared.full_name, key, stored->last, 1);
   if (!past && storage::is_archived(past.error())) throw request_failure{past.error()};
   if (!past || past->entries.empty() || past->entries.front().place.height > height)
     return stored->created;
@@ -162,7 +162,8 @@ std::optional<change_place> query_context::creation_of(const contracts::table& d
 std::optional<block_height> query_context::activation_of(const std::string& contract) const {
   const auto row_of = [&](const std::string& name, const value_list& key) -> result<value_map> {
     TALLYMESH_TRY(const auto* declared, table(name));
-    TALLYMESH_TRY(const auto stored, node.ledger.row(name, *contracts::key_of(*declared, key)));
+    TALLYMESH_TRY(const auto stored,
+                  node.ledger.tables.row(name, *contracts::key_of(*declared, key)));
     return stored.row ? contracts::stored_row(*stored.row) : value_map();
   };
   const auto state = row_of("mesh.contracts", {contract});

@@ -50,7 +50,7 @@ public:
 
   // They check no rights.
   /// The row of the ledger as it was after the block at `height`, in the form of the version in
-  /// force (contracts::row_conversion). Errors: those of ledger::row_at.
+  /// force (contracts::row_conversion). Errors: those of table_store::row_at.
   result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
                                      block_height height = UINT64_MAX) const;
   /// The date before which the rows of the table retire (S42.2); empty if it has none.

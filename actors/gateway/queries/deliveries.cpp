@@ -28,7 +28,7 @@ constexpr std::size_t max_counted = 8000;
 result<storage::index_page> scan_deliveries(const query_context& context,
                                             const contracts::table& table, std::uint8_t index,
                                             const value_list& prefix, std::size_t limit) {
-  return context.node.ledger.index_scan(
+  return context.node.ledger.tables.index_scan(
       table.full_name, index, contracts::encode_key(table, table.indexes[index], prefix), {},
       limit);
 }
@@ -46,7 +46,7 @@ result<std::int64_t> oldest_open(const query_context& context, const contracts::
   if (lowest) return *lowest - 1;
   TALLYMESH_TRY(const auto* inboxes, context.table("distribution.inboxes"));
   const auto key = contracts::key_of(*inboxes, value_list{context.reader.node});
-  TALLYMESH_TRY(const auto inbox, context.node.ledger.row(inboxes->full_name, *key));
+  TALLYMESH_TRY(const auto inbox, context.node.ledger.tables.row(inboxes->full_name, *key));
   return inbox.row ? number_in(contracts::stored_row(*inbox.row), "last") : 0;
 }
 
@@ -100,7 +100,7 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
   const auto start =
       contracts::encode_key(*table, table->key, value_list{context.reader.node, after});
   TALLYMESH_TRY(const auto rows,
-                context.node.ledger.rows(deliveries_table, start, max_at_once));
+                context.node.ledger.tables.rows(deliveries_table, start, max_at_once));
   inbox_page page{{}, after};
   std::size_t page_bytes = 0;
   // One acknowledgement must cover the page, and the numbers have a gap after a recovery.

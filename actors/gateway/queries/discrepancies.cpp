@@ -35,8 +35,9 @@ result<bytes> collect_discrepancies(std::vector<value_map>& out, const query_con
     const std::uint8_t side = list % 2;
     const auto prefix = contracts::encode_key(
         table, table.indexes[side], value_list{context.reader.node, states[list / 2]});
-    TALLYMESH_TRY(auto page, context.node.ledger.index_scan(table.full_name, side, prefix,
-                                                            after, limit, context.page_bytes));
+    TALLYMESH_TRY(auto page,
+                  context.node.ledger.tables.index_scan(table.full_name, side, prefix, after,
+                                                        limit, context.page_bytes));
     for (const auto& each : page.entries) {
       auto row = visible.fields({each.row_key, each.created}, each.row);
       if (!row) continue;
@@ -116,8 +117,8 @@ private:
     const auto& table = *context_.rules->find_table(reconciliation::attachments_table);
     const value_list place{subject_.full_name, reconciliation::attached_row(key),
                            contracts::text_in(discrepancy_, "from")};
-    TALLYMESH_TRY(const auto stored,
-                  context_.node.ledger.row(table.full_name, *contracts::key_of(table, place)));
+    TALLYMESH_TRY(const auto stored, context_.node.ledger.tables.row(
+                                         table.full_name, *contracts::key_of(table, place)));
     const auto row = stored.row ? contracts::stored_row(*stored.row) : value_map();
     value_map values;
     if (contracts::text_in(row, "discrepancy") != contracts::text_in(discrepancy_, "id"))
@@ -171,7 +172,7 @@ result<discrepancy_details> get_discrepancy(const query_context& context, const 
   TALLYMESH_TRY(const auto* table,
                 context.readable_table(std::string(reconciliation::discrepancies_table)));
   TALLYMESH_TRY(const auto key, encoded_key(*table, {id}));
-  TALLYMESH_TRY(const auto stored, context.node.ledger.row(table->full_name, key));
+  TALLYMESH_TRY(const auto stored, context.node.ledger.tables.row(table->full_name, key));
   const auto visible = contracts::visible_rows(context.rights, *table)
                            .fields_if_any({key, stored.created}, stored.row);
   if (!visible) return no_such_row(*table);

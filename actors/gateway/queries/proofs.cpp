@@ -21,7 +21,7 @@ constexpr std::size_t max_searched_batch_bytes = 4 * limits::max_block_payload_b
 result<proofs::head_ptr> head_covering(const backend& node, block_height height) {
   auto head = node.signed_head();
   if (!head) {
-    TALLYMESH_TRY(head, node.ledger.signed_head());
+    TALLYMESH_TRY(head, node.ledger.log.signed_head());
   }
   if (head && head->height >= height) return head;
   return error{errc::unavailable,
@@ -32,8 +32,8 @@ result<proofs::head_ptr> head_covering(const backend& node, block_height height)
 
 result<std::string> proof_text(const backend& node, const proofs::signed_head& head,
                                proofs::block_proof block) {
-  TALLYMESH_TRY(auto path, node.ledger.log_path(block.entry.height, head.height));
-  TALLYMESH_TRY(auto handovers, node.ledger.handovers());
+  TALLYMESH_TRY(auto path, node.ledger.log.path(block.entry.height, head.height));
+  TALLYMESH_TRY(auto handovers, node.ledger.blocks.handovers());
   std::erase_if(handovers, [&](const handover& each) { return each.next.epoch > head.epoch; });
   return proofs::write_proof({std::move(block), std::move(path), head, std::move(handovers)},
                              {node.chain, node.first_voter_set});
@@ -115,7 +115,7 @@ enum class proof_use : std::uint8_t { for_others, for_client };
 result<std::string> prove_positions(const query_context& context, block_height height,
                                     const std::set<std::uint32_t>& positions, proof_use use) {
   TALLYMESH_TRY(const auto head, head_covering(context.node, height));
-  TALLYMESH_TRY(auto executed, context.node.ledger.execution_of(height));
+  TALLYMESH_TRY(auto executed, context.node.ledger.blocks.execution_of(height));
   for (auto& each : executed.receipts) {
     conceal_sources(each.events);
     if (use == proof_use::for_others || each.author != context.reader.id())
@@ -158,7 +158,8 @@ result<std::string> prove_own_operations(const query_context& context,
   block_height height = 0;
   std::set<std::uint32_t> positions;
   for (const auto& id : ids) {
-    TALLYMESH_TRY(const auto executed, context.node.ledger.receipt(id, context.reader.id()));
+    TALLYMESH_TRY(const auto executed,
+                  context.node.ledger.receipts.find(id, context.reader.id()));
     if (height != 0 && executed.height != height)
       return make_error(errc::malformed,
                         "the operations are in several blocks; ask once for each height");
@@ -174,9 +175,9 @@ result<std::string> prove_row(const query_context& context, const row_name& name
   TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
   if (!contracts::visible_rows(context.rights, *table).may_have(key))
     return no_such_row(*table);
-  auto read = ledger.history(name.table, key, {}, 1);
+  auto read = ledger.tables.history(name.table, key, {}, 1);
   if (read && !read->entries.empty() && read->entries.front().change.is_retirement())
-    read = ledger.history(name.table, key, read->next, 1);
+    read = ledger.tables.history(name.table, key, read->next, 1);
   if (!read && read.error().code != errc::not_found) return read.error();
   if (!read || read->entries.empty()) return no_such_row(*table);
   const auto place = read->entries.front().place;
@@ -188,7 +189,7 @@ result<std::string> prove_row(const query_context& context, const row_name& name
                                          "row yet; `tally contract status` shows the progress");
   TALLYMESH_CHECK(check_provable(context, *table, read->entries.front().change));
   TALLYMESH_TRY(const auto head, head_covering(context.node, place.height));
-  TALLYMESH_TRY(const auto executed, ledger.execution_of(place.height));
+  TALLYMESH_TRY(const auto executed, ledger.blocks.execution_of(place.height));
   const auto& changed = executed.changes.at(place.index);
   TALLYMESH_CHECK(check_provable(context, *table, changed)); // it can be erased by now
   context.note_row(*table, key);

@@ -54,38 +54,53 @@ table_versions::table_versions(const query_context& context, const contracts::ta
     : context_(context), present_(present),
       contract_(context.rules->owner_of(present).declared) {}
 
+void table_versions::add_version(const std::optional<shared_bytes>& stored,
+                                 change_place written) {
+  next_.reset();
+  if (stored) {
+    const auto row = contracts::stored_row(*stored);
+    versions_.push_back({{written.height, UINT32_MAX},
+                         contracts::raw_in<digest>(row, "digest"),
+                         contracts::text_in(row, "proposal")});
+    next_ = written;
+    return;
+  }
+  const auto& genesis = context_.node.first_rules;
+  if (const auto* first = genesis ? genesis->find_contract(contract_.name) : nullptr)
+    versions_.push_back({{}, first->source, {}});
+}
+
 result<bool> table_versions::read_older() {
   if (!next_) return false;
   const auto key = builtin_key(context_, "mesh.contracts", {contract_.name});
-  // The place with height 0 stands for the newest change at first, and then for none.
-  for (bool has_more = versions_.empty() || next_->height != 0; has_more;
-       has_more = next_->height != 0) {
-    const auto read = context_.node.ledger.history("mesh.contracts", key, *next_, 1);
-    if (!read && read.error().code != errc::not_found) return read.error();
-    if (!read || read->entries.empty()) break;
-    next_ = read->next;
-    const auto& entry = read->entries.front();
-    if (!installs_version(entry.change)) continue;
-    const auto row = contracts::stored_row(*entry.change.after);
-    versions_.push_back({{entry.place.height, entry.change.position},
-                         contracts::raw_in<digest>(row, "digest"),
-                         contracts::text_in(row, "proposal")});
+  const auto& tables = context_.node.ledger.tables;
+  if (versions_.empty()) {
+    TALLYMESH_TRY(const auto present, tables.row("mesh.contracts", key));
+    add_version(present.row, present.last);
+    return true;
+  }
+  while (next_->height != 0) {
+    TALLYMESH_TRY(const auto read, tables.history("mesh.contracts", key, *next_, 1));
+    const auto& [place, changed, cause, time_ms] = read.entries.at(0);
+    next_ = read.next;
+    if (!installs_version(changed)) continue;
+    versions_.back().since = {place.height, changed.position};
+    add_version(changed.before, changed.previous);
     return true;
   }
   next_.reset();
-  const auto& genesis = context_.node.first_rules;
-  const auto* first = genesis ? genesis->find_contract(contract_.name) : nullptr;
-  if (first != nullptr) versions_.push_back({{}, first->source, {}});
-  return first != nullptr;
+  versions_.back().since = {}; // of genesis, and only frozen since
+  return true;
 }
 
 result<std::size_t> table_versions::index_before(moment operation_at) {
-  for (std::size_t index = 0;; ++index) {
-    if (index == versions_.size()) {
-      TALLYMESH_TRY(const bool has_older, read_older());
-      if (!has_older) return index;
-    }
-    if (versions_[index].since < operation_at) return index;
+  for (;;) {
+    const auto found = std::ranges::find_if(
+        versions_, [&](const version& each) { return each.since < operation_at; });
+    const auto index = static_cast<std::size_t>(found - versions_.begin());
+    if (index < versions_.size()) return index;
+    TALLYMESH_TRY(const bool knows_more, read_older());
+    if (!knows_more) return index;
   }
 }
 
@@ -94,7 +109,7 @@ result<parsed_versions::version_ptr> table_versions::parsed(const digest& source
     return parsed_versions::version_ptr(context_.rules, &contract_);
   if (auto kept = context_.node.versions->find(source)) return kept;
   const auto key = builtin_key(context_, "mesh.sources", {value(to_bytes(source.raw))});
-  TALLYMESH_TRY(const auto stored, context_.node.ledger.row("mesh.sources", key));
+  TALLYMESH_TRY(const auto stored, context_.node.ledger.tables.row("mesh.sources", key));
   if (!stored.row)
     return make_error(errc::damaged, "a version of " + contract_.name + " has no source");
   const auto row = contracts::stored_row(*stored.row);
@@ -137,7 +152,7 @@ table_versions::conversion_of(std::size_t index, block_height height) const {
   const auto& source = versions_[index].source;
   const auto key = builtin_key(context_, "mesh.layouts",
                                {value(present_.full_name), value(to_bytes(source.raw))});
-  const auto stored = context_.node.ledger.row_at("mesh.layouts", key, height);
+  const auto stored = context_.node.ledger.tables.row_at("mesh.layouts", key, height);
   if (!stored && stored.error().code != errc::not_found) return stored.error();
   std::optional<contracts::row_conversion> conversion;
   const auto layout = stored && stored->row ? contracts::stored_row(*stored->row) : value_map();

@@ -29,12 +29,16 @@ public:
 private:
   using moment = std::pair<block_height, std::uint32_t>; ///< a height and a position
   struct version {
+    /// Of the oldest known one, only an upper bound. So a change needs no older block.
     moment since;
     digest source;
     std::string proposal;
   };
 
-  /// Reads up to the next older version. False if there is none.
+  /// `stored`: a row of mesh.contracts, as the change `written` has left it. None: genesis.
+  void add_version(const std::optional<shared_bytes>& stored, change_place written);
+  /// Finds out when the oldest known version began, and which one was before it. False if all
+  /// are known.
   result<bool> read_older();
   /// The version that was in force before this operation; beyond the last, if there was none.
   result<std::size_t> index_before(moment operation_at);

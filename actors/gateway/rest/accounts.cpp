@@ -21,7 +21,8 @@ result<api::session> get_session(const call& handled) {
   if (const auto rules = node.rules(); node.lane < rules->mesh().nodes.size())
     session.node_tier = to_string(rules->mesh().nodes[node.lane].at);
   for (const auto& recovery : node.recoveries)
-    session.recoveries.push_back(recovery.base_height());
+    session.recoveries.push_back(
+        {recovery.base_height(), recovery.fingerprint(), recovery.terms.is_lossless});
   session.mesh_version = node.status().mesh_version;
   return session;
 }

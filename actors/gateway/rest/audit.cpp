@@ -25,7 +25,7 @@ result<void> check_unanswered(const query_context& context, const audit::filter&
                  "no_encrypted_field"};
   TALLYMESH_TRY(const auto key, encoded_key(*table, contracts::key_parts(*wanted.key)));
   if (!contracts::visible_rows(context.rights, *table).has_key(key)) return {};
-  const auto stored = context.node.ledger.row(table->full_name, key);
+  const auto stored = context.node.ledger.tables.row(table->full_name, key);
   if (stored && stored->last.height == 0) return no_such_row(*table); // it has never existed
   return {};
 }

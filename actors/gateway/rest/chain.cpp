@@ -14,8 +14,8 @@ namespace {
 constexpr std::uint64_t default_blocks = 20, max_blocks = 100;
 
 result<api::block> block_at(const backend& node, block_height height) {
-  TALLYMESH_TRY(const auto stored, node.ledger.block(height));
-  TALLYMESH_TRY(const auto operations, node.ledger.operations_of(height));
+  TALLYMESH_TRY(const auto stored, node.ledger.blocks.at(height));
+  TALLYMESH_TRY(const auto operations, node.ledger.blocks.operations_of(height));
   const auto rules = node.rules();
   const auto& mesh = rules->mesh();
   const auto& block = stored.block->content;
@@ -93,7 +93,7 @@ result<api::block_page> get_blocks(const call& handled) {
 result<api::epoch_page> get_epochs(const call& handled) {
   TALLYMESH_TRY(const auto after, handled.number("after", 0, 0, UINT32_MAX));
   TALLYMESH_TRY(auto left, handled.number("limit", max_blocks, 1, max_blocks));
-  TALLYMESH_TRY(const auto handovers, handled.api.node.ledger.handovers());
+  TALLYMESH_TRY(const auto handovers, handled.api.node.ledger.blocks.handovers());
   auto next = std::ranges::find_if(
       handovers, [&](const handover& each) { return each.next.epoch > after; });
   api::epoch_page page;

@@ -29,7 +29,7 @@ result<bool> is_erased(const query_context& context, const contracts::table& tab
   const auto& erased_rows = *context.rules->find_table(contracts::erased_rows_table);
   const auto id = contracts::key_of(
       erased_rows, value_list{contracts::erased_row_id(table.full_name, *key)});
-  TALLYMESH_TRY(const auto erasure, context.node.ledger.row(erased_rows.full_name, *id));
+  TALLYMESH_TRY(const auto erasure, context.node.ledger.tables.row(erased_rows.full_name, *id));
   return erasure.row.has_value();
 }
 

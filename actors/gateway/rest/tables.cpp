@@ -94,8 +94,13 @@ result<response> stream_rows(const call& handled) {
       if (!part) stream->has_ended = true;
       take(part ? std::move(*part) : problem(part.error()).body + '\n');
     };
-    stream->api.run(workload::page, stream->caller.full_name(), send,
-                    [stream, send] { send(stream->next_part()); });
+    stream->api.run(workload::page, stream->caller.full_name(), send, [stream, send] {
+      stream->api.read(stream->caller.full_name(), send, [stream, send]() -> result<void> {
+        TALLYMESH_TRY(auto part, stream->next_part());
+        send(std::move(part));
+        return {};
+      });
+    });
   };
   return first;
 }

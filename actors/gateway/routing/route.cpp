@@ -74,8 +74,9 @@ void continue_on(workload kind, const call_ptr& handled, const responder& respon
   auto place = handled->api.reserve(kind, account);
   if (!place) return respond(place.error());
   handled->api.run(kind, account, respond,
-                   [respond, step = std::move(step), kept = std::move(*place)] {
-                     if (const auto started = step(); !started) respond(started.error());
+                   [&api = handled->api, account, respond, step = std::move(step),
+                    kept = std::move(*place)] {
+                     api.read(account, respond, [step, kept] { return step(); });
                    });
 }
 

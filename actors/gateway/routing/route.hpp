@@ -210,7 +210,7 @@ struct route {
   gateway::protocol protocol{};
 };
 
-/// Continues a call on a worker of another workload.
+/// Continues a call on a worker of another workload, as node_api::read does.
 void continue_on(workload kind, const call_ptr& handled, const responder& respond,
                  std::function<result<void>()> step);
 

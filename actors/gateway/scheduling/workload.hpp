@@ -9,12 +9,13 @@
 namespace tallymesh::gateway {
 
 enum class workload : std::uint8_t {
-  quick,  ///< one row, one receipt, the node's state, or a short submission
-  bulk,   ///< a long submission or its results; gzip of long bodies
-  page,   ///< a list or a part of a stream, of limited length
-  scan,   ///< a whole table, or code of a contract: seconds
-  lookup, ///< waiting for a name server
-  login,  ///< hashing a password, or waiting for an OpenID provider; open to strangers
+  quick,   ///< one row, one receipt, the node's state, or a short submission
+  bulk,    ///< a long submission or its results; gzip of long bodies
+  page,    ///< a list or a part of a stream, of limited length
+  scan,    ///< a whole table, or code of a contract: seconds
+  archive, ///< what has needed a bucket on a worker above, which never waits for one
+  lookup,  ///< waiting for a name server
+  login,   ///< hashing a password, or waiting for an OpenID provider; open to strangers
 };
 
 struct workload_info {
@@ -22,10 +23,11 @@ struct workload_info {
   std::string_view name;
   int niceness; ///< reads have a lower priority, so they cannot slow down consensus
 };
-inline constexpr std::array<workload_info, 6> workloads{{{workload::quick, "quick", 0},
+inline constexpr std::array<workload_info, 7> workloads{{{workload::quick, "quick", 0},
                                                          {workload::bulk, "bulk", 0},
                                                          {workload::page, "page", 5},
                                                          {workload::scan, "scan", 10},
+                                                         {workload::archive, "archive", 5},
                                                          {workload::lookup, "lookup", 0},
                                                          {workload::login, "login", 5}}};
 

@@ -13,7 +13,7 @@ static contract_ptr read_former(const query_context& context, const std::string&
                           const std::vector<std::string>& parts) -> result<value_map> {
     TALLYMESH_TRY(const auto* declared, context.table(table));
     TALLYMESH_TRY(const auto key, encoded_key(*declared, parts));
-    TALLYMESH_TRY(const auto stored, context.node.ledger.row(table, key));
+    TALLYMESH_TRY(const auto stored, context.node.ledger.tables.row(table, key));
     if (!stored.row) return no_such_row(*declared);
     return contracts::stored_row(*stored.row);
   };

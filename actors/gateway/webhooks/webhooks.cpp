@@ -30,7 +30,7 @@ void call_at(net::io_context& io, std::chrono::steady_clock::time_point when, Wh
 
 webhooks::webhooks(node_api& api, webhook_settings settings,
                    std::shared_ptr<net::io_context> io)
-    : node_(api.node), source_(api.events), settings_(std::move(settings)),
+    : api_(api), node_(api.node), settings_(std::move(settings)),
       tools_(sender_tools::make(api, std::move(io), settings_.allowed)) {}
 
 webhooks::~webhooks() {
@@ -79,22 +79,49 @@ void webhooks::advance(const entry_ptr& hook) {
   is_ready ? send(hook) : read(hook);
 }
 
-void webhooks::read(const entry_ptr& hook) {
-  auto at = hook->kept.at;
-  auto rules = node_.rules();
-  const auto erased_through = node_.ledger.unreadable_through();
+/// Any thread.
+webhooks::reading webhooks::read_events(const node_api& api, const webhook& hook) {
+  reading out{.to = hook.at, .rules = api.node.rules()};
+  const auto erased_through = api.node.ledger.erasures.unreadable_through();
   const auto trail = std::make_shared<audit_trail>(
-      *node_.audit,
+      *api.node.audit,
       api::audit_entry{.kind = "subscription",
-                       .account = hook->kept.account,
-                       .address = webhook_target::from_url(hook->kept.url)->address.host,
+                       .account = hook.account,
+                       .address = webhook_target::from_url(hook.url)->address.host,
                        .interface = "webhook",
-                       .action = hook->kept.id},
+                       .action = hook.id},
       true);
-  const requester owner(principal_named(rules->mesh(), node_.name, hook->kept.account), trail);
-  auto found = erased_through ? source_.read(owner, hook->kept.filter, at, max_ready_bytes)
+  const requester owner(principal_named(out.rules->mesh(), api.node.name, hook.account), trail);
+  out.events = erased_through ? api.events.read(owner, hook.filter, out.to, max_ready_bytes)
                               : erased_through.error();
-  if (const auto logged = trail->commit(); !logged) found = logged.error();
+  if (erased_through) out.erased_through = *erased_through;
+  if (const auto logged = trail->commit(); !logged) out.events = logged.error();
+  return out;
+}
+
+void webhooks::read(const entry_ptr& hook) {
+  auto found = read_events(api_, hook->kept);
+  if (found.events || !storage::would_wait(found.events.error()))
+    return take(hook, std::move(found));
+  hook->is_sending = true; // the other webhooks go on meanwhile
+  const callback<reading> done = [this, io = std::weak_ptr(tools_.io), turn = hook->turn,
+                                  weak = std::weak_ptr(hook)](result<reading> waited) {
+    const auto context = io.lock();
+    if (!context) return;
+    net::post(*context, [=, this] {
+      const auto still = weak.lock();
+      if (!still) return; // it was removed
+      still->is_sending = false;
+      if (!waited) return pause(still, std::chrono::seconds(1));
+      turn == still->turn ? take(still, *waited) : advance_soon(still);
+    });
+  };
+  api_.run(workload::archive, hook->kept.account, done,
+           [&api = api_, kept = hook->kept, done] { done(read_events(api, kept)); });
+}
+
+void webhooks::take(const entry_ptr& hook, reading outcome) {
+  auto& [found, at, rules, erased_through] = outcome;
   if (!found && storage::is_archived(found.error())) { // no failure of the target
     hook->problem = found.error().context;
     return pause(hook, std::chrono::seconds(10));
@@ -104,7 +131,7 @@ void webhooks::read(const entry_ptr& hook) {
   hook->next = 0;
   hook->read_to = at;
   hook->rules = std::move(rules);
-  hook->erased_through = *erased_through;
+  hook->erased_through = erased_through;
   if (!hook->ready.empty()) {
     hook->kept.oldest_ms = hook->ready.front().time_ms;
     return advance_soon(hook);
@@ -115,7 +142,7 @@ void webhooks::read(const entry_ptr& hook) {
 }
 
 bool webhooks::has_erased_since(block_height erased_through) const {
-  const auto now = node_.ledger.unreadable_through();
+  const auto now = node_.ledger.erasures.unreadable_through();
   return !now || *now != erased_through;
 }
 

@@ -50,10 +50,19 @@ private:
     std::uint64_t delivered = 0, failed = 0;
   };
   using entry_ptr = std::shared_ptr<entry>;
+  /// As in `entry`.
+  struct reading {
+    result<std::vector<chain_event>> events = std::vector<chain_event>();
+    event_place to;
+    contracts::contract_set_ptr rules;
+    block_height erased_through = 0;
+  };
 
   void advance(const entry_ptr& hook);
   void advance_soon(const entry_ptr& hook);
+  static reading read_events(const node_api& api, const webhook& hook);
   void read(const entry_ptr& hook);
+  void take(const entry_ptr& hook, reading outcome);
   void send(const entry_ptr& hook);
   bool has_erased_since(block_height erased_through) const;
   void pause(const entry_ptr& hook, clock::duration time);
@@ -78,8 +87,8 @@ private:
   /// Changes nothing if the file cannot be written.
   result<void> replace(entry& hook, webhook changed);
 
+  node_api& api_;
   const backend& node_;
-  const event_source& source_;
   const webhook_settings settings_;
   const sender_tools tools_;
   std::vector<entry_ptr> all_;

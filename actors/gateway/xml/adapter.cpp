@@ -23,7 +23,7 @@ static response answer(const backend& node, const exchange& message,
   if (!status->receipt)
     return answer(message, {configs::answer_code::pending, "pending", "pending"});
   // The block's time, so that a repeated message gets the same answer.
-  const auto time_ms = node.ledger.time_of(status->receipt->height);
+  const auto time_ms = node.ledger.blocks.time_of(status->receipt->height);
   return answer(message, verdict_of(*status->receipt), time_ms ? *time_ms : wall_clock_ms());
 }
 

@@ -13,7 +13,7 @@ namespace tallymesh::gateway {
 
 struct hashed_table {
   struct part {
-    bytes after;           ///< key before the first row, for ledger::rows_at
+    bytes after;           ///< key before the first row, for table_store::rows_at
     std::size_t first = 0; ///< index in `rows`
   };
   comparison::total all;

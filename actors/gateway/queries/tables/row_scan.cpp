@@ -15,7 +15,7 @@ result<std::optional<contracts::key_range>>
 row_scan::next_range(const storage::walk_range& rest) const {
   const auto start = rest.from, end = rest.to;
   std::optional<contracts::key_range> range;
-  TALLYMESH_CHECK(ledger_.walk_rows(table_, rest, [&](bytes_view key, const auto&) {
+  TALLYMESH_CHECK(ledger_.tables.walk_rows(table_, rest, [&](bytes_view key, const auto&) {
     range = rest.descending ? ranges_->range_until(key) : ranges_->range_from(key);
     return false;
   }));
@@ -58,7 +58,7 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
                                                 const storage::walk_range& within,
                                                 std::size_t limit) const {
   constexpr std::size_t range_bytes = 256; // what the search for a range counts
-  if (!ranges_) return ledger_.rows_at(table_, height_, after, max_bytes, within, limit);
+  if (!ranges_) return ledger_.tables.rows_at(table_, height_, after, max_bytes, within, limit);
   const bool descending = within.descending;
   auto start = to_bytes(within.from), end = to_bytes(within.to);
   if (!after.empty()) (descending ? end : start) = to_bytes(after);
@@ -68,9 +68,10 @@ result<storage::row_page> row_scan::read_stored(bytes_view after, std::size_t ma
     TALLYMESH_TRY(const auto range, next_range({start, end, descending}));
     if (!range) return page;
     // One more row shows whether a full page has a successor.
-    TALLYMESH_TRY(auto part, ledger_.rows_at(table_, height_, {}, max_bytes - read_bytes,
-                                             {range->from, range->to, descending},
-                                             std::max(limit, limit + 1) - page.rows.size()));
+    TALLYMESH_TRY(auto part,
+                  ledger_.tables.rows_at(table_, height_, {}, max_bytes - read_bytes,
+                                         {range->from, range->to, descending},
+                                         std::max(limit, limit + 1) - page.rows.size()));
     for (auto& each : part.rows) {
       if (page.rows.size() == limit) {
         page.next = page.rows.back().key;

@@ -15,8 +15,8 @@ public:
   /// True if the reader may see each row that `read` returns.
   bool is_exact() const { return !depends_on_author_; }
 
-  /// As ledger::rows_at, with converted rows. The caller still asks contracts::visible_rows
-  /// about each row.
+  /// As table_store::rows_at, with converted rows. The caller still asks
+  /// contracts::visible_rows about each row.
   result<storage::row_page> read(bytes_view after, std::size_t max_bytes,
                                  const storage::walk_range& within = {},
                                  std::size_t limit = SIZE_MAX) const;

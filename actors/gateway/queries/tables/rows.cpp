@@ -34,9 +34,9 @@ result<storage::index_page> read_selected(const query_context& context,
   const bool has_end = selected.to.size() <= limits::max_ordered_index_key_bytes;
   if (after.empty() && (selected.is_descending ? has_end : selected.from != selected.prefix))
     after = selected.is_descending ? selected.to : selected.from;
-  TALLYMESH_TRY(auto page,
-                ledger.index_scan(table.full_name, table.slot(*selected.index), selected.prefix,
-                                  after, limit, context.page_bytes, selected.is_descending));
+  TALLYMESH_TRY(auto page, ledger.tables.index_scan(
+                               table.full_name, table.slot(*selected.index), selected.prefix,
+                               after, limit, context.page_bytes, selected.is_descending));
   const auto beyond = [&](const auto& each) {
     return each.index_key >= selected.to || each.index_key < selected.from;
   };
@@ -79,7 +79,7 @@ error missing_row(const query_context& context, const contracts::table& table, b
 } // namespace
 
 result<std::vector<table_summary>> list_tables(const query_context& context) {
-  TALLYMESH_TRY(const auto counts, context.node.ledger.tables());
+  TALLYMESH_TRY(const auto counts, context.node.ledger.tables.counts());
   std::vector<table_summary> summaries;
   for (const auto& [name, contract] : context.rules->contracts())
     for (const auto& table : contract.declared.tables) {
@@ -95,8 +95,8 @@ result<std::vector<table_summary>> list_tables(const query_context& context) {
 }
 
 result<row_change> attribute(const query_context& context, change_place place) {
-  TALLYMESH_TRY(const auto values, context.node.ledger.authorship_of(place));
-  TALLYMESH_TRY(const auto time_ms, context.node.ledger.time_of(values.place.height));
+  TALLYMESH_TRY(const auto values, context.node.ledger.receipts.authorship_of(place));
+  TALLYMESH_TRY(const auto time_ms, context.node.ledger.blocks.time_of(values.place.height));
   return row_change{place, time_ms, account_name(context.mesh(), values.author)};
 }
 
@@ -185,7 +185,7 @@ result<access_report> explain_access(const query_context& context, const row_nam
     owners = contracts::owners_in(*table, key);
     // Only accounts that see the row may learn who its author is.
     if (const auto row = get_row(context.for_checks(), name); row) {
-      const auto created = context.node.ledger.row(name.table, key);
+      const auto created = context.node.ledger.tables.row(name.table, key);
       is_author = created && context.rights.is_author(created->created, subject);
     } else if (row.error().code != errc::not_found && row.error().code != errc::forbidden) {
       return row.error();

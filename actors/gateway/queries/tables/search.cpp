@@ -217,7 +217,7 @@ result<search_hits> search(const query_context& context, const std::string& text
   search_hits hits;
   TALLYMESH_CHECK(row_search(context, text, hits.rows).run());
   if (const auto id = operation_id::from_hex(text)) {
-    TALLYMESH_TRY(hits.operations, context.node.ledger.receipts(*id, max_authors));
+    TALLYMESH_TRY(hits.operations, context.node.ledger.receipts.with_id(*id, max_authors));
     for (auto& each : hits.operations) {
       contracts::withhold_from(context.reader, each);
       remove_result(each);

@@ -147,7 +147,7 @@ result<digest> rights_digest(const query_context& context, const std::string& ta
     roles += " " + each;
   if (context.reader.gets_masked_values) roles += " masked";
   const auto* contract = context.rules->find_contract(table.substr(0, table.find('.')));
-  TALLYMESH_TRY(const auto counts, context.node.ledger.tables());
+  TALLYMESH_TRY(const auto counts, context.node.ledger.tables.counts());
   const auto keys = std::ranges::find(counts, contracts::encryption::keys_table,
                                       &storage::table_count::table);
   if (keys != counts.end()) roles += " " + std::to_string(keys->records);
@@ -158,7 +158,7 @@ result<digest> rights_digest(const query_context& context, const std::string& ta
 /// the rest and check it against the digest.
 result<bytes> digest_salt(const storage::ledger& ledger, block_height height) {
   for (; height > 0; --height) {
-    TALLYMESH_TRY(const auto stored, ledger.block(height));
+    TALLYMESH_TRY(const auto stored, ledger.blocks.at(height));
     if (stored.block->content.closes) continue; // /v1/epochs publishes its signature
     const auto& raw = stored.block->signed_by.raw;
     return bytes(raw.begin(), raw.end());
@@ -209,12 +209,12 @@ result<table_digests> digest_tables(const query_context& context, block_height h
     TALLYMESH_TRY(const auto position, context.position_of(cursor, as_bytes(binding)));
     at = decode_digest_position(position);
   }
-  TALLYMESH_TRY(const auto tables, ledger.tables());
+  TALLYMESH_TRY(const auto tables, ledger.tables.counts());
   TALLYMESH_TRY(const auto salt, digest_salt(ledger, height));
   table_digests page{height, genesis_execution(context.node.chain),
                      hash(digest_kind::record, salt)};
   if (height > 0) {
-    TALLYMESH_TRY(const auto block, ledger.block(height));
+    TALLYMESH_TRY(const auto block, ledger.blocks.at(height));
     page.execution = block.execution;
   }
   const auto read_bytes = std::min(part_bytes, context.page_bytes);
@@ -224,7 +224,7 @@ result<table_digests> digest_tables(const query_context& context, block_height h
     if (table.table < at.table || !page.next.empty()) continue;
     if (table.table != at.table) at = {table.table, {}, at.earlier_rows + at.sum.records};
     for (; !at.sum.done && reads > 0; --reads)
-      TALLYMESH_CHECK(ledger.add_rows_at(table.table, height, at.sum, read_bytes));
+      TALLYMESH_CHECK(ledger.tables.add_rows_at(table.table, height, at.sum, read_bytes));
     if (!at.sum.done)
       page.next = context.cursor_at(encode_digest_position(at), as_bytes(binding));
     else if (at.sum.records > 0) // otherwise it may be newer than the block
@@ -255,7 +255,7 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
   const bool is_first = question.after.empty();
   TALLYMESH_TRY(auto after, is_first ? bytes() : context.position_of(question.after, binding));
   TALLYMESH_TRY(const auto erased_through,
-                ledger.unreadable_through()); // erasing changes the past
+                ledger.erasures.unreadable_through()); // erasing changes the past
   TALLYMESH_TRY(const auto rights, rights_digest(context, table));
   const auto name = hash(digest_kind::request, {encode(question.subject), binding,
                                                 encode(erased_through), rights.raw});

@@ -67,6 +67,7 @@ function failedPreconditionTo({ action, subject, mesh }) {
 /** For the votes that a session cannot cast. The contract has checked names and addresses. */
 function commandFor({ action, subject, given }) {
   if (action === 'rekey_node') return `node rekey ${subject} --invitation ${subject}.invitation --fingerprint FINGERPRINT`;
+  if (action === 'give_up_history') return `node give-up-history ${subject}`;
   if (action === 'upgrade_vm') return `node upgrade --to ${given?.version.match(/^mesh version (\d+)/)?.[1] ?? 'NUMBER'}`;
   return action === 'move_node' && subject === live.session.home ? `node move ${subject} '${given?.address ?? 'ADDRESS'}'` : null;
 }
