@@ -86,6 +86,10 @@ bool is_absent_or_forbidden(const error& failure) {
          && (failure.code == errc::not_found || failure.code == errc::forbidden);
 }
 
+bool needs_archive(const error& failure) {
+  return failure.reason == "archived" || failure.reason == "given_up";
+}
+
 result<void> each_change(client::connection& node, const std::string& table,
                          const client::row_key& key, std::uint64_t through,
                          const std::function<bool(const api::row_change&)>& visit) {
@@ -93,7 +97,9 @@ result<void> each_change(client::connection& node, const std::string& table,
   for (std::int64_t limit = 2;; limit = 500) {
     const auto page =
         node.history(table, key, {{"limit", limit}, {"before", before}, {"follow", "false"}});
-    if (!page) return is_absent_or_forbidden(page.error()) ? result<void>() : page.error();
+    if (!page && (is_absent_or_forbidden(page.error()) || page.error().reason == "given_up"))
+      return {};
+    if (!page) return page.error();
     for (const auto& change : page->changes)
       if (change.height <= through && !visit(change)) return {};
     if (!(before = page->next)) return {};

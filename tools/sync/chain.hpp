@@ -52,6 +52,8 @@ result<std::uint64_t> head_height(client::connection& node, bool is_latest);
 /// Whether the node itself has said that something does not exist, or may not be read. The same
 /// status from a proxy is an error like any other (R1.2).
 bool is_absent_or_forbidden(const error& failure);
+/// Whether the node cannot read the old blocks that a request needs, now or for good.
+bool needs_archive(const error& failure);
 
 /// The changes under a key up to a height, the newest first, until `visit` returns false.
 result<void> each_change(client::connection& node, const std::string& table,

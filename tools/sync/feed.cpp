@@ -60,15 +60,6 @@ result<block_run> change_feed::read(const std::set<std::string>& tables,
   }
 }
 
-/// After a recovery, ids have a suffix. Only the newest one can be asked for.
-result<std::string> change_feed::id_after(std::uint64_t height) {
-  if (!chain_.self.recoveries.empty() && height <= std::ranges::max(chain_.self.recoveries))
-    return feed_cursor().id;
-  TALLYMESH_TRY(const auto page, chain_.node.poll_events({.kinds = "contract"}, 0ms));
-  const auto suffix = std::min(page.next.find('-', page.next.find('-') + 1), page.next.size());
-  return std::to_string(height + 1) + "-0" + page.next.substr(suffix);
-}
-
 result<chain_event> change_feed::event_of(client::event received) {
   chain_event event{{}, std::move(received.id), std::move(received.kind)};
   api::change_event& change = event;
@@ -111,9 +102,7 @@ result<void> change_feed::find_erased_changes(chain_event& erasure) {
     contracts::append_key_part(filter.record, &part == key.data(), part);
   std::uint64_t reached = 0;
   for (const auto height : heights) {
-    if (reached < height) {
-      TALLYMESH_TRY(filter.after, id_after(height - 1));
-    }
+    if (reached < height) filter.after = id_after(chain_.self, height - 1);
     while (reached < height) {
       TALLYMESH_TRY(const auto page, chain_.node.poll_events(filter, 0ms));
       for (const auto& event : page.events)
@@ -126,14 +115,26 @@ result<void> change_feed::find_erased_changes(chain_event& erasure) {
   return {};
 }
 
-result<std::optional<std::uint64_t>> last_surviving_height(const client::session& session,
-                                                           std::size_t recoveries_seen) {
+/// The id of a place after the beginning of a recovery's block ends with its fingerprint.
+std::string id_after(const client::session& session, std::uint64_t height) {
+  std::string suffix;
+  for (const auto& each : session.recoveries)
+    if (height > each.kept_height)
+      suffix = "-" + each.fingerprint.substr(0, 4) + each.fingerprint.substr(5, 4);
+  return std::to_string(height + 1) + "-0" + suffix;
+}
+
+result<std::optional<api::recovery>> unseen_recovery(const client::session& session,
+                                                     std::size_t recoveries_seen) {
   const std::span all(session.recoveries);
   if (recoveries_seen > all.size())
     return make_error(errc::unavailable,
                       "this node has not accepted the last recovery of the mesh");
-  if (recoveries_seen == all.size()) return std::optional<std::uint64_t>();
-  return std::optional(std::ranges::min(all.subspan(recoveries_seen)));
+  if (recoveries_seen == all.size()) return std::optional<api::recovery>();
+  const auto unseen = all.subspan(recoveries_seen);
+  auto lowest = std::ranges::min(unseen, {}, &api::recovery::kept_height);
+  lowest.lossless = std::ranges::all_of(unseen, &api::recovery::lossless);
+  return std::optional(lowest);
 }
 
 } // namespace tallymesh::tally::sync

@@ -24,8 +24,6 @@ public:
   /// The next blocks after the event `after`. It can have events of other tables.
   result<block_run> read(const std::set<std::string>& tables, const std::string& after,
                          std::chrono::milliseconds wait);
-  /// An id from which `read` goes on with the next block, or with an earlier one.
-  result<std::string> id_after(std::uint64_t height);
 
 private:
   result<chain_event> event_of(client::event received);
@@ -37,9 +35,12 @@ private:
   std::vector<chain_event> unfinished_;
 };
 
-/// If the mesh was recovered since a target has seen so many recoveries: the last of its blocks
-/// that the chain still has. Errors: unavailable, if the node knows fewer.
-result<std::optional<std::uint64_t>> last_surviving_height(const client::session& session,
-                                                           std::size_t recoveries_seen);
+/// The id from which change_feed::read goes on with the next block.
+std::string id_after(const client::session& session, std::uint64_t height);
+
+/// The recoveries of the mesh since a target has seen so many, as one. Errors: unavailable, if
+/// the node knows fewer.
+result<std::optional<api::recovery>> unseen_recovery(const client::session& session,
+                                                     std::size_t recoveries_seen);
 
 } // namespace tallymesh::tally::sync

@@ -113,6 +113,7 @@ sending::receipt::outcome outcome_named(std::string_view code) {
       {"block_full", postponed},
       {"frozen", postponed},
       {"overloaded", unknown},
+      {"archived", unknown},
       {"unavailable", unknown}};
   for (const auto& [name, outcome] : known)
     if (name == code) return outcome;

@@ -49,6 +49,7 @@ result<input_version> survey_version(local_database& local, chain_view& chain) {
   TALLYMESH_TRY(const auto catalog, query.empty() ? std::vector<std::string>()
                                                   : first_column_of(local.session(), query));
   return input_version{derived_name(joined(catalog) + account_identity(chain.self)
+                                    + std::to_string(chain.self.recoveries.size())
                                     + std::to_string(chain.self.mesh_version)
                                     + chain.contract_digests()),
                        !query.empty()};

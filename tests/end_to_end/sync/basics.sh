@@ -347,7 +347,7 @@ a_recovery_loses_no_local_change() {
   expect 0 "$tally" backup create backup
   db "insert into orders values ('lost', 1, null, 0)"
   db "update orders set amount = 2"
-  put marks '{"id":"lost","counter":1}'
+  put marks '{"id":"lost","counter":1}' '{"id":"personal","counter":1}'
   once
   down
   rm -r "$mesh/hq"
@@ -356,7 +356,14 @@ a_recovery_loses_no_local_change() {
   expect 0 "$tally" node recover accept "$mesh/hq/hq.statement" --yes
   up
   expect 0 "$tally" account token erp --save
-  put marks '{"id":"new","counter":1}'
+  put marks '{"id":"new","counter":1}' '{"id":"personal","counter":2}'
+  erase marks personal
+  once 1
+  db_gives 'select id from marks' lost
+  on 1 status
+  out_has 'last copy' 'discard sync.toml --lost'
+  on 2 discard --lost < /dev/null
+  on 0 discard --lost --yes
   once
   db_gives 'select id from marks' new
   chain_has orders 'map([.id, .amount]) == [["kept", "2.00"], ["lost", "2.00"]]'

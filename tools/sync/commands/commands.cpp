@@ -301,7 +301,7 @@ struct decision_options {
   std::vector<std::string> numbers;
   std::string side;
   bool all = false, only = false, deletes = false, incomplete = false, overwrites = false,
-       is_confirmed = false;
+       lost = false, is_confirmed = false;
 };
 
 result<selection> selection_of(const decision_options& options) {
@@ -319,8 +319,39 @@ result<selection> selection_of(const decision_options& options) {
   return entries;
 }
 
+/// R4.5
+outcome discard_lost(const settings& file, const decision_options& options,
+                     const invocation& args) {
+  if (options.all || options.deletes || !options.numbers.empty())
+    return make_error(errc::bad_config, "use --lost by itself");
+  if (file.files) return discard_lost_files(file, options.is_confirmed, args);
+  TALLYMESH_TRY(auto local, local_database::open(file));
+  TALLYMESH_TRY(const auto state, local.state());
+  if (state.keeps_lost_rows) {
+    TALLYMESH_CHECK(require_confirmation(
+        "this replaces the rows of all mirrors, and their history, by those of the chain",
+        options.is_confirmed, args));
+    TALLYMESH_CHECK(local.transaction([&]() -> result<void> {
+      for (const auto& [name, table] : state.tables)
+        if (table.role == table_role::mirror) {
+          TALLYMESH_CHECK(local.change_table(name, table_events::invalidated{}));
+        }
+      return local.set_state({{state_key::keeps_lost_rows, ""},
+                              {state_key::history_for, ""},
+                              {state_key::loaded_for, ""}});
+    }));
+  }
+  if (args.json())
+    print_json(json::object{{"discarded", state.keeps_lost_rows}});
+  else
+    std::cout << (state.keeps_lost_rows ? "`tally sync run` will load the mirrors again\n"
+                                        : "no rows of lost blocks are kept\n");
+  return exit_code::ok;
+}
+
 outcome carry_out(const settings& file, const decision_options& options, decision choice,
                   const invocation& args) {
+  if (options.lost) return discard_lost(file, options, args);
   TALLYMESH_TRY(const auto entries, selection_of(options));
   TALLYMESH_TRY(auto local, local_database::open(file));
   TALLYMESH_TRY(const auto removed, removals_by(local.ours(), entries, choice));
@@ -357,6 +388,9 @@ void add_decision(command& parent, decision choice, std::string description,
                "With --deletes: only those of one side, local or chain");
   added.flag("--only", options->only,
              "Only the named entries; the rest of their transactions is sent again as it is");
+  if (choice == decision::discard)
+    added.flag("--lost", options->lost,
+               "What mirrors or files have kept of the blocks that a recovery has lost");
   if (choice == decision::retry) {
     added.flag("--overwrite", options->overwrites,
                "Send the whole rows, whatever the chain has now");

@@ -78,9 +78,20 @@ std::vector<std::string> written_objects(const std::vector<std::string>& names) 
           && (files::parse_data_file_name(name.substr(folder.size()))
               || declarations.contains(name.substr(folder.size()))))
         written.push_back(name);
+    append(written, files::lost_files_among(names, table));
     written.push_back(folder + files::manifest_name);
   }
   return written;
+}
+
+result<std::vector<std::string>> lost_files(const settings& file,
+                                            objects::object_store& store) {
+  std::vector<std::string> found;
+  for (const auto& table : file.files->tables) {
+    TALLYMESH_TRY(const auto names, store.list(table + "/" + files::lost_folder));
+    append(found, files::lost_files_among(names, table));
+  }
+  return found;
 }
 
 } // namespace
@@ -145,12 +156,16 @@ outcome show_files_status(const settings& file, chain_view chain, process_view p
     rows.push_back({table, std::to_string(manifest.height), grouped(manifest.changes),
                     grouped(manifest.files)});
   }
+  TALLYMESH_TRY(const auto lost, tables.size() < file.files->tables.size()
+                                     ? std::vector<std::string>() // the store has failed
+                                     : lost_files(file, *store));
   if (args.json()) {
     print_json(json::object{{"name", file.name},
                             {"state", name_of(process.state)},
                             {"problem", process.problem},
                             {"head", process.head ? json::value(*process.head) : json::value()},
-                            {"tables", tables}});
+                            {"tables", tables},
+                            {"lost_files", json_list(lost)}});
   } else {
     std::cout << file.name << ": " << name_of(process.state)
               << (process.head ? "; the chain is at height " + std::to_string(*process.head)
@@ -161,8 +176,31 @@ outcome show_files_status(const settings& file, chain_view chain, process_view p
     if (!rows.empty())
       print_table(std::cout, {{"table"}, {"height", true}, {"changes", true}, {"files", true}},
                   rows);
+    print_lines(
+        "a recovery has lost blocks, and these files may be the last copy of their changes:",
+        lost);
+    if (!lost.empty())
+      std::cout << "when you have saved what you need: tally sync discard "
+                << printable(file.path) << " --lost\n";
   }
-  return process.state == process_state::failing ? exit_code::differs : exit_code::ok;
+  return process.state == process_state::failing || !lost.empty() ? exit_code::differs
+                                                                  : exit_code::ok;
+}
+
+outcome discard_lost_files(const settings& file, bool is_confirmed, const invocation& args) {
+  TALLYMESH_TRY(const auto store, files::open_store(file));
+  TALLYMESH_TRY(const auto lost, lost_files(file, *store));
+  const auto summary = counted(lost.size(), "file", "files") + " with changes of lost blocks";
+  TALLYMESH_CHECK(
+      require_confirmation("this deletes " + summary, is_confirmed || lost.empty(), args));
+  for (const auto& name : lost) {
+    TALLYMESH_CHECK(store->remove(name));
+  }
+  if (args.json())
+    print_json(json::object{{"files", lost.size()}});
+  else
+    std::cout << "deleted " << summary << '\n';
+  return exit_code::ok;
 }
 
 outcome remove_files(const settings& file, bool is_confirmed, const invocation& args) {

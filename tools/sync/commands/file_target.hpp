@@ -12,6 +12,7 @@ void add_files(command& parent);
 outcome check_files(const settings& file, const invocation& args);
 outcome show_files_status(const settings& file, chain_view chain, process_view process,
                           const invocation& args);
+outcome discard_lost_files(const settings& file, bool is_confirmed, const invocation& args);
 outcome remove_files(const settings& file, bool is_confirmed, const invocation& args);
 
 } // namespace tallymesh::tally::sync

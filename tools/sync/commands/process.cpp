@@ -90,16 +90,20 @@ public:
   result<void> start(bool refuses_failed_preconditions) {
     TALLYMESH_CHECK(lock_database(file_, local_));
     if (const auto self = chain_.node.whoami();
-        !self && self.error().code == errc::forbidden && is_absent_or_forbidden(self.error())) {
+        !self && self.error().code == errc::forbidden
+        && is_absent_or_forbidden(self.error())
+        // Only a recovery removes an account, and the mirrors can then be the last copy.
+        && !self.error().context.ends_with("no such account")) {
       TALLYMESH_TRY(const bool has_emptied, empty_mirrors(local_.ours()));
       if (has_emptied) log_line("emptied the mirrors, because the account may no longer read");
     }
     TALLYMESH_CHECK(claim_origin());
+    TALLYMESH_TRY(const auto recovered, notice_recovery(local_.ours(), chain_));
+    if (recovered)
+      log_line("the mesh was recovered after height " + std::to_string(recovered->kept_height)
+               + (recovered->lossless ? ", without a loss" : "; sending lost changes again"));
     TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
-
-    TALLYMESH_TRY(const bool was_recovered, notice_recovery(local_.ours(), chain_));
-    if (was_recovered)
-      log_line("the mesh was recovered: sending lost changes again, and loading all tables");
+    TALLYMESH_CHECK(look_for_lost_rows());
 
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
@@ -228,6 +232,32 @@ private:
     TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     // A new table has more to be recorded, and its sequence.
     return is_repeated ? result<void>() : set_up(refuses_failed_preconditions, true);
+  }
+
+  /// R4.5. Errors: also expired, if nothing is lost after all.
+  result<void> look_for_lost_rows() {
+    TALLYMESH_TRY(const auto state, local_.state());
+    if (!plan_.keeps_lost_rows) return {};
+    if (!plan_.with_load.empty())
+      return make_error(
+          errc::conflict,
+          "mirrors must be changed, but can have rows that a recovery has lost; save "
+          "them, and run `tally sync discard "
+              + file_.path + " --lost`");
+    if (state.has_found_lost_rows) return {};
+    TALLYMESH_TRY(bool has_lost_rows,
+                  local_.exists("has_history_above", {{"height", state.height}}));
+    for (const auto& binding : plan_.tables) {
+      if (has_lost_rows || !binding.settings.is_mirror()) continue;
+      TALLYMESH_TRY(const auto compared,
+                    compare(binding, plan_, local_, chain_,
+                            {.report = [](std::uint64_t) { return !is_stopping; }}));
+      has_lost_rows = !compared.differences.empty();
+    }
+    TALLYMESH_CHECK(
+        local_.set_state({{state_key::keeps_lost_rows, has_lost_rows ? "found" : ""}}));
+    if (has_lost_rows) return {};
+    return make_error(errc::expired, "no mirror has a row of the lost blocks");
   }
 
   /// A database that is down for a moment has not paused.
@@ -369,6 +399,11 @@ private:
   /// Errors: also expired, if a new plan is needed.
   result<void> maintain_tables() {
     if (changed_file(file_)) return make_error(errc::expired, file_.path + " has changed");
+    if (plan_.keeps_lost_rows) {
+      TALLYMESH_TRY(const auto state, local_.state());
+      if (!state.keeps_lost_rows)
+        return make_error(errc::expired, "the lost rows are given up");
+    }
     if (const auto surveyed = survey_if_due(); !surveyed) {
       next_survey_ = {};
       return surveyed;
@@ -454,7 +489,8 @@ private:
     TALLYMESH_CHECK(take_decisions());
     const auto see_status = "; see `tally sync status " + file_.path + "`";
     const auto news = !problem.empty() ? problem
-                      : last_status_.is_stuck() || !last_status_.schema_changes.empty()
+                      : last_status_.is_stuck() || last_status_.keeps_lost_rows
+                              || !last_status_.schema_changes.empty()
                           ? "a decision is needed" + see_status
                       : !last_status_.unverified.empty() ? "tables are unverified" + see_status
                                                          : "running";

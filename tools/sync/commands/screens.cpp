@@ -74,6 +74,7 @@ json::object status_json(const settings& file, const status& now, const process_
       if (stuck.state == state)
         rows.push_back(json::object{{"row", stuck.name}, {"problem", stuck.problem}});
   }
+  out["keeps_lost_rows"] = now.keeps_lost_rows;
   auto& unverified = out["unverified"].emplace_object();
   for (const auto* reasons : {&now.unverified, &now.schema_changes})
     for (const auto& [table, why] : *reasons)
@@ -264,6 +265,13 @@ void print_status(const settings& file, const status& now, const process_view& p
                    {{"retry", " --incomplete", "apply the rows that have come"}});
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");
+  if (now.keeps_lost_rows)
+    print_commands(
+        file,
+        "a recovery has lost blocks, and the mirrors may have the last copy of their rows; "
+        "they get only erasures until you have saved what you need:",
+        {{"verify", "", "lists the rows that differ from the chain"},
+         {"discard", " --lost", "loads the mirrors from the chain"}});
   for (const auto& [table, why] : now.unverified)
     print_commands(file, printable(table + " may differ from the chain: " + why),
                    {{"verify", "", "lists the differences"}});

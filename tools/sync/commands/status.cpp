@@ -88,6 +88,7 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   TALLYMESH_TRY(const auto state, local.state());
   if (!state.is_set_up()) return now;
   now.height = state.local_height;
+  now.keeps_lost_rows = state.keeps_lost_rows;
   now.unverified = unverified_tables(state, planned);
   if (planned != nullptr) {
     now.schema_changes = planned->schema_changes;
@@ -143,7 +144,8 @@ api::sync_report report_of(const status& now, process_state state, std::string_v
        .refused = now.count(entry_status::refused),
        .conflicts = now.count(entry_status::conflict),
        .rejected = now.count(inbox_status::rejected) + now.overdue_rows(),
-       .unverified = std::max(now.unverified.size(), now.schema_changes.size()),
+       .unverified = std::max<std::size_t>(
+           {now.unverified.size(), now.schema_changes.size(), now.keeps_lost_rows}),
        .retained_log_bytes = now.retained_log_bytes},
       name_of(state),
       valid_utf8(problem.substr(0, 1000))};

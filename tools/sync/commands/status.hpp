@@ -50,6 +50,7 @@ struct status {
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
   std::map<std::string, std::string> schema_changes; ///< see plan
   statements missing_columns;
+  bool keeps_lost_rows = false;                    ///< see sync_state
   std::map<std::string, std::string> idle_writers; ///< of other organisations
   std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read
 
@@ -86,7 +87,8 @@ struct status {
     return holds_local_changes() || count(inbox_status::rejected) + paused_deletes() > 0;
   }
   bool needs_person() const {
-    return is_stuck() || overdue_rows() > 0 || !unverified.empty() || !schema_changes.empty();
+    return is_stuck() || keeps_lost_rows || overdue_rows() > 0 || !unverified.empty()
+           || !schema_changes.empty();
   }
 };
 

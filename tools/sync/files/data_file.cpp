@@ -101,6 +101,11 @@ std::optional<data_file> parse_data_file_name(std::string_view name) {
   return file;
 }
 
+std::string lost_file_name(std::size_t recovery, event_place first) {
+  const auto name = data_file_name("", first);
+  return lost_folder + "recovery-" + std::to_string(recovery) + name.substr(name.find('/'));
+}
+
 std::string key_prefix(const table_schema& schema, const json::array& key) {
   std::string prefix;
   text::json_out out(prefix);
@@ -124,26 +129,55 @@ std::string line_of(const table_schema& schema, const chain_event& change) {
   return line;
 }
 
-result<std::string> without_erased(std::string_view lines, const erasures& erased) {
+namespace {
+
+struct change_line {
+  std::string_view text;          ///< with its end
+  std::string_view key, metadata; ///< both begin with the line
+  event_place place;
+};
+
+/// Takes the first one. Errors: damaged.
+result<change_line> take_line(std::string_view& lines) {
   // No value contains these, because JSON escapes the quotes in a string.
   constexpr std::string_view height_key = R"(,"_height":)", number_key = R"(,"_number":)",
                              change_key = R"(,"_change":)";
+  const auto line = lines.substr(0, lines.find('\n') + 1);
+  lines.remove_prefix(line.size());
+  const auto height_at = line.find(height_key), number_at = line.find(number_key, height_at),
+             change_at = line.find(change_key, number_at);
+  if (change_at == line.npos) return make_error(errc::damaged, "a line is not a change");
+  return change_line{line,
+                     line.substr(0, height_at),
+                     line.substr(0, change_at + change_key.size()),
+                     {number_in(line.substr(height_at + height_key.size())),
+                      number_in(line.substr(number_at + number_key.size()))}};
+}
+
+} // namespace
+
+result<std::pair<std::string_view, std::string_view>> split_after(std::string_view lines,
+                                                                  event_place through) {
+  std::size_t size = 0;
+  for (auto rest = lines; !rest.empty();) {
+    TALLYMESH_TRY(const auto line, take_line(rest));
+    if (line.place > through) break;
+    size += line.text.size();
+  }
+  return std::pair(lines.substr(0, size), lines.substr(size));
+}
+
+result<std::string> without_erased(std::string_view lines, const erasures& erased) {
   std::string kept;
   kept.reserve(lines.size());
   while (!lines.empty()) {
-    const auto line = lines.substr(0, lines.find('\n') + 1);
-    lines.remove_prefix(line.size());
-    const auto height_at = line.find(height_key), number_at = line.find(number_key, height_at),
-               change_at = line.find(change_key, number_at);
-    if (change_at == line.npos) return make_error(errc::damaged, "a line is not a change");
-    const event_place changed{number_in(line.substr(height_at + height_key.size())),
-                              number_in(line.substr(number_at + number_key.size()))};
-    const auto order = erased.keys.find(line.substr(0, height_at));
-    if ((order == erased.keys.end() || changed > order->second)
-        && !erased.changes.contains(changed))
-      kept += line;
+    TALLYMESH_TRY(const auto line, take_line(lines));
+    const auto order = erased.keys.find(line.key);
+    if ((order == erased.keys.end() || line.place > order->second)
+        && !erased.changes.contains(line.place))
+      kept += line.text;
     else
-      kept.append(line.substr(0, change_at + change_key.size())).append("\"erased\"}\n");
+      kept.append(line.metadata).append("\"erased\"}\n");
   }
   return kept;
 }

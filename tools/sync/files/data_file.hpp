@@ -21,6 +21,15 @@ struct data_file {
 /// Nothing if `data_file_name` does not make this name.
 std::optional<data_file> parse_data_file_name(std::string_view name);
 
+/// F6: of the file with the changes that this recovery, counted from 1, has taken from a data
+/// file. Query engines skip it.
+std::string lost_file_name(std::size_t recovery, event_place first);
+inline const std::string lost_folder = "_lost/";
+
+/// Those of its lines that are changes up to `through`, and the others. Errors: damaged.
+result<std::pair<std::string_view, std::string_view>> split_after(std::string_view lines,
+                                                                  event_place through);
+
 /// How the lines of this row begin. `key` has a value for each field of the key.
 std::string key_prefix(const table_schema& schema, const json::array& key);
 /// With its line end.

@@ -46,13 +46,24 @@ public:
     if (const auto head = head_height(chain_.node, false)) head_ = *head;
     std::ignore = chain_.node.report_sync(
         file_.name,
-        {{.lag_blocks = head_ - lowest_height()}, state, valid_utf8(problem.substr(0, 1000))});
+        {{.lag_blocks = head_ - lowest_height(), .unverified = tables_with_lost_changes()},
+         state,
+         valid_utf8(problem.substr(0, 1000))});
     reported_ = steady::now();
   }
 
 private:
   using steady = std::chrono::steady_clock;
   using writer_span = std::span<table_writer* const>;
+
+  /// A person can delete their files at any time.
+  std::uint64_t tables_with_lost_changes() {
+    return std::ranges::count_if(writers_, [&](const table_writer& writer) {
+      if (!writer.has_lost_changes()) return false;
+      const auto names = store_.reader().list(writer.table() + "/" + lost_folder);
+      return !names || !lost_files_among(*names, writer.table()).empty();
+    });
+  }
 
   result<void> open() {
     if (auto acquired = store_.acquire(file_); !acquired) {
@@ -71,6 +82,7 @@ private:
       TALLYMESH_TRY(const auto reason, writer.open(chain_.self, names));
       if (!writer.is_readable()) {
         problem_ = unreadable_problem(table, chain_.self);
+        if (writer.has_lost_changes()) problem_ += "; no erasure reaches its folder _lost";
         options_.log(problem_ + "; its data files are removed");
         continue;
       }
@@ -105,15 +117,16 @@ private:
 
   /// Empty for a row that has not changed since genesis.
   result<std::string> last_change_height(std::string_view table, const client::row_key& key) {
-    const auto page = chain_.node.history(table, key, {{"limit", 1}});
-    if (!page && !is_absent_or_forbidden(page.error())) return page.error();
-    return page && !page->changes.empty() ? std::to_string(page->changes.front().height) : "";
+    const auto row = chain_.node.row_details(table, key);
+    if (!row && !is_absent_or_forbidden(row.error())) return row.error();
+    return row && row->last_change ? std::to_string(row->last_change->height) : "";
   }
 
   /// The heights also reveal a right that was taken away and given back between two calls.
   result<std::string> rules_version() {
     TALLYMESH_CHECK(chain_.refresh());
-    std::vector parts{account_identity(chain_.self)};
+    std::vector parts{account_identity(chain_.self),
+                      std::to_string(chain_.self.recoveries.size())};
     TALLYMESH_TRY(parts.emplace_back(),
                   last_change_height("mesh.accounts", {chain_.self.home, chain_.self.name}));
     std::set<std::string> seen;

@@ -23,7 +23,7 @@ struct table_schema {
   const contracts::table* declared = nullptr;
   std::vector<const contracts::field*> fields; ///< the key first
   std::vector<file_column> columns;            ///< those of `fields`, then those of a change
-  /// A fingerprint of the account's rights to rows and fields, and of the mesh's recoveries.
+  /// A fingerprint of the account's rights to rows and fields.
   std::string visibility;
 };
 

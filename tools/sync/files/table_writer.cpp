@@ -23,6 +23,15 @@ result<std::optional<manifest>> read_manifest(objects::object_store& store,
                                             "have the table written again");
 }
 
+std::vector<std::string> lost_files_among(const std::vector<std::string>& names,
+                                          const std::string& table) {
+  std::vector<std::string> found;
+  std::ranges::copy_if(names, std::back_inserter(found), [&](const std::string& name) {
+    return name.starts_with(table + "/" + lost_folder) && name.ends_with(".json.gz");
+  });
+  return found;
+}
+
 std::string table_writer::path_of(event_place file) const {
   return table_ + "/" + data_file_name(files_.at(file), file);
 }
@@ -38,6 +47,55 @@ std::string table_writer::reason_to_reload(const manifest& stored) const {
   return std::cmp_equal(committed, stored.files) ? "" : "files were removed or added";
 }
 
+/// F6: copies the changes above `height`, and returns the manifest without them. It changes no
+/// data file, so it can be repeated.
+result<manifest> table_writer::rewound(manifest stored, const client::session& session,
+                                       std::uint64_t height) {
+  const event_place end{height + 1, 0}, cursor = event_place::from_id(stored.cursor);
+  const auto lines_in = [](std::string_view lines) {
+    return static_cast<std::uint64_t>(std::ranges::count(lines, '\n'));
+  };
+  const auto first_lost = files_.lower_bound(end);
+  for (auto file = first_lost == files_.begin() ? first_lost : std::prev(first_lost);
+       file != files_.end(); ++file) {
+    const auto lines = read_lines(path_of(file->first));
+    const auto parts = lines ? split_after(*lines, end) : lines.error();
+    if (!parts && parts.error().code != errc::damaged) return parts.error();
+    if (!parts) {
+      stored.files = UINT64_MAX; // F4
+      continue;
+    }
+    const auto [kept, lost] = *parts;
+    if (!lost.empty()) {
+      const auto path = table_ + "/" + lost_file_name(stored.recoveries + 1, file->first);
+      TALLYMESH_CHECK(store_.put(path, gzip(lost)));
+      lost_files_[path] = height;
+    }
+    if (cursor <= end || file->first > cursor) continue; // it was never committed
+    TALLYMESH_TRY(const auto committed, split_after(lost, cursor));
+    stored.changes -= lines_in(committed.first);
+    if (kept.empty())
+      --stored.files;
+    else
+      stored.changes_in_last_file = lines_in(kept);
+  }
+  if (cursor > end) stored.cursor = id_after(session, height);
+  stored.height = std::min(stored.height, height);
+  return stored;
+}
+
+/// F6. Other lines that were not committed are on the chain, so these can wait for the next
+/// ones.
+result<void> table_writer::trim_last_file() {
+  const auto last = files_.rbegin()->first;
+  const auto all = read_lines(path_of(last));
+  const auto parts = all ? split_after(*all, event_place::from_id(next_.cursor)) : all.error();
+  if (!parts)
+    return parts.error().code == errc::damaged ? result<void>()
+                                               : parts.error(); // `commit` finds it
+  return parts->second.empty() ? result<void>() : store_.put(path_of(last), gzip(parts->first));
+}
+
 result<std::string> table_writer::open(const client::session& session,
                                        const std::vector<std::string>& names) {
   const auto folder = table_ + "/";
@@ -45,13 +103,20 @@ result<std::string> table_writer::open(const client::session& session,
     if (name.starts_with(folder))
       if (const auto file = parse_data_file_name(name.substr(folder.size())))
         files_[file->first] = file->day;
-  TALLYMESH_TRY(const auto stored, read_manifest(store_.reader(), table_));
-  TALLYMESH_TRY(const auto survived,
-                last_surviving_height(session, stored ? stored->recoveries : 0));
-  const auto reason = !stored    ? ""
-                      : survived ? "the mesh was recovered"
-                                 : reason_to_reload(*stored);
-  if (stored) committed_json_ = api::to_json(*stored);
+  for (const auto& path : lost_files_among(names, table_)) {
+    const auto number = number_in(path.substr(path.find('-', folder.size()) + 1));
+    const auto lowest = unseen_recovery(session, std::max<std::uint64_t>(number, 1) - 1);
+    lost_files_[path] = lowest && *lowest ? (*lowest)->kept_height : 0;
+  }
+  TALLYMESH_TRY(auto stored, read_manifest(store_.reader(), table_));
+  if (stored) {
+    committed_json_ = api::to_json(*stored);
+    TALLYMESH_TRY(const auto recovered, unseen_recovery(session, stored->recoveries));
+    if (recovered) {
+      TALLYMESH_TRY(stored, rewound(*stored, session, recovered->kept_height));
+    }
+  }
+  const auto reason = stored ? reason_to_reload(*stored) : "";
   if (stored && reason.empty()) next_ = *stored;
   next_.recoveries = session.recoveries.size();
   next_.chain = session.chain;
@@ -64,6 +129,7 @@ result<std::string> table_writer::open(const client::session& session,
     TALLYMESH_CHECK(store_.remove(path_of(last)));
     files_.erase(last);
   }
+  if (has_lost_changes() && !files_.empty()) TALLYMESH_CHECK(trim_last_file());
   if (is_readable()) TALLYMESH_CHECK(write_declarations());
   return reason;
 }
@@ -91,6 +157,8 @@ void table_writer::add(const chain_event& event) {
   const auto& key = list_of(event.key.json);
   // Another key is from a removed table that had the same name.
   if (event.table != table_ || key.size() != schema_.declared->key.size()) return;
+  if (event.kind == "erase" && has_lost_changes())
+    erased_if_lost_[key_prefix(schema_, key)] = at.height;
   if (event.kind == "change") {
     changes_.push_back({at, day_of(event.time_ms), line_of(schema_, event)});
     buffered_bytes_ += sizeof(buffered_change) + changes_.back().line.capacity();
@@ -130,7 +198,8 @@ result<void> table_writer::locate_erasures(client::connection& node) {
       TALLYMESH_CHECK(store_.keep_alive());
       const auto page =
           node.history(table_, key, {{"limit", 1000}, {"before", before}, {"follow", "false"}});
-      if (!page && !is_absent_or_forbidden(page.error())) return page.error();
+      if (!page && !is_absent_or_forbidden(page.error()) && !needs_archive(page.error()))
+        return page.error();
       if (!page) {
         mark_files(0, UINT64_MAX);
         break;
@@ -144,15 +213,15 @@ result<void> table_writer::locate_erasures(client::connection& node) {
   return {};
 }
 
-result<std::string> table_writer::read_lines(event_place file) {
+result<std::string> table_writer::read_lines(const std::string& path) {
   TALLYMESH_CHECK(store_.keep_alive());
-  const auto content = store_.reader().get(path_of(file), max_read_bytes);
+  const auto content = store_.reader().get(path, max_read_bytes);
   if (!content && content.error().code != errc::not_found
       && content.error().code != errc::too_large)
     return content.error();
   if (!content) return make_error(errc::damaged, content.error().context);
   auto lines = gunzip(*content, max_read_bytes);
-  if (!lines) return make_error(errc::damaged, path_of(file) + " is damaged");
+  if (!lines) return make_error(errc::damaged, path + " is damaged");
   return lines;
 }
 
@@ -165,7 +234,7 @@ result<void> table_writer::write_lines(event_place file, std::string_view lines)
 
 /// F2
 result<std::string> table_writer::read_committed_lines(event_place last_file) {
-  TALLYMESH_TRY(auto lines, read_lines(last_file));
+  TALLYMESH_TRY(auto lines, read_lines(path_of(last_file)));
   std::size_t end = 0;
   for (std::uint64_t i = 0; i < next_.changes_in_last_file; ++i) {
     end = lines.find('\n', end) + 1;
@@ -202,7 +271,7 @@ result<void> table_writer::append_changes() {
 
 result<void> table_writer::erase_in_files() {
   for (const auto file : std::exchange(files_to_erase_in_, {})) {
-    TALLYMESH_TRY(const auto lines, read_lines(file));
+    TALLYMESH_TRY(const auto lines, read_lines(path_of(file)));
     TALLYMESH_TRY(const auto kept, without_erased(lines, erased_));
     if (kept != lines) TALLYMESH_CHECK(store_.put(path_of(file), gzip(kept)));
   }
@@ -210,9 +279,27 @@ result<void> table_writer::erase_in_files() {
   return {};
 }
 
+/// A person can delete or change them at any time.
+result<void> table_writer::erase_in_lost_files() {
+  if (erased_if_lost_.empty()) return {};
+  for (const auto& [path, kept_height] : lost_files_) {
+    erasures later; // the places of lost changes are used again
+    for (const auto& [key, height] : erased_if_lost_)
+      if (height > kept_height) later.keys[key] = {UINT64_MAX, 0};
+    if (later.empty()) continue;
+    const auto lines = read_lines(path);
+    const auto kept = lines ? without_erased(*lines, later) : lines.error();
+    if (!kept && kept.error().code != errc::damaged) return kept.error();
+    if (kept && *kept != *lines) TALLYMESH_CHECK(store_.put(path, gzip(*kept)));
+  }
+  erased_if_lost_ = {};
+  return {};
+}
+
 result<void> table_writer::commit() {
   TALLYMESH_INVARIANT(unlocated_.empty());
   buffered_bytes_ = 0;
+  TALLYMESH_CHECK(erase_in_lost_files());
   auto written = append_changes();
   if (written) written = erase_in_files();
   if (written) return write_manifest(next_);

@@ -30,6 +30,10 @@ BOOST_DESCRIBE_STRUCT(manifest, (),
 result<std::optional<manifest>> read_manifest(objects::object_store& store,
                                               const std::string& table);
 
+/// Those among the objects of a store that have changes of lost blocks (F6).
+std::vector<std::string> lost_files_among(const std::vector<std::string>& names,
+                                          const std::string& table);
+
 class table_writer final : public target {
 public:
   table_writer(const files_settings& settings, leased_store& store, std::string table,
@@ -57,9 +61,11 @@ public:
   const std::string& table() const { return table_; }
   bool is_readable() const { return schema_.declared != nullptr; }
 
+  bool has_lost_changes() const { return !lost_files_.empty(); } ///< F6
+
   std::uint64_t height() const { return next_.height; }
   std::size_t buffered_bytes() const { return buffered_bytes_; }
-  bool has_erasures() const { return !erased_.empty(); }
+  bool has_erasures() const { return !erased_.empty() || !erased_if_lost_.empty(); }
 
 private:
   struct buffered_change {
@@ -72,7 +78,11 @@ private:
   std::string reason_to_reload(const manifest& stored) const;
   result<void> write_manifest(const manifest& content);
   result<void> write_declarations();
-  result<std::string> read_lines(event_place file);
+  result<manifest> rewound(manifest stored, const client::session& session,
+                           std::uint64_t height);
+  result<void> trim_last_file();
+  result<void> erase_in_lost_files();
+  result<std::string> read_lines(const std::string& path);
   result<void> write_lines(event_place file, std::string_view lines);
   result<std::string> read_committed_lines(event_place last_file);
   result<void> append_changes();
@@ -88,7 +98,9 @@ private:
   std::map<event_place, std::string> files_; ///< by its first change, the day of a file
   std::deque<buffered_change> changes_;
   erasures erased_;
-  std::vector<client::row_key> unlocated_; ///< of `erased_`
+  std::map<std::string, std::uint64_t> lost_files_; ///< by path: the last height that is kept
+  std::map<std::string, std::uint64_t> erased_if_lost_; ///< by key: the height of the order
+  std::vector<client::row_key> unlocated_;              ///< of `erased_`
   std::set<event_place> files_to_erase_in_;
   std::size_t buffered_bytes_ = 0;
 };

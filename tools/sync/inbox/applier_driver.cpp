@@ -190,10 +190,11 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
       local_height = std::min(local_height, std::max(first, state.local_height.value_or(0)));
     }
   const auto history = history_version(plan_);
-  const bool keeps_history = !history.empty() && history == state.history_for;
-  TALLYMESH_TRY(const auto position, history.empty() ? feed_.id_after(local_height)
-                                     : keeps_history ? state.position
-                                                     : "0-0");
+  const bool keeps_history =
+      plan_.keeps_lost_rows || (!history.empty() && history == state.history_for);
+  const auto position = history.empty() ? id_after(chain_.self, local_height)
+                        : keeps_history ? state.position
+                                        : "0-0";
   const auto done = [&]() -> result<void> {
     TALLYMESH_CHECK(load_mirrors(state, at, count));
     for (const auto& binding : plan_.tables)
@@ -222,7 +223,8 @@ result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t
   for (const auto& binding : plan_.tables) {
     if (!binding.receives || is_local(&binding)) continue;
     const bool is_new =
-        state.table(binding.settings.local).load_version != binding.load_version;
+        !plan_.keeps_lost_rows
+        && state.table(binding.settings.local).load_version != binding.load_version;
     (is_new ? new_mirrors : kept_mirrors).insert(&binding);
     if (is_new) waiting_tables.erase(binding.settings.chain);
   }
@@ -300,7 +302,7 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
 result<void> applier_driver::advance_mirrors(const std::set<const table_binding*>& mirrors,
                                              std::uint64_t at, const progress_report& count) {
   if (mirrors.empty()) return {};
-  TALLYMESH_TRY(auto after, feed_.id_after(mirror_height_));
+  auto after = id_after(chain_.self, mirror_height_);
   for (auto height = mirror_height_; height < at;) {
     TALLYMESH_TRY(auto run, feed_.read(tables(), after, 100ms));
     std::erase_if(run.events, [&](const chain_event& event) {
@@ -617,6 +619,10 @@ result<void> applier_driver::write_mirrors(std::span<const chain_event> events,
     if (!is_mirror(event.table) || event.height() <= mirror_height_) continue;
     const auto key = key_of(*plan_.receiver_of(event.table), event.key.json);
     if (!key) continue;
+    if (plan_.keeps_lost_rows) { // R4.5
+      if (event.kind == "erase") changes.emplace_back(*key, &event);
+      continue;
+    }
     keys.insert(*key);
     if (event.spares_row)
       reused.insert(*key);
@@ -624,7 +630,8 @@ result<void> applier_driver::write_mirrors(std::span<const chain_event> events,
       changes.emplace_back(*key, &event);
   }
   for (const auto& key : ended.keys)
-    if (is_mirror(key.table) && key_values(*plan_.receiver_of(key.table)->declared, key))
+    if (!plan_.keeps_lost_rows && is_mirror(key.table)
+        && key_values(*plan_.receiver_of(key.table)->declared, key))
       keys.insert(key);
   TALLYMESH_TRY(auto waiting, incomplete_among(keys));
   TALLYMESH_TRY(auto newest, newest_mirrored(plan_, changes, waiting));

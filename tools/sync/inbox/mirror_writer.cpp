@@ -107,7 +107,7 @@ result<void> write_history(local_database& local, const plan& planned,
         hash(digest_kind::record, as_bytes(binding->settings.chain + key)).hex().substr(0, 32);
     if (event.kind == "erase") {
       TALLYMESH_CHECK(flush());
-      if (!event.only_changes)
+      if (!event.only_changes || planned.keeps_lost_rows)
         TALLYMESH_CHECK(local.execute("erase_from_history", {{"row_id", sql.text(row_id)}}));
       for (const auto& [height, number] :
            event.only_changes.value_or(std::set<event_place>())) {
@@ -117,6 +117,7 @@ result<void> write_history(local_database& local, const plan& planned,
       }
       if (event.spares_row) continue;
     }
+    if (planned.keeps_lost_rows) continue; // R4.5: lost changes can have this place
     rows.push_back({number_cell(event.height()), number_cell(event.place().number),
                     text_or_null(binding->settings.chain), text_or_null(key),
                     text_or_null(row_id),
@@ -134,7 +135,7 @@ result<void> write_history(local_database& local, const plan& planned,
 result<bool> empty_mirrors(local_database& local) {
   const auto& sql = local.sql();
   TALLYMESH_TRY(const auto state, local.state());
-  if (state.loaded_for.empty()) return false;
+  if (state.loaded_for.empty() || state.keeps_lost_rows) return false;
   TALLYMESH_TRY(const auto keys, sql.foreign_keys(local.session()));
   TALLYMESH_TRY(const auto rights, sql.rights(local.session()));
   auto all = sql.script("clear_history");

@@ -143,6 +143,8 @@ sync_state state_in(const std::vector<text_row>& rows) {
                    .diverged_at = values[diverged_at],
                    .promoted_at = values[promoted_at],
                    .recoveries = number_in(values[recoveries]),
+                   .keeps_lost_rows = values.contains(keeps_lost_rows),
+                   .has_found_lost_rows = values[keeps_lost_rows] == "found",
                    .erased_through = number_in(values[erased_through]),
                    .loaded_for = values[loaded_for],
                    .history_for = values[history_for],

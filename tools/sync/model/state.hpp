@@ -21,7 +21,11 @@ struct sync_state {
   /// person has promoted it.
   std::string diverged_at{}, promoted_at{};
 
-  std::uint64_t recoveries = 0;     ///< those of the mesh that were dealt with
+  std::uint64_t recoveries = 0; ///< those of the mesh that were dealt with
+  /// R4.5: mirrors and history can have rows of blocks that a recovery has lost, so they get
+  /// only erasures until a person decides.
+  bool keeps_lost_rows = false;
+  bool has_found_lost_rows = false; ///< until then, they are only suspected
   std::uint64_t erased_through = 0; ///< the height of the last erasure that was purged
 
   std::string loaded_for{};                    ///< plan::load_version
@@ -53,6 +57,7 @@ enum class state_key {
   diverged_at,
   promoted_at,
   recoveries,
+  keeps_lost_rows,
   erased_through,
   loaded_for,
   history_for,
@@ -63,13 +68,13 @@ enum class state_key {
   deletes_applied,
 };
 constexpr auto names_of(state_key) {
-  return std::array{"chain",          "instance",         "format",
-                    "identity_name",  "identity_lineage", "identity_location",
-                    "is_copy",        "has_read_log",     "applier_mark",
-                    "diverged_at",    "promoted_at",      "recoveries",
-                    "erased_through", "loaded_for",       "history_for",
-                    "position",       "height",           "local_height",
-                    "deletes_sent",   "deletes_applied"};
+  return std::array{"chain",           "instance",         "format",
+                    "identity_name",   "identity_lineage", "identity_location",
+                    "is_copy",         "has_read_log",     "applier_mark",
+                    "diverged_at",     "promoted_at",      "recoveries",
+                    "keeps_lost_rows", "erased_through",   "loaded_for",
+                    "history_for",     "position",         "height",
+                    "local_height",    "deletes_sent",     "deletes_applied"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

@@ -111,6 +111,7 @@ void handle(table_state& state, const events::rows_kept& event) {
 }
 
 void handle(table_state& state, const events::mesh_recovered& event) {
+  if (state.role == table_role::application) handle(state, events::invalidated{});
   for (auto* height : {&state.receives_from, &state.first_load, &state.missed_since})
     if (*height > event.height) *height = event.height;
   if (state.role == table_role::application)

@@ -79,24 +79,27 @@ result<void> give_up_and_purge(local_database& local, const plan& planned,
 }
 
 /// The operation of the newest such change that this account has made above a height. Empty if
-/// there is none among the first thousands.
+/// there is none among the first thousands that the node can read now.
 result<std::string>
 newest_own_change(chain_view& chain, const std::string& table, std::uint64_t above,
                   const std::function<result<bool>(const api::row_change&)>& is_such) {
   std::optional<std::string> before;
   std::string last;
-  for (const std::int64_t limit : {1, 1000, 1000, 1000}) {
+  for (std::int64_t limit = 1, max_limit = 1000, left = 3001; left > 0; limit = max_limit) {
     const auto page = chain.node.changes(
         table, {{"author", chain.self.account}, {"limit", limit}, {"before", before}});
-    if (!page && !is_absent_or_forbidden(page.error())) return page.error();
-    for (const auto& change :
-         page ? std::span(page->changes) : std::span<const api::row_change>()) {
+    // A page fails as a whole where it reaches the archive.
+    if (!page && needs_archive(page.error()) && std::exchange(max_limit, 1) > 1) continue;
+    if (!page && (needs_archive(page.error()) || is_absent_or_forbidden(page.error()))) break;
+    if (!page) return page.error();
+    left -= limit;
+    for (const auto& change : page->changes) {
       if (change.height <= above) return std::string();
       if (std::exchange(last, change.operation) == change.operation) continue;
       TALLYMESH_TRY(const bool is_found, is_such(change));
       if (is_found) return last;
     }
-    if (!page || !(before = page->next)) break;
+    if (!(before = page->next)) break;
   }
   return std::string();
 }
@@ -105,14 +108,23 @@ std::string fingerprint_text(const table_binding& binding) {
   return binding.fingerprint() + (binding.table.is_empty ? empty_mark : "");
 }
 
-result<void> rewind(local_database& local, std::uint64_t height, std::size_t recoveries) {
+result<void> rewind(local_database& local, const client::session& session,
+                    const api::recovery& recovered) {
+  const auto height = recovered.kept_height;
   TALLYMESH_CHECK(local.execute("rewind_to_height", {{"height", height}}));
   TALLYMESH_TRY(const auto state, local.state());
-  state_values values{{state_key::recoveries, std::to_string(recoveries)}};
+  state_values values{{state_key::recoveries, std::to_string(session.recoveries.size())}};
+  if (recovered.lossless && state.height <= height && state.erased_through <= height)
+    return local.set_state(values);
   for (const auto& [key, present] : {std::pair(state_key::erased_through, state.erased_through),
                                      {state_key::height, state.height},
                                      {state_key::local_height, state.local_height.value_or(0)}})
     if (present > height) values[key] = std::to_string(height);
+  if (number_in(state.position) > height)
+    values[state_key::position] = id_after(session, height);
+  if (state.height > height && !state.keeps_lost_rows)
+    values[state_key::keeps_lost_rows] = "suspected";
+  values[state_key::loaded_for] = "";
   for (const auto& [name, table] : state.tables) {
     TALLYMESH_CHECK(local.change_table(name, table_events::mesh_recovered{height}));
   }
@@ -191,13 +203,14 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
              : local.set_state({{state_key::erased_through, std::to_string(through)}});
 }
 
-result<bool> notice_recovery(local_database& local, chain_view& chain) {
+result<std::optional<api::recovery>> notice_recovery(local_database& local, chain_view& chain) {
+  TALLYMESH_CHECK(chain.refresh());
   TALLYMESH_TRY(const auto state, local.state());
-  TALLYMESH_TRY(const auto base, last_surviving_height(chain.self, state.recoveries));
-  if (!base) return false;
-  TALLYMESH_CHECK(
-      local.transaction([&] { return rewind(local, *base, chain.self.recoveries.size()); }));
-  return true;
+  if (state.chain != chain.self.chain) return std::optional<api::recovery>();
+  TALLYMESH_TRY(auto recovered, unseen_recovery(chain.self, state.recoveries));
+  if (recovered)
+    TALLYMESH_CHECK(local.transaction([&] { return rewind(local, chain.self, *recovered); }));
+  return recovered;
 }
 
 result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,

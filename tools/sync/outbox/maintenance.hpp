@@ -10,7 +10,7 @@ namespace tallymesh::tally::sync {
 result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned);
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
 /// their ids, so none is executed twice. Returns whether there was one.
-result<bool> notice_recovery(local_database& local, chain_view& chain);
+result<std::optional<api::recovery>> notice_recovery(local_database& local, chain_view& chain);
 /// E6: if the chain has an operation of this outbox that the outbox lacks, its unfinished
 /// entries are in doubt, and the tables that only send are compared.
 result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,

@@ -97,6 +97,7 @@ struct plan {
   std::vector<foreign_key> foreign_keys;
 
   /// Changes whenever the tables that receive must be loaded again.
+  bool keeps_lost_rows = false; ///< see sync_state
   std::string load_version;
   /// Changes whenever anything in `tables` or `problems` does.
   std::string version;

@@ -363,9 +363,12 @@ std::string readable_part(const contracts::table& declared) {
   return text;
 }
 
-void set_versions(plan& planned, const std::string& account) {
+void set_versions(plan& planned, const client::session& session) {
+  // So a load that runs while a person gives up the lost rows does not count.
+  const auto account = account_identity(session) + (planned.keeps_lost_rows ? " lost" : "");
   auto loaded = account + joined(planned.emptied);
-  auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "");
+  auto all = planned.why_incomplete({}) + (planned.acts_as_replica ? "replica" : "")
+             + std::to_string(session.recoveries.size());
   all +=
       planned.log.version + planned.log.applier_mark
       + join(planned.log.tables, [](const auto& table) { return std::to_string(table.first); });
@@ -407,8 +410,8 @@ const contracts::table* chain_snapshot::table(const std::string& target) const {
 }
 
 std::string account_identity(const client::session& self) {
-  return joined({self.chain, std::to_string(self.recoveries.size()), self.account, self.tier,
-                 self.admin ? "admin" : "", joined(self.roles), joined(self.scopes)});
+  return joined({self.chain, self.account, self.tier, self.admin ? "admin" : "",
+                 joined(self.roles), joined(self.scopes)});
 }
 
 result<plan> make_plan(const settings& file, const dialect& sql, const plan_input& input) {
@@ -445,7 +448,8 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
   }
   plan_grants(builder);
   notice_new_tables(builder);
-  set_versions(planned, account_identity(input.chain.self));
+  planned.keeps_lost_rows = state.keeps_lost_rows;
+  set_versions(planned, input.chain.self);
   if (!planned.emptied.empty() && state.loaded_for != planned.load_version)
     planned.with_load.push_back(
         {step_kind::alter_table, "empty the mirrors that cannot follow the chain", {}});

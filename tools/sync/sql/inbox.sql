@@ -131,6 +131,9 @@ delete from {tally_undo} where number <= {last}
 
 -- History
 
+-- name: has_history_above
+select 1 from {tally_history} where height > {height} limit 1
+
 -- name: clear_history
 delete from {tally_history}
 
