@@ -154,6 +154,7 @@ mesh_test(mixed ${operations}) # 200000 by hand
 mesh_test(kill_restart 5 EXTENDED) # rounds
 mesh_test(put_back EXTENDED)
 mesh_test(separate_hosts EXTENDED)
+mesh_test(procedures CONTRACT checkpoints EXTENDED)
 mesh_test(install ${CMAKE_SOURCE_DIR} EXTENDED)
 mesh_test(bench EXTENDED)
 if(CMAKE_BUILD_TYPE STREQUAL Debug)

@@ -1,6 +1,7 @@
 // Retention (S42) and checkpoints (S39), with the real executor and ledger, over many days of
 // random operations.
 #include "actors/machines/contract_executor/machine.hpp"
+#include "actors/machines/history/verifiers.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/builtin/mesh/checkpoints.hpp"
 #include "contracts/execution/builtin_rows.hpp"
@@ -81,7 +82,7 @@ struct replica {
       for (const auto& commit : unstored)
         for (const auto& each : commit.result->receipts)
           if (each.id == id && each.author == author && each.height > horizon) return true;
-      return chain->height_of(id, author).value() > horizon;
+      return chain->receipts.height_of(id, author).value() > horizon;
     };
     auto done =
         executor().execute(*block, {ordered}, last, {newer, below, is_used, engine, rules});
@@ -106,8 +107,9 @@ struct replica {
     require_ok(chain->append(std::exchange(unstored, {})));
     newer.stored(chain->head()->height);
   }
-  archive_status archive() const {
+  archive_status archive(const std::optional<given_up_blocks>& lost = {}) const {
     archiver mover(*chain, *batches, {{}, 20'000, "mesh.contracts"});
+    if (lost) mover.give_up(*lost);
     while (mover.work(INT64_MAX / 2)) {
     }
     BOOST_TEST(mover.status().problem == "");
@@ -122,7 +124,7 @@ struct replica {
   }
   value_map row(std::string_view table, const value_list& key) const {
     const auto found =
-        chain->row(table, *contracts::key_of(*rules->find_table(table), key))->row;
+        chain->tables.row(table, *contracts::key_of(*rules->find_table(table), key))->row;
     return found ? contracts::stored_row(*found) : value_map();
   }
 };
@@ -180,7 +182,8 @@ struct mesh {
       BOOST_TEST_REQUIRE((each->last == eager.last), "results differ at height " << height());
     }
     auto& rows = snapshots.emplace_back();
-    for (const auto stored = eager.chain->rows(usage, {}, SIZE_MAX); const auto& each : *stored)
+    for (const auto stored = eager.chain->tables.rows(usage, {}, SIZE_MAX);
+         const auto& each : *stored)
       rows.emplace_back(each.key, to_bytes(each.row));
     return results.back().receipts.empty() ? receipt{.detail = "skipped"}
                                            : results.back().receipts[0];
@@ -239,7 +242,7 @@ struct mesh {
   static snapshot rows_at(const ledger& chain, block_height at, const walk_range& within) {
     snapshot rows;
     for (bytes after;;) {
-      const auto page = chain.rows_at(usage, at, after, 1500, within);
+      const auto page = chain.tables.rows_at(usage, at, after, 1500, within);
       require_ok(page);
       for (const auto& each : page->rows)
         rows.emplace_back(each.key, to_bytes(each.row));
@@ -249,14 +252,15 @@ struct mesh {
   void check_past(const ledger& chain) {
     for (block_height at = 1; at <= height(); ++at) {
       BOOST_TEST_CONTEXT("height " << at) {
-        BOOST_TEST_REQUIRE((encode(chain.execution_of(at).value()) == encode(results[at - 1])));
+        BOOST_TEST_REQUIRE(
+            (encode(chain.blocks.execution_of(at).value()) == encode(results[at - 1])));
         auto expected = snapshots[at - 1];
         if (at % 5 != 0 || expected.size() < 2) continue;
         BOOST_TEST_REQUIRE((rows_at(chain, at, {}) == expected));
         const auto [from, row] = expected[random() % (expected.size() / 2)];
         const auto to = expected[expected.size() - 1 - random() % (expected.size() / 2)].first;
         BOOST_TEST_REQUIRE(
-            (to_bytes(chain.row_at(usage, from, at).value().row.value()) == row));
+            (to_bytes(chain.tables.row_at(usage, from, at).value().row.value()) == row));
         std::erase_if(expected, [&, first = from](const auto& each) {
           return each.first < first || each.first >= to;
         });
@@ -280,7 +284,7 @@ struct mesh {
     }
     const auto loader = checkpoint_loader::open(data, test_domain(), served).value();
     for (const auto* name : {"calls.usage", "calls.claims"})
-      for (const auto rows = loader->loaded().rows(name, {}, SIZE_MAX);
+      for (const auto rows = loader->loaded().tables.rows(name, {}, SIZE_MAX);
            const auto& each : *rows)
         require_ok(loader->add_entries(
             contracts::index_changes(*eager.rules->find_table(name),
@@ -295,14 +299,14 @@ struct mesh {
   }
   void restore(const replica& to, block_height first, block_height last) const {
     for (auto at = first; at <= last; ++at) {
-      const auto stored = eager.chain->block(at).value();
+      const auto stored = eager.chain->blocks.at(at).value();
       const auto ordered = eager.batches->get(stored.block->content.cut[0]).value();
       const ledger_commit commit{
           stored.block,        stored.full_cut,
           stored.finalization, std::make_shared<const execution>(results[at - 1]),
           stored.execution,    {}};
       require_ok(to.batches->put({&ordered, 1}));
-      require_ok(to.chain->restore({&commit, 1}));
+      require_ok(to.chain->catalogue.restore({&commit, 1}));
     }
   }
 };
@@ -343,7 +347,7 @@ BOOST_AUTO_TEST_CASE(s42_2_a_retired_row_is_neither_stored_nor_settled_again) {
   ++day;
   retire();
   for (const auto* table : {"calls.usage", "settlement.entries", "settlement.closed_rows"})
-    BOOST_TEST(eager.chain->rows(table, {}, 1)->empty(), table);
+    BOOST_TEST(eager.chain->tables.rows(table, {}, 1)->empty(), table);
   BOOST_TEST((store(key, 60) == outcome::retired));
   BOOST_TEST((settle(text) == outcome::not_found));
   BOOST_TEST(contracts::units_in(eager.row("settlement.accounts", {"CNY", "b"}), "balance")
@@ -372,7 +376,7 @@ BOOST_AUTO_TEST_CASE(s42_3_a_large_table_retires_in_steps) {
   retire();
   BOOST_TEST(height() > before + 1);
   BOOST_TEST(snapshots.back().empty());
-  BOOST_TEST(eager.chain->index_scan(usage, 0, {}, {}, 1)->entries.empty());
+  BOOST_TEST(eager.chain->tables.index_scan(usage, 0, {}, {}, 1)->entries.empty());
   BOOST_TEST(
       (call("mesh", "retire", make_row({{"table", usage}, {"step", std::int64_t{0}}})).result
        == outcome::forbidden));
@@ -399,7 +403,7 @@ BOOST_AUTO_TEST_CASE(s42_4_only_finished_deliveries_retire) {
          make_row({{"table", "usage"}, {"key", key}, {"to", make_row({{"node", "b"}})}}));
   day += 35;
   retire("distribution.deliveries");
-  BOOST_TEST(eager.chain->rows("distribution.deliveries", {}, 9)->size() == 2u);
+  BOOST_TEST(eager.chain->tables.rows("distribution.deliveries", {}, 9)->size() == 2u);
   ++day;
   retire("distribution.deliveries");
   BOOST_TEST(eager.row("distribution.deliveries", {"b", std::int64_t{1}}).empty());
@@ -417,8 +421,8 @@ BOOST_AUTO_TEST_CASE(s42_5_an_erasure_reaches_a_retired_row) {
   BOOST_TEST_REQUIRE(order.ok());
   for (std::vector<history_cursor> rest{{usage, key_of(key), {order.height, 0}}};
        !rest.empty();)
-    rest = eager.chain->erase_histories(rest, 1).value().rest;
-  const auto history = eager.chain->history(usage, key_of(key), {}, 10).value().entries;
+    rest = eager.chain->erasures.erase_histories(rest, 1).value().rest;
+  const auto history = eager.chain->tables.history(usage, key_of(key), {}, 10).value().entries;
   BOOST_TEST_REQUIRE(history.size() == 3u);
   BOOST_TEST(history[0].change.is_retirement());
   for (const auto& each : history)
@@ -448,9 +452,9 @@ BOOST_AUTO_TEST_CASE(s42_1_an_id_counts_for_35_days_and_then_leaves) {
   for (const auto oldest = checkpoint(); !store.prune_next(oldest).value();) {
   }
   BOOST_TEST(store.list()->size() == 1u);
-  BOOST_TEST(eager.chain->height_of(operation_number(1), {"node", 0}).value() == 0u);
-  BOOST_TEST(eager.chain->height_of(once.id, once.author).value() == once.height);
-  BOOST_TEST(eager.chain->height_of(first.id, first.author).value() > first.height);
+  BOOST_TEST(eager.chain->receipts.height_of(operation_number(1), {"node", 0}).value() == 0u);
+  BOOST_TEST(eager.chain->receipts.height_of(once.id, once.author).value() == once.height);
+  BOOST_TEST(eager.chain->receipts.height_of(first.id, first.author).value() > first.height);
 }
 
 BOOST_AUTO_TEST_CASE(s39_a_quorum_of_equal_digests_certifies_a_checkpoint) {
@@ -485,7 +489,7 @@ BOOST_AUTO_TEST_CASE(s39_3_the_digest_does_not_depend_on_what_happens_later) {
   lazy.store();
   for (std::vector<history_cursor> rest{{usage, key_of(key), {order.height, 0}}};
        !rest.empty();)
-    rest = lazy.chain->erase_histories(rest, 1).value().rest;
+    rest = lazy.chain->erasures.erase_histories(rest, 1).value().rest;
   lazy.archive();
   BOOST_TEST((lazy.hashed(at) == at_once));
 }
@@ -502,24 +506,80 @@ BOOST_AUTO_TEST_CASE(s40_a_node_that_has_joined_computes_the_same_and_gets_the_s
   const auto& chain = *newcomer.chain;
   BOOST_TEST((newcomer.hashed(next) == eager.hashed(next)));
   BOOST_TEST((newcomer.hashed(served.height) == served));
-  BOOST_TEST((chain.log_root(next).value() == eager.chain->log_root(next).value()));
+  BOOST_TEST((chain.log.root(next).value() == eager.chain->log.root(next).value()));
 
   const auto is_refused = [](const auto& read) { return !read && is_archived(read.error()); };
-  BOOST_TEST(is_refused(chain.rows_at(usage, served.height - 1, {}, SIZE_MAX)));
-  BOOST_TEST(is_refused(chain.history(usage, snapshots[10].front().first, {}, 1)));
-  const auto newest = chain.table_history(usage, {}, 0, SIZE_MAX, SIZE_MAX).value();
-  BOOST_TEST(is_refused(chain.table_history(usage, newest.next, 0, SIZE_MAX, SIZE_MAX)));
+  BOOST_TEST(is_refused(chain.tables.rows_at(usage, served.height - 1, {}, SIZE_MAX)));
+  BOOST_TEST(is_refused(chain.tables.history(usage, snapshots[10].front().first, {}, 1)));
+  const auto newest = chain.tables.table_history(usage, {}, 0, SIZE_MAX, SIZE_MAX).value();
+  BOOST_TEST(is_refused(chain.tables.table_history(usage, newest.next, 0, SIZE_MAX, SIZE_MAX)));
 
-  for (block_height first = 1; first != 0; first = newcomer.archive().fetch_from) {
-    const auto missing = chain.missing_from(first).value().value();
-    BOOST_TEST_REQUIRE((missing.log_root == eager.chain->log_root(served.height).value()));
+  for (block_height first = 1; first != 0; first = newcomer.archive().wanted.first) {
+    const auto missing = chain.catalogue.missing_from(first).value().value();
+    BOOST_TEST_REQUIRE((missing.log_root == eager.chain->log.root(served.height).value()));
     restore(newcomer, missing.first, std::min(missing.first + 30, missing.last));
   }
-  BOOST_TEST(!chain.has_gap().value());
+  BOOST_TEST(!chain.catalogue.has_gap().value());
   check_past(chain);
-  BOOST_TEST((chain.log_path(5, next).value() == eager.chain->log_path(5, next).value()));
-  BOOST_TEST(chain.table_history(usage, {}, 0, SIZE_MAX, SIZE_MAX)->entries.size()
-             == eager.chain->table_history(usage, {}, 0, SIZE_MAX, SIZE_MAX)->entries.size());
+  BOOST_TEST((chain.log.path(5, next).value() == eager.chain->log.path(5, next).value()));
+  BOOST_TEST(
+      chain.tables.table_history(usage, {}, 0, SIZE_MAX, SIZE_MAX)->entries.size()
+      == eager.chain->tables.table_history(usage, {}, 0, SIZE_MAX, SIZE_MAX)->entries.size());
+}
+
+BOOST_AUTO_TEST_CASE(s41_4_an_erasure_reaches_the_blocks_before_those_that_a_node_lacks) {
+  const auto row = [&](std::int64_t seconds) {
+    return make_row({{"region", std::int64_t{77}},
+                     {"day", date(day + 90)},
+                     {"id", std::int64_t{1}},
+                     {"seconds", seconds}});
+  };
+  const auto key = key_of({std::int64_t{77}, date(day + 90), std::int64_t{1}});
+  std::vector<block_height> heights;
+  for (const std::int64_t seconds : {1, 2, 3}) {
+    const auto stored =
+        call("calls", "store", make_row({{"table", "usage"}, {"row", row(seconds)}}));
+    BOOST_TEST_REQUIRE(stored.ok());
+    heights.push_back(stored.height);
+  }
+  replica newcomer;
+  join(newcomer, eager.hashed(checkpoint()));
+  restore(newcomer, 1, heights[1]);
+
+  for (std::vector<history_cursor> rest{{usage, key, {height(), 0}}}; !rest.empty();)
+    rest = newcomer.chain->erasures.erase_histories(rest, 1).value().rest;
+
+  for (const auto fetched : {heights[0], heights[1]})
+    BOOST_TEST(erased_parts(newcomer.chain->blocks.execution_of(fetched).value()) > 0u);
+}
+
+BOOST_AUTO_TEST_CASE(s41_6_a_node_gets_the_blocks_after_those_that_are_given_up) {
+  live(12);
+  const auto served = eager.hashed(checkpoint());
+  replica newcomer;
+  join(newcomer, served);
+  replicas.push_back(&newcomer);
+  live(2);
+  newcomer.store();
+  const auto& chain = *newcomer.chain;
+  restore(newcomer, 1, 4);
+  constexpr block_height last_lost = 21;
+  const history_item item{history_item::kind::start, served.height, last_lost + 1};
+  const auto path = eager.chain->log.path(item.number, item.height).value();
+  auto cut = eager.chain->catalogue.cut_after(last_lost).value();
+  std::erase_if(cut, [](const lane_tip& tip) { return tip.seq == 0; });
+
+  newcomer.archive(given_up_blocks{{5, last_lost}, cut, history::left_subtrees(item, path)});
+  BOOST_TEST_REQUIRE(newcomer.archive().wanted.first == item.number);
+  restore(newcomer, item.number, served.height);
+
+  BOOST_TEST((newcomer.archive().lacking == std::vector<height_range>{{5, last_lost}}));
+  BOOST_TEST(!chain.catalogue.has_gap().value());
+  BOOST_TEST(chain.blocks.execution_of(4).has_value());
+  BOOST_TEST(chain.blocks.execution_of(last_lost).error().reason == "given_up");
+  for (auto at = item.number; at <= height(); ++at)
+    BOOST_TEST(
+        (chain.log.path(at, height()).value() == eager.chain->log.path(at, height()).value()));
 }
 
 BOOST_AUTO_TEST_CASE(s41_3_a_lost_segment_is_made_again) {
@@ -530,14 +590,15 @@ BOOST_AUTO_TEST_CASE(s41_3_a_lost_segment_is_made_again) {
   fs::remove(*std::next(files.begin()));
   const auto damaged = lazy.archive();
   BOOST_TEST_REQUIRE(damaged.damaged == 1u);
-  const auto missing = lazy.chain->missing_from(damaged.fetch_from).value().value();
-  BOOST_TEST((missing.log_root == eager.chain->log_root(missing.last).value()));
-  require_ok(lazy.chain->set_erased_through(height()));
+  const auto missing = lazy.chain->catalogue.missing_from(damaged.wanted.first).value().value();
+  BOOST_TEST((missing.log_root == eager.chain->log.root(missing.last).value()));
+  require_ok(lazy.chain->erasures.set_erased_through(height()));
   restore(lazy, missing.first, missing.last);
   BOOST_TEST(lazy.archive().damaged == 0u);
   check_past(*lazy.chain);
-  BOOST_TEST(lazy.chain->repeat_erasures().value());
-  BOOST_TEST(lazy.chain->erased_through().value() == missing.first - 1);
+  BOOST_TEST(lazy.chain->erasures.has_fetched_blocks().value());
+  require_ok(lazy.chain->erasures.repeat_erasures());
+  BOOST_TEST(lazy.chain->erasures.erased_through().value() == missing.first - 1);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,5 +1,6 @@
 // A node fetches a checkpoint and old blocks (S40, S41) from seven peers, of which two lie
 // together. A seed selects delays, losses and lies.
+#include "actors/machines/history/holdings.hpp"
 #include "actors/machines/history/verifiers.hpp"
 #include "messages/proofs/merkle.hpp"
 #include "tests/long_tests.hpp"
@@ -380,6 +381,48 @@ BOOST_AUTO_TEST_CASE(s41_5_the_only_holder_suffices_if_the_chain_has_ordered_the
   BOOST_TEST(fetched_from_one_holder({0, 1, 2}, true) == 10);
   BOOST_TEST(fetched_from_one_holder({0, 1, 2}, false) == 0, "its word proves no erasure");
   BOOST_TEST(fetched_from_one_holder({0, 1}, true) == 0, "the absent voter can have more");
+}
+
+BOOST_AUTO_TEST_CASE(s41_6_one_voter_cannot_choose_where_the_history_goes_on) {
+  const history_item item{history_item::kind::start, chain_height, 6};
+  const auto& block = chain().blocks.back();
+  const proofs::known_leaf leaf{5};
+  const auto subtree = [](std::uint64_t from, std::uint64_t end) {
+    return proofs::tree_root(std::span(chain().leaves).subspan(from, end - from));
+  };
+  const auto copy_with = [&](const lane_tip& tip) {
+    return encode(proven_blocks{{{block.block, encode(block.result), {}}},
+                                {},
+                                proofs::inclusion_path({&leaf, 1}, chain_height, subtree),
+                                {tip}});
+  };
+  const auto tip = chain().blocks[4].full_cut[0];
+  start_verifier start(item, subtree(0, chain_height), chain().known_keys(true), 2);
+  BOOST_TEST((start.verify(copy_with({4, 1, {}})) == copy_state::invalid),
+             "there is no such lane");
+  BOOST_TEST((start.verify(copy_with({0, 1, {}})) == copy_state::lacks_content));
+  BOOST_TEST((start.verify(copy_with(tip)) == copy_state::lacks_content));
+  BOOST_TEST(!start.cut(), "a faulty voter must not win a tie");
+  BOOST_TEST((start.verify(copy_with(tip)) == copy_state::complete));
+  BOOST_TEST((start.cut() == std::vector{tip}));
+  BOOST_TEST((start.log_edge() == std::vector{subtree(0, 4), subtree(4, 5)}));
+}
+
+BOOST_AUTO_TEST_CASE(s41_7_nodes_know_which_blocks_few_voters_hold) {
+  const std::set<node_index> voters{0, 1, 2, 3};
+  holdings known;
+  known.set(0, {{11, 20}});
+  known.set(1, {{1, 50}});
+  known.set(2, {{1, 30}});
+  known.set(9, {{1, 99}}); // an observer
+  BOOST_TEST(known.scarcest(voters, 0).copies == 1u, "one that has not told may have them");
+  BOOST_TEST((known.last_copies(voters, 0).at(3) == height_range{11, 20}));
+  known.set(3, {{1, 40}});
+  BOOST_TEST(known.scarcest(voters, 0).copies == 0u);
+  BOOST_TEST((known.scarcest(voters, 0).heights == height_range{11, 20}));
+  BOOST_TEST(
+      (known.last_copies(voters, 20) == std::map<node_index, height_range>{{0, {21, 30}}}));
+  BOOST_TEST(known.scarcest(voters, 50).heights.size() == 0u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

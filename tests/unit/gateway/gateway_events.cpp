@@ -86,7 +86,7 @@ BOOST_AUTO_TEST_CASE(a_stream_continues_exactly_behind_any_event) {
 BOOST_AUTO_TEST_CASE(repeated_operations_leave_gaps_in_a_block) {
   test_gateway at;
   at.fill(store_city("1001", "a", "11") + "\n" + store_city("1002", "b", "11"));
-  auto block = *at.node.ledger->execution_of(1);
+  auto block = *at.node.ledger->blocks.execution_of(1);
   for (auto& each : block.receipts)
     each.position = 3 * each.position + 2;
   for (auto& each : block.changes)

@@ -133,7 +133,7 @@ public:
       const auto height = ledger->head()->height;
       if (height == 0) return nullptr;
       return std::make_shared<const proofs::signed_head>(
-          proofs::signed_head{1, height, ledger->log_root(height).value()});
+          proofs::signed_head{1, height, ledger->log.root(height).value()});
     };
     out.stale_for = [this] { return stale_for; };
     out.is_replaying = [this] { return replaying; };
@@ -168,13 +168,13 @@ public:
     commit.full_cut = content.cut;
     contracts::overlay newer;
     const contract_executor::ledger_tables below(*ledger, [](const error&) {});
-    auto executed =
-        executor->execute(*commit.block, {sealed}, before->execution,
-                          {newer, below,
-                           [this](const account_id& author, const operation_id& id) -> bool {
-                             return ledger->executed(author, std::span(&id, 1))->front();
-                           },
-                           runs, executor->base()});
+    auto executed = executor->execute(
+        *commit.block, {sealed}, before->execution,
+        {newer, below,
+         [this](const account_id& author, const operation_id& id) -> bool {
+           return ledger->receipts.executed(author, std::span(&id, 1))->front();
+         },
+         runs, executor->base()});
     if (direct_changes) apply_direct_changes(content, below, executed);
     auto done = std::make_shared<execution>(std::move(executed.result));
     commit.result = done;
@@ -190,8 +190,8 @@ public:
   void erase(std::string_view table, const bytes& key) {
     const auto height = ledger->head()->height;
     const storage::history_cursor row{std::string(table), key, {height, UINT32_MAX}};
-    BOOST_TEST_REQUIRE(ledger->erase_histories({&row, 1}, SIZE_MAX).has_value());
-    BOOST_TEST_REQUIRE(ledger->set_erased_through(height).has_value());
+    BOOST_TEST_REQUIRE(ledger->erasures.erase_histories({&row, 1}, SIZE_MAX).has_value());
+    BOOST_TEST_REQUIRE(ledger->erasures.set_erased_through(height).has_value());
   }
 
   /// The fake mempool.

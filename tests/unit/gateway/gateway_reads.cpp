@@ -584,7 +584,7 @@ BOOST_AUTO_TEST_CASE(a_repeated_comparison_does_not_have_erased_rows) {
     return decode<comparison::answer>(as_bytes(answer.get().body))->all.rows;
   };
   BOOST_TEST(rows() == 1u);
-  at.node.erase("divisions.staff", at.node.ledger->execution_of(1)->changes.at(0).key);
+  at.node.erase("divisions.staff", at.node.ledger->blocks.execution_of(1)->changes.at(0).key);
   BOOST_TEST(rows() == 0u);
 }
 
@@ -691,7 +691,8 @@ BOOST_AUTO_TEST_CASE(the_digest_covers_every_table_at_one_height) {
   const auto reported = text_of(before.at("tables").as_array().at(0), "digest");
   const auto head = at.node.ledger->head().value();
   storage::table_sum_at sum;
-  BOOST_TEST(at.node.ledger->add_rows_at("divisions.cities", 1, sum, 1 << 20).has_value());
+  BOOST_TEST(
+      at.node.ledger->tables.add_rows_at("divisions.cities", 1, sum, 1 << 20).has_value());
   const auto& content = sum.content;
   BOOST_TEST(reported != content.hex());
   for (const auto& salt : {digest{}, head.block, head.execution})

@@ -242,7 +242,7 @@ BOOST_AUTO_TEST_CASE(a_scan_reads_exactly_the_own_rows_with_any_page_size) {
       query_as({.name = "reader", .node = "hq", .scopes = contracts::scope_set::all()});
   for (const auto* name : {"crm.first", "crm.both"}) {
     const auto& table = *context.rules->find_table(name);
-    const auto all = node.ledger->rows(name, {}, SIZE_MAX).value();
+    const auto all = node.ledger->tables.rows(name, {}, SIZE_MAX).value();
     for (int round = 0; round < 300; ++round) {
       const auto bound = [&] {
         return random() % 2 ? bytes() : all[random() % all.size()].key;

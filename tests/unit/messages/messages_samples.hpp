@@ -295,7 +295,8 @@ public:
     case 19:
       return fetch_checkpoints{};
     case 20:
-      return fetched_checkpoints{{{any(), some_digest(), any()}}};
+      return fetched_checkpoints{{{any(), some_digest(), any()}},
+                                 std::vector<height_range>{{3, 7}}};
     case 21:
       return fetch_history{{history_item::kind::blocks, any(), any()}, any()};
     case 22:

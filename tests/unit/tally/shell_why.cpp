@@ -78,9 +78,21 @@ BOOST_AUTO_TEST_CASE(history_that_does_not_arrive_is_a_problem) {
   auto mesh = good_mesh();
   mesh[1].ledger.archive.missing_blocks = 100;
   BOOST_TEST(diagnose(mesh, false, {}).healthy);
-  mesh[1].ledger.checkpoint.stuck_at = 7;
+  mesh[1].ledger.history.stuck_at = 7;
   const auto found = diagnose(mesh, false, {});
   BOOST_TEST((!found.healthy && reports(found, "coop", "cannot fetch block 7")));
+}
+
+BOOST_AUTO_TEST_CASE(scarce_history_is_named_and_lost_history_has_a_remedy) {
+  auto mesh = good_mesh();
+  auto& history = mesh[1].ledger.history;
+  history.scarce_first = history.copies = 1;
+  history.scarce_last = 40;
+  BOOST_TEST(reports(diagnose(mesh, false, {}), "coop", "blocks 1 to 40"));
+  history.copies = 0;
+  const auto found = diagnose(mesh, false, {});
+  BOOST_TEST((!found.healthy && reports(found, "coop", "no voter holds")));
+  BOOST_TEST(found.findings.at(0).advice.find("give-up-history 40") != std::string::npos);
 }
 
 BOOST_AUTO_TEST_CASE(a_good_mesh_has_no_findings) {
