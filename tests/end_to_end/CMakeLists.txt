@@ -155,6 +155,9 @@ mesh_test(kill_restart 5 EXTENDED) # rounds
 mesh_test(put_back EXTENDED)
 mesh_test(separate_hosts EXTENDED)
 mesh_test(procedures CONTRACT checkpoints EXTENDED)
+if(TALLYMESH_MOLD AND NOT TALLYMESH_SANITIZE) # as in tests/upgrade
+  set_property(TEST end_to_end_procedures APPEND PROPERTY ENVIRONMENT NEXT_RELEASE=${CMAKE_BINARY_DIR}/tests/upgrade/next)
+endif()
 mesh_test(install ${CMAKE_SOURCE_DIR} EXTENDED)
 mesh_test(bench EXTENDED)
 if(CMAKE_BUILD_TYPE STREQUAL Debug)
