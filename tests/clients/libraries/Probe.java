@@ -105,6 +105,10 @@ public final class Probe {
         Map<String, Object> refused = new HashMap<>();
         receipt.refusedRows().forEach((number, result) -> refused.put(number.toString(), result));
         return Row.of("result", receipt.result(), "returned", receipt.returned(), "refused_rows", refused);
+      case "take":
+        List<Delivery> taken = client.deliveries(table, Duration.ofMillis(call.getLong("wait_ms")));
+        client.acknowledge(taken.stream().filter(each -> !each.key().get(0).equals(call.get("but"))).collect(Collectors.toList()));
+        return taken.stream().map(each -> Arrays.asList(each.key().get(0), each.row().map(held -> held.get("name")).orElse(null))).collect(Collectors.toList());
       case "store_again":
         Row row = client.get(table, Json.list(call, "key").toArray()).get();
         return client.submit(Operation.store(table, row).expecting(row)).result();

@@ -432,6 +432,20 @@ class RealNodes(WithProbe):
             self.assertEqual(self.ask("rows", table="shop.notes", where={"folder": key[0], "title": key[1]}), [row])
         self.assertEqual([row["title"] for row in self.ask("rows", table="shop.notes", where={"folder": "a,b", "title.gte": ""}, descending=True)], ["history", "c/d", ""])
 
+    def test_deliveries_come_from_the_own_node_until_they_are_acknowledged(self):
+        def take(but=None, wait_ms=0):
+            return self.ask("take", table="shop.samples", wait_ms=wait_ms, but=but)
+        self.assertFails(take(), "InvalidValue", "bad_config")
+        self.use(sys.argv[3])
+        take()
+        for key in range(70, 80):
+            self.submit("store", table="samples", row={"id": key, "name": "工单"})
+            self.submit("distribute", table="samples", key=[key], to={"node": "hq"})
+        self.submit("delete", table="samples", key=[79])
+        self.assertEqual(take(but=71), [[key, "工单" if key < 79 else None] for key in range(70, 80)])
+        self.assertEqual(take(), [[71, "工单"]])
+        self.assertEqual(take(wait_ms=50), [])
+
     def test_an_encrypted_value_is_read_only_at_a_reader(self):
         self.use(sys.argv[3])
         self.assertIn((answer := self.ask("submit", operation=SECRET)).get("result"), ("done", "no_change"), answer)

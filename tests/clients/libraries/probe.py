@@ -79,6 +79,11 @@ class Probe:
                 self.receipt(call["meanwhile"])
         return listed
 
+    def take(self, call):
+        taken = self.client.deliveries(call["table"], wait=call["wait_ms"] / 1000)
+        self.client.acknowledge(each for each in taken if each.key[0] != call["but"])
+        return [[*each.key, each.row and each.row["name"]] for each in taken]
+
     def events(self, call):
         seen = []
         with self.client.events(call["table"], after=call.get("after")) as stream:

@@ -1,4 +1,4 @@
-"""Retries, fail-over, lists and events."""
+"""Retries, fail-over, lists, events and deliveries."""
 from __future__ import annotations
 
 import os
@@ -7,7 +7,7 @@ import re
 import threading
 import time
 from dataclasses import dataclass
-from typing import Any, Callable, Iterator, Literal, Mapping, Sequence, TypeVar
+from typing import Any, Callable, Iterable, Iterator, Literal, Mapping, Sequence, TypeVar
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
@@ -21,6 +21,7 @@ T = TypeVar("T")
 _VALID_FOR_MS = 3_600_000
 _MAX_SCHEMA_AGE_S = 60
 _MAX_SILENCE_S = 30  # a stream sends something every 15 s
+_MAX_HANDED_OVER = 1000  # numbers that one operation covers
 
 
 def _escaped(text: str) -> str:
@@ -31,6 +32,16 @@ def _row(table: Table, fields: Any, form: Any) -> dict[str, Any]:
     """A value that had another type in an earlier version of the contract stays a text."""
     return {name: each if form and (form.get("mixed") or name in form["changed"] or name not in table.fields)
             else native(type_of(table.fields, name, table.name), each, f"{table.name}.{name}") for name, each in fields.items()}
+
+
+def _key(table: Table, values: Any) -> tuple[Any, ...]:
+    return tuple(_row(table, dict(zip(table.key_fields, values)), None).values())
+
+
+def _require_home(endpoint: Endpoint, why: str) -> None:
+    session = endpoint.request("/v1/session")
+    if session["node"] != session["home"]:
+        raise InvalidValueError("bad_config", f"only {session['home']} {why}; make it the first gateway")
 
 
 class Client:
@@ -113,11 +124,6 @@ class Client:
                 request.sign(self._key, self._session, time.time_ns() // 10**6 + _VALID_FOR_MS)
             return request
 
-        def check_home(endpoint: Endpoint) -> None:
-            session = endpoint.request("/v1/session")
-            if session["node"] != session["home"]:
-                raise InvalidValueError("bad_config", f"only {session['home']} may encrypt these values; make it the first gateway")
-
         def send(endpoint: Endpoint) -> Receipt:
             operation._deliveries.append(None)
             try:
@@ -134,7 +140,7 @@ class Client:
         request = self._retry(prepare, deadline=deadline)
         body, home = request.to_json(), self._endpoints[0]
         if request.has_secrets:
-            self._retry(check_home, home, deadline)
+            self._retry(lambda endpoint: _require_home(endpoint, "may encrypt these values"), home, deadline)
         return self._retry(send, None if "signature" in request.body else home, deadline)
 
     def receipt(self, operation_id: str | UUID) -> Receipt | None:
@@ -208,6 +214,34 @@ class Client:
         "0-0" begins with the first block, and None with the next one."""
         return EventStream(self, {"table": ",".join(tables) or None, "kinds": ",".join(kinds) or None}, after)
 
+    def deliveries(self, table: str | None = None, *, wait: float = 0, limit: int = 100) -> list[Delivery]:
+        """The oldest deliveries that the account may take, from its own node. They come again until you acknowledge them.
+        Empty if there is none for `wait` seconds."""
+        def next_page(endpoint: Endpoint) -> tuple[int, list[Delivery]]:
+            _require_home(endpoint, "has the account's deliveries")
+            wait_ms = min(max(int((end - time.monotonic()) * 1000), 0), self._wait_ms, 60_000)
+            page = endpoint.request(self._read_path("/v1/deliveries", {"table": table, "limit": limit, "after": after, "wait_ms": wait_ms}))
+            return member(page, "next", int), [self._decoded(endpoint, member(each, "table", str), lambda declared: Delivery(
+                member(each, "number", int), declared.name, _key(declared, member(each, "key", list)),
+                None if each["row"] is None else _row(declared, each["row"], None), member(each, "author", str), each.get("deadline_ms")))
+                for each in member(page, "deliveries", list)]
+
+        end, after = time.monotonic() + wait, None
+        while True:
+            reached, found = self._retry(next_page, self._endpoints[0])
+            if found or reached == after and time.monotonic() >= end:
+                return found
+            after = reached  # the page may have had only deliveries to others
+
+    def acknowledge(self, deliveries: Iterable[Delivery]) -> None:
+        """Hands them over, so that they do not come again. It can be repeated. Raises as `submit` does."""
+        numbers = sorted({each.number for each in deliveries})
+        while numbers:
+            part = [each - numbers[0] for each in numbers if each - numbers[0] < _MAX_HANDED_OVER]
+            only = sum(1 << each for each in part).to_bytes(part[-1] // 8 + 1, "little")
+            self.submit(Operation.call("distribution", "hand_over", {"first": numbers[0], "last": numbers[0] + part[-1], "only": only}))
+            del numbers[:len(part)]
+
     def _retry(self, attempt: Callable[[Endpoint], T], only: Endpoint | None = None, deadline: float | None = None,
                first: Endpoint | None = None) -> T:
         deadline = time.monotonic() + self._retry_for if deadline is None else deadline
@@ -280,6 +314,18 @@ class Client:
             return self._with_schema(endpoint, lambda schema: decode(schema.table(table)))
         except InvalidValueError as problem:
             raise bad_response(problem) from None
+
+
+@dataclass(frozen=True)
+class Delivery:
+    """A row that a contract has distributed to this account or its node."""
+
+    number: int  # in the node's inbox, ascending
+    table: str
+    key: tuple[Any, ...]
+    row: dict[str, Any] | None  # as it is now; None if it was deleted
+    author: str
+    deadline_ms: int | None  # since 1970
 
 
 @dataclass(frozen=True)
@@ -387,7 +433,7 @@ class EventStream(Iterator[Event]):
             return None
 
         def typed(table: Table) -> Event:
-            key = data.get("key") and tuple(_row(table, dict(zip(table.key_fields, data["key"])), None).values())
+            key = data.get("key") and _key(table, data["key"])
             before, after = (data.get(side) and _row(table, data[side], data.get(side + "_form")) for side in ("before", "after"))
             return Event(event_id, kind, data, table.name, key, before, after)
 

@@ -22,6 +22,7 @@ import org.bouncycastle.util.encoders.Hex;
 /** Reads and writes as one account, with retries and fail-over. Threads can share a client. */
 public final class Client implements AutoCloseable {
   private static final long VALID_FOR_MS = 3_600_000, MAX_SCHEMA_AGE_MS = 60_000;
+  private static final int MAX_HANDED_OVER = 1000; // numbers that one operation covers
 
   /** How fresh reads are; see API.md. */
   public enum Consistency { LOCAL, BOUNDED, LATEST }
@@ -161,13 +162,7 @@ public final class Client implements AutoCloseable {
   private Receipt submit(Operation operation, long deadline) {
     Endpoint home = endpoints.get(0);
     Request request = retry(null, deadline, endpoint -> prepare(endpoint, operation));
-    if (request.hasSecrets) {
-      retry(home, deadline, endpoint -> {
-        Object there = endpoint.request("/v1/session", null);
-        if (Json.text(there, "node").equals(Json.text(there, "home"))) return there;
-        throw new InvalidValueException("bad_config", "only " + Json.text(there, "home") + " may encrypt these values; make it the first gateway");
-      });
-    }
+    if (request.hasSecrets) retry(home, deadline, endpoint -> requireHome(endpoint, "may encrypt these values"));
     byte[] body = Json.write(request.body);
     return retry(request.body.containsKey("signature") ? null : home, deadline, endpoint -> send(endpoint, operation, body));
   }
@@ -226,6 +221,46 @@ public final class Client implements AutoCloseable {
 
   /** The events of these tables, or of all. */
   public EventStream.Builder events(String... tables) { return new EventStream.Builder(this, String.join(",", tables)); }
+
+  /**
+   * Up to 100 of the oldest deliveries that the account may take, from its own node. They come again until you acknowledge them.
+   *
+   * @param table null for all
+   * @return empty if there is none within {@code wait}
+   */
+  public List<Delivery> deliveries(String table, Duration wait) {
+    long endMs = nowMs() + wait.toMillis();
+    List<Delivery> found = new ArrayList<>();
+    for (Long reached = null;;) { // a page can have only deliveries to others
+      Long after = reached;
+      reached = retry(endpoints.get(0), newDeadline(), endpoint -> {
+        requireHome(endpoint, "has the account's deliveries");
+        long leftMs = Math.min(Math.max(endMs - nowMs(), 0), Math.min(waitMs, 60_000));
+        Object page = endpoint.request(readPath("/v1/deliveries", Row.of("table", table, "after", after, "wait_ms", leftMs)), null);
+        found.clear();
+        for (Object each : Json.list(page, "deliveries")) found.add(decoded(endpoint, Json.text(each, "table"), declared -> new Delivery(Json.map(each), declared)));
+        return Json.member(page, "next", Long.class);
+      });
+      if (!found.isEmpty() || reached.equals(after) && nowMs() >= endMs) return found;
+    }
+  }
+
+  /** Hands them over, so that they do not come again. It can be repeated. Throws as {@link #submit} does. */
+  public void acknowledge(Collection<Delivery> deliveries) {
+    TreeSet<Long> numbers = deliveries.stream().map(Delivery::number).collect(Collectors.toCollection(TreeSet::new));
+    while (!numbers.isEmpty()) {
+      long first = numbers.first();
+      BitSet only = new BitSet();
+      while (!numbers.isEmpty() && numbers.first() - first < MAX_HANDED_OVER) only.set((int) (numbers.pollFirst() - first));
+      submit(Operation.call("distribution", "hand_over", Row.of("first", first, "last", first + only.length() - 1, "only", only.toByteArray())));
+    }
+  }
+
+  private static Void requireHome(Endpoint endpoint, String why) {
+    Object there = endpoint.request("/v1/session", null);
+    if (Json.text(there, "node").equals(Json.text(there, "home"))) return null;
+    throw new InvalidValueException("bad_config", "only " + Json.text(there, "home") + " " + why + "; make it the first gateway");
+  }
 
   static long nowMs() { return System.nanoTime() / 1_000_000; }
   long newDeadline() { return nowMs() + retryForMs; }

@@ -13,8 +13,7 @@ public final class Event {
     this.id = id;
     this.kind = kind;
     this.data = Collections.unmodifiableMap(data);
-    key = table == null || data.get("key") == null ? null
-        : Collections.unmodifiableList(new ArrayList<>(table.row(table.named(table.keyFields, Json.list(data, "key")), null).values()));
+    key = table == null || data.get("key") == null ? null : table.key(Json.list(data, "key"));
     before = table == null || data.get("before") == null ? null : table.row(data.get("before"), data.get("before_form"));
     after = table == null || data.get("after") == null ? null : table.row(data.get("after"), data.get("after_form"));
   }

@@ -43,6 +43,8 @@ final class Schema {
       return row;
     }
 
+    List<Object> key(List<Object> values) { return Collections.unmodifiableList(new ArrayList<>(row(named(keyFields, values), null).values())); }
+
     /** A value that had another type in an earlier version of the contract stays a text. */
     Row row(Object received, Object form) {
       Map<String, Object> row = new LinkedHashMap<>();
