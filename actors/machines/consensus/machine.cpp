@@ -473,8 +473,9 @@ void machine::read(node_index sender, const attestation& x) {
     return;
   auto& peer = peers_[x.item.signer];
   const auto known = peer.early.find(x.item.position);
+  // The link proves who has sent it, so the signer's own one is verified only if it is needed.
   if (x.item.position <= peer.attested || known != peer.early.end()
-      || !note_signature(sender, settings_.keys.check(x.item)))
+      || (sender != x.item.signer && !note_signature(sender, settings_.keys.check(x.item))))
     return;
   if (x.item.position <= executed_.block->content.height) return compare_attestation(x.item);
   peer.early.emplace(x.item.position, x.item);
@@ -1557,7 +1558,11 @@ void machine::compare_attestation(const signed_item& attested) {
   auto& peer = peers_[attested.signer];
   const auto local_execution = executions_.find(height);
   if (local_execution == executions_.end()) return; // older than the digests that are kept
-  if (local_execution->second == execution) {
+  const bool is_equal = local_execution->second == execution;
+  if ((!is_equal || height > head_height()) // S10.5
+      && !note_signature(attested.signer, settings_.keys.check(attested)))
+    return;
+  if (is_equal) {
     peer.attested = std::max(peer.attested, height);
     return add_to_head(attested);
   }

@@ -21,6 +21,8 @@ constexpr std::size_t large_forwarded_batch = 256;
 constexpr std::size_t max_early_bytes = 64 * 1024;
 /// While nothing changes, announcements are repeated up to this many times more slowly.
 constexpr std::int64_t slowest_announcements = 4;
+/// Each batch causes n² announcements, so a large mesh pauses between them.
+constexpr std::int64_t voters_per_paused_ms = 6;
 
 bool full_cut(const std::vector<lane_tip>& cut, std::size_t lanes) {
   if (cut.size() != lanes) return false;
@@ -619,10 +621,13 @@ void machine::announce() {
   const bool news = std::exchange(news_, false);
   have_message have;
   for (auto& lane : lanes_)
-    if (std::exchange(lane.announce, false) && !lane.chain.empty())
+    if (now_ms_ >= next_have_ms_ && std::exchange(lane.announce, false) && !lane.chain.empty())
       if (const auto tip = lane.announced_tip(); tip.seq > 0) have.tips.push_back(tip);
   if (settings_.nodes.size == 1 || !settings_.nodes.votes(settings_.keys.self)) return;
-  if (!have.tips.empty()) out_.emplace_back(broadcast{std::move(have)});
+  if (!have.tips.empty()) {
+    out_.emplace_back(broadcast{std::move(have)});
+    next_have_ms_ = now_ms_ + std::ssize(settings_.nodes.voters) / voters_per_paused_ms; // S1.4
+  }
   if (!has_work()) {
     announce_ms_.reset();
     return;
@@ -953,6 +958,8 @@ void machine::fetch_missing() {
 void machine::schedule() {
   auto next =
       std::min({announce_ms_.value_or(never), fetcher_.next_ms(now_ms_), courier_.next_ms()});
+  if (std::ranges::any_of(lanes_, &lane::announce))
+    next = std::min(next, std::max(next_have_ms_, now_ms_ + 1));
   if (may_create_batch()) next = std::min(next, std::max(batch_due_ms(), now_ms_ + 1));
   if (own_lane_ == lane_trust::unsure && submitted_.queued().operations > 0)
     next = std::min(next, next_own_lane_check_ms());

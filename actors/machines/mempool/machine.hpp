@@ -265,6 +265,7 @@ private:
   bool news_ = false;        ///< something changed since the last announcement
   std::optional<std::int64_t> alarm_ms_, announce_ms_;
   std::int64_t announce_step_ms_ = 0;
+  std::int64_t next_have_ms_ = INT64_MIN; ///< tips that move before then wait
   std::uint64_t dropped_ = 0, evidence_ = 0;
 };
 

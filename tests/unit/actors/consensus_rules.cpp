@@ -1591,6 +1591,27 @@ BOOST_AUTO_TEST_CASE(a_node_halts_when_f_plus_1_others_attest_a_different_execut
   BOOST_TEST(node.effects<halted>().size() == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(
+    s10_5_an_attestation_with_a_false_signature_enters_no_head_and_halts_nobody) {
+  for (const char* root : {"mine", "theirs"}) {
+    subject node(not_first_leader);
+    const auto attest = [&](int nth) {
+      auto item =
+          keyed(node.other(nth))
+              .make(item_kind::attestation, 1, hash(digest_kind::execution, as_bytes(root)));
+      item.signed_by.raw[0] ^= 1;
+      node.hear(node.other(nth), attestation{item});
+    };
+    const auto block = block_after(node.genesis, 1, {tip_of(0, 1)});
+    node.propose(block);
+    node.hear(node.other(), certified(item_kind::finalize, 1, block->id));
+    attest(0); // before this node has executed the block
+    node.tell(executed{1, hash(digest_kind::execution, as_bytes("mine"))});
+    attest(1);
+    BOOST_TEST((!node.it->look().head && node.effects<halted>().empty()));
+  }
+}
+
 BOOST_AUTO_TEST_CASE(s37_a_head_needs_a_quorum_with_the_own_root) {
   subject node(not_first_leader);
   const auto mine = hash(digest_kind::execution, as_bytes("mine"));

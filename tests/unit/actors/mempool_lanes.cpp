@@ -225,6 +225,18 @@ BOOST_AUTO_TEST_CASE(announced_batches_that_do_not_arrive_are_fetched_from_the_a
   BOOST_TEST(node.here->look().lanes[1].stored == lane[1]->tip());
 }
 
+BOOST_AUTO_TEST_CASE(
+    s1_4_a_large_mesh_announces_the_first_batch_at_once_and_the_next_together) {
+  subject node(31);
+  const auto arrives = [&](node_index lane) {
+    return broadcasts<have_message>(node.hear(lane, batch_message{batch_of(lane, 1, {})}));
+  };
+  BOOST_TEST(arrives(1).size() == 1u);
+  BOOST_TEST((arrives(2).empty() && arrives(3).empty()));
+  const auto later = broadcasts<have_message>(node.wait(5));
+  BOOST_TEST((later.size() == 1 && later[0].tips.size() == 2));
+}
+
 BOOST_AUTO_TEST_CASE(a_false_announcement_does_not_block_batches_that_others_have) {
   subject node(4);
   const auto lane = lane_of(1, 2);
