@@ -29,18 +29,17 @@ local function platform_of(ctx, province)
   return ctx.require(ctx.get("routes", province), "no_route").platform
 end
 
--- Stores `changes` in the order, records the step, and distributes the order to its parties. The
--- province is one of them from the time when level 2 first passes the order on.
+-- Stores `changes` in the order, records the step, and distributes the order to its parties: the
+-- node that has started it, the platform, and the province once level 2 has passed the order on.
 local function step(ctx, order, action, changes, note)
-  local parties = { platform_of(ctx, order.province) }
-  if order.passed_on or changes.passed_on then parties[2] = order.province end
+  local parties = { order.started_by or changes.started_by, platform_of(ctx, order.province) }
+  if order.passed_on or changes.passed_on then parties[3] = order.province end
   changes.province, changes.order_id, changes.steps = order.province, order.order_id, order.steps + 1
   ctx.store("orders", changes)
   ctx.store("steps", { province = order.province, order_id = order.order_id, step = changes.steps,
                        action = action, state = changes.state, node = ctx.author.node,
                        account = ctx.author.account, note = note, time = datetime(ctx.time) })
-  ctx.distribute("orders", { order.province, order.order_id },
-                 { tier = "level1", node = parties, within_s = day_s })
+  ctx.distribute("orders", { order.province, order.order_id }, { node = parties, within_s = day_s })
 end
 
 -- Takes a step of the order that the arguments `p` name, if its state allows the action.
@@ -213,10 +212,18 @@ return {
         local inbox = deliveries_to(t, province)
         t.equal(#inbox, 4, province)
         t.equal(inbox[3].state, "superseded") -- by the newer delivery
-        t.equal(inbox[4].state, "pending")
+        t.equal(inbox[4].state, "open")
       end
       t.equal(#deliveries_to(t, "hq"), 5 * #provinces)
       t.equal(#deliveries_to(t, "platform"), 5 * #provinces)
+    end,
+    ["another node of level 1 reads an order, but gets no delivery"] = function(t)
+      t.as("clerk@billing", "level1")
+      started(t)
+      t.as("clerk@billing")
+      t.run("change", order_of("sd", { quantity = 100, note = "half of it" }))
+      t.equal(t.visible("orders", { "sd", "A-1" }).started_by, "hq")
+      t.equal({ #deliveries_to(t, "billing"), #deliveries_to(t, "hq") }, { 0, 2 })
     end,
     ["each step is allowed only to its level"] = function(t)
       started(t)

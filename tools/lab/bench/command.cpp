@@ -110,6 +110,7 @@ void print(const comparison& measured) {
       {"steal_percent", "CPU stolen by the hypervisor, %"},
       {"peak_memory_mib", "peak memory of a process, MiB"},
       {"wire_bytes", "wire bytes/operation"},
+      {"blocks", "blocks/operation"},
       {"messages", "messages to peers/operation/node"},
       {"message_bytes", "  their bytes"},
       {"disk_bytes", "disk bytes/operation/node"},

@@ -53,6 +53,7 @@ struct usage {
   double client_cpu_s = 0, loopback_bytes = 0, disk_bytes = 0, syncs = 0;
   double messages = 0,
          message_bytes = 0;     ///< that nodes have sent to each other; only for orders
+  double blocks = 0;            ///< only for orders
   double peak_memory_bytes = 0; ///< of the largest process
   double steal_s = 0; ///< for which a hypervisor ran other machines, on average for each core
 };

@@ -46,12 +46,13 @@ constexpr auto orders_source =
 #include <orders.lua.inc>
     ;
 
-/// The first node is level 1, the second one level 2, and the others are provinces.
+/// Up to ten nodes are level 1, the next one is level 2, and the others are provinces.
 struct order_step {
   const char *action, *arguments;
   std::size_t party; ///< the level, from 0
 };
 constexpr std::size_t order_parties = 3;
+std::size_t platform_of(std::size_t nodes) { return std::clamp<std::size_t>(nodes, 3, 12) - 2; }
 constexpr order_step order_flow[] = {{"start", R"("subject":"SIM cards","quantity":200)", 0},
                                      {"process", R"("note":"packed")", 1},
                                      {"receive", R"("note":"arrived")", 2},
@@ -102,8 +103,8 @@ public:
     if (kind == request_kind::observer_store) add_observer();
     if (has_orders_) {
       json::array routes;
-      for (const auto& province : std::span(nodes_).subspan(2))
-        routes.push_back(json::array{province.name, "n1"});
+      for (const auto& province : std::span(nodes_).subspan(platform_of(count) + 1))
+        routes.push_back(json::array{province.name, nodes_[platform_of(count)].name});
       call(client::operation::store_rows({"orders", "routes"}, {"province", "platform"},
                                          routes));
     }
@@ -211,6 +212,7 @@ public:
   usage used() override {
     auto totals = space_.used();
     if (!has_orders_) return totals;
+    totals.blocks = static_cast<double>(value_of(nodes_.front().http.status()).executed_height);
     space_.run({"sh", "-c",
                 R"("$0" shell --mesh mesh --all --timeout 60s -c links -o json > links.json)",
                 programs_ / "tally"});
@@ -360,23 +362,30 @@ private:
   std::size_t sockets_per_client() const { return has_orders_ ? order_parties : 1; }
 
   node& party_of(std::size_t client, std::size_t party) {
-    return nodes_[party < 2 ? party : 2 + client % (nodes_.size() - 2)];
+    const auto platform = platform_of(nodes_.size());
+    return nodes_[party == 0   ? client % platform
+                  : party == 1 ? platform
+                               : platform + 1 + client % (nodes_.size() - platform - 1)];
   }
 
   void configure(std::size_t count, request_kind kind) {
     const bool is_signed = kind == request_kind::signed_store;
+    // Another build is compared with the contract that belongs to it.
+    const auto own_orders = programs_ / "../../../contracts/library/orders.lua";
+    const auto orders =
+        has_orders_ && exists(own_orders) ? read_text(own_orders) : orders_source;
     std::ofstream(space_ / "bench.lua")
         << "local is_signed = " << std::boolalpha << is_signed
         << "\nlocal is_encrypted = " << (kind == request_kind::encrypted_store) << "\n"
         << (!setup_.contract.empty() ? setup_.contract.c_str()
-            : has_orders_            ? orders_source
+            : has_orders_            ? orders.c_str()
                                      : contract_source);
     std::string names = "n0:level1";
     for (std::size_t i = 1; i < count; ++i)
       names += ",n" + std::to_string(i)
-               + (!has_orders_ ? ":level1"
-                  : i == 1     ? ":level2"
-                               : ":level3");
+               + (!has_orders_ || i < platform_of(count) ? ":level1"
+                  : i == platform_of(count)              ? ":level2"
+                                                         : ":level3");
     space_.run(
         {programs_ / "tally", "init", "mesh", "--nodes", names, "--contract", "bench.lua"});
     if (is_signed)

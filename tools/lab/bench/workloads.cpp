@@ -108,6 +108,7 @@ figures observe(database& target, double nodes, const std::function<load_result(
               {"peak_memory_mib", after.peak_memory_bytes / (1 << 20)}};
   if (after.syncs > 0) out["syncs"] = (after.syncs - before.syncs) / count / nodes;
   if (after.messages > 0) {
+    out["blocks"] = (after.blocks - before.blocks) / count;
     out["messages"] = (after.messages - before.messages) / count / nodes;
     out["message_bytes"] = (after.message_bytes - before.message_bytes) / count / nodes;
   }
