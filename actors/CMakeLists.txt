@@ -23,7 +23,6 @@ add_library(tallymesh_machines STATIC
   machines/recovery/plan.cpp
   machines/quotas/budget.cpp
   machines/quotas/scheduler.cpp
-  machines/maintenance/confirmations.cpp
   machines/maintenance/machine.cpp
 )
 tallymesh_target(tallymesh_machines)

@@ -93,26 +93,26 @@ static result<std::set<recipient>, refusal> recipients_of(const request& request
 
 // --- distribute
 
-bool is_open(const value_map& delivery) {
-  const auto& state = text_in(delivery, "state");
-  return state == "pending" || state == "received" || state == "applied";
+bool is_open(const value_map& delivery) { return text_in(delivery, "state") == "open"; }
+
+std::string state_of(std::string stored, std::int64_t number, std::int64_t applied) {
+  return stored != "open" ? stored : number <= applied ? "applied" : "pending";
 }
 
 static result<std::int64_t, refusal> next_number(transaction& tx, const std::string& node) {
-  TALLYMESH_TRY(const auto inbox, tx.get("distribution.inboxes", {node}));
+  TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {node}));
   const auto number = (inbox ? number_in(*inbox, "last") : 0) + 1;
-  TALLYMESH_CHECK(tx.put("distribution.inboxes", make_row({{"node", node}, {"last", number}})));
+  TALLYMESH_CHECK(tx.put(inboxes_table, make_row({{"node", node}, {"last", number}})));
   return number;
 }
 
 result<void, refusal> skip_numbers(transaction& tx, std::int64_t recovered_ms) {
   constexpr std::int64_t min_gap = 1'000'000; // if clocks have gone back
   for (const auto& node : tx.rules().mesh().nodes) {
-    TALLYMESH_TRY(const auto inbox, tx.get("distribution.inboxes", {node.name}));
+    TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {node.name}));
     const auto last =
         std::max((inbox ? number_in(*inbox, "last") : 0) + min_gap, recovered_ms * 1000);
-    TALLYMESH_CHECK(
-        tx.put("distribution.inboxes", make_row({{"node", node.name}, {"last", last}})));
+    TALLYMESH_CHECK(tx.put(inboxes_table, make_row({{"node", node.name}, {"last", last}})));
   }
   return {};
 }
@@ -130,16 +130,15 @@ struct subject {
 /// Closes an open delivery of an older version of the row to the same recipient.
 static result<void, refusal> supersede(transaction& tx, const subject& row, const recipient& to,
                                        std::int64_t successor) {
-  TALLYMESH_TRY(const auto before, tx.find("distribution.deliveries", 0,
+  TALLYMESH_TRY(const auto before, tx.find(deliveries_table, 0,
                                            {row.table, row.record, to.node,
                                             to.account.empty() ? value() : value(to.account)},
                                            1, true));
   if (before.empty() || !is_open(before.front())) return {};
-  return tx.put("distribution.deliveries",
-                make_row({{"node", to.node},
-                          {"number", number_in(before.front(), "number")},
-                          {"state", "superseded"},
-                          {"superseded_by", successor}}));
+  return tx.put(deliveries_table, make_row({{"node", to.node},
+                                            {"number", number_in(before.front(), "number")},
+                                            {"state", "superseded"},
+                                            {"superseded_by", successor}}));
 }
 
 static result<void, refusal> deliver(transaction& tx, const subject& row, const recipient& to,
@@ -147,13 +146,10 @@ static result<void, refusal> deliver(transaction& tx, const subject& row, const 
   TALLYMESH_TRY(const auto number, next_number(tx, to.node));
   TALLYMESH_CHECK(supersede(tx, row, to, number));
   tx.count(&effect_counts::distributed);
-  // The confirmation rewrites the delivery, and moves it in two indexes.
-  constexpr std::size_t confirmation_bytes = 1024;
+  constexpr std::size_t confirmation_bytes = 1024; // it can be the only one to confirm
   TALLYMESH_CHECK(tx.charge_node_searches(1));
-  tx.expect_answer(*tx.rules().mesh().index_of(to.node),
-                   confirmation_bytes
-                       + 2 * (row.table.size() + row.text.size() + row.key.size()));
-  return tx.put("distribution.deliveries",
+  tx.expect_answer(*tx.rules().mesh().index_of(to.node), confirmation_bytes);
+  return tx.put(deliveries_table,
                 make_row({{"node", to.node},
                           {"number", number},
                           {"account", to.account.empty() ? value() : value(to.account)},
@@ -161,7 +157,7 @@ static result<void, refusal> deliver(transaction& tx, const subject& row, const 
                           {"row", row.text},
                           {"record", row.record},
                           {"row_key", row.key},
-                          {"state", "pending"},
+                          {"state", "open"},
                           {"height", static_cast<std::int64_t>(tx.facts().height)},
                           {"author", full_name(tx.facts().author)},
                           {"distributed_ms", tx.facts().time_ms},
@@ -225,44 +221,18 @@ result<void, refusal> distribute_by_operation(transaction& tx,
 
 // --- confirmations
 
-/// Calls `change` for each open delivery of `node` with a number from `first` to `last`.
-template <class F>
-static result<void, refusal> for_each_open(transaction& tx, const std::string& node,
-                                           const value_map& arguments, F change) {
-  const auto first = number_in(arguments, "first"), last = number_in(arguments, "last");
-  if (last < first || last - first >= max_at_once) return refuse(outcome::out_of_range, "last");
-  for (std::int64_t i = 0; i <= last - first; ++i) { // `last` + 1 could overflow
-    TALLYMESH_TRY(const auto row, tx.get("distribution.deliveries", {node, first + i}));
-    if (!row || !is_open(*row)) continue;
-    TALLYMESH_CHECK(change(*row));
-  }
-  return {};
-}
-
-/// The changes to a delivery that has reached `step`. Earlier steps without a time get the
-/// same.
-static value_map reached(transaction& tx, const value_map& delivery, std::string_view step) {
-  auto row = make_row({{"node", text_in(delivery, "node")},
-                       {"number", number_in(delivery, "number")},
-                       {"state", std::string(step)}});
-  for (const std::string each : {"received", "applied", "handed_over"}) {
-    if (find(delivery, each + "_ms") == nullptr) put(row, each + "_ms", tx.facts().time_ms);
-    if (each == step) break;
-  }
-  return row;
-}
-
 static result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
   const auto& author = tx.facts().author;
   if (author.account != node_account || !tx.facts().caller.empty())
     return refuse(outcome::forbidden, "confirm");
-  const auto& step = text_in(arguments, "state");
-  return for_each_open(tx, std::string(author.node), arguments,
-                       [&](const value_map& row) -> result<void, refusal> {
-                         const auto& state = text_in(row, "state");
-                         if (state == "applied" || state == step) return {};
-                         return tx.put("distribution.deliveries", reached(tx, row, step));
-                       });
+  const std::string node(author.node);
+  TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {node}));
+  const auto last = number_in(arguments, "last");
+  if (!inbox || last > number_in(*inbox, "last")) return refuse(outcome::out_of_range, "last");
+  if (last <= number_in(*inbox, "applied")) return {};
+  return tx.put(
+      inboxes_table,
+      make_row({{"node", node}, {"applied", last}, {"applied_ms", tx.facts().time_ms}}));
 }
 
 /// `only` is a bitmap of deliveries counted from the first one; none: all.
@@ -278,27 +248,33 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& argumen
   const auto& author = tx.facts().author;
   const auto& of_table = text_in(arguments, "table");
   const auto* only = find(arguments, "only");
-  const auto first = number_in(arguments, "first");
-  return for_each_open(
-      tx, std::string(author.node), arguments,
-      [&](const value_map& delivery) -> result<void, refusal> {
-        const auto& table = text_in(delivery, "table");
-        const auto* declared = tx.rules().find_table(table);
-        if (declared != nullptr) {
-          TALLYMESH_CHECK(tx.charge(prices.comparison * declared->readers.size()));
-          TALLYMESH_CHECK(tx.charge_rights(declared->readers));
-        }
-        if (!may_take(declared, delivery, author)) return {};
-        if (!of_table.empty() && of_table != table) return {};
-        if (!is_selected(only, number_in(delivery, "number") - first)) return {};
-        TALLYMESH_CHECK(tx.require(permission::write, declared->contract_name()));
-        auto row = reached(tx, delivery, "handed_over");
-        put(row, "handed_over_to", full_name(author));
-        const auto* deadline = find(delivery, "deadline_ms");
-        if (deadline != nullptr && tx.facts().time_ms > *deadline->as<std::int64_t>())
-          put(row, "late", true);
-        return tx.put("distribution.deliveries", row);
-      });
+  const auto first = number_in(arguments, "first"), last = number_in(arguments, "last");
+  if (last < first || last - first >= max_at_once) return refuse(outcome::out_of_range, "last");
+  const std::string node(author.node);
+  for (std::int64_t i = 0; i <= last - first; ++i) { // `last` + 1 could overflow
+    TALLYMESH_TRY(const auto delivery, tx.get(deliveries_table, {node, first + i}));
+    if (!delivery || !is_open(*delivery)) continue;
+    const auto& table = text_in(*delivery, "table");
+    const auto* declared = tx.rules().find_table(table);
+    if (declared != nullptr) {
+      TALLYMESH_CHECK(tx.charge(prices.comparison * declared->readers.size()));
+      TALLYMESH_CHECK(tx.charge_rights(declared->readers));
+    }
+    if (!may_take(declared, *delivery, author) || (!of_table.empty() && of_table != table)
+        || !is_selected(only, i))
+      continue;
+    TALLYMESH_CHECK(tx.require(permission::write, declared->contract_name()));
+    auto row = make_row({{"node", node},
+                         {"number", first + i},
+                         {"state", "handed_over"},
+                         {"handed_over_ms", tx.facts().time_ms},
+                         {"handed_over_to", full_name(author)}});
+    const auto* deadline = find(*delivery, "deadline_ms");
+    if (deadline != nullptr && tx.facts().time_ms > *deadline->as<std::int64_t>())
+      put(row, "late", true);
+    TALLYMESH_CHECK(tx.put(deliveries_table, row));
+  }
+  return {};
 }
 
 bool may_take(const table* table, const value_map& delivery, const actor& actor) {

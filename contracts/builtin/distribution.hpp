@@ -44,14 +44,18 @@ result<void, refusal> skip_numbers(transaction& tx, std::int64_t recovered_ms);
 
 /// Neither handed over nor superseded.
 bool is_open(const value_map& delivery);
+/// The state that users see. An open delivery is "applied" if its number is at most `applied`
+/// of its inbox, and otherwise "pending".
+std::string state_of(std::string stored, std::int64_t number, std::int64_t applied);
 /// Whether the account may fetch this delivery: it must be addressed to the account or its
 /// node, and the account must have the right to read `table`, the row's table. Null: no such
 /// table.
 bool may_take(const table* table, const value_map& delivery, const actor& actor);
 
 inline constexpr const char* deliveries_table = "distribution.deliveries";
+inline constexpr const char* inboxes_table = "distribution.inboxes";
 
-/// Deliveries that one operation can confirm, or one page can contain.
+/// Deliveries that one operation can hand over, or one page can contain.
 constexpr std::int64_t max_at_once = 1000;
 
 builtin contract();

@@ -12,7 +12,9 @@ return {
   tables = {
     inboxes = {
       key = { "node" },
-      fields = { node = node, last = number },
+      fields = { node = node, last = number,
+                 -- The node has confirmed that it has stored all deliveries up to this one.
+                 applied = optional(number), applied_ms = optional(number) },
       read = everyone,
     },
     deliveries = {
@@ -21,10 +23,9 @@ return {
                  account = optional(text{max=64}), -- only this one may take it
                  table = text{max=129}, row = text{max=520},
                  record = bytes{max=32, min=32}, row_key = bytes{max=255},
-                 state = one_of{"pending", "received", "applied", "handed_over", "superseded"},
+                 state = one_of{"open", "handed_over", "superseded"},
                  height = number, author = text{max=160},
                  distributed_ms = number, deadline_ms = optional(number),
-                 received_ms = optional(number), applied_ms = optional(number),
                  handed_over_ms = optional(number), handed_over_to = optional(text{max=160}),
                  superseded_by = optional(number),
                  late = optional(bool) }, -- handed over after its deadline
@@ -60,9 +61,8 @@ return {
     move_position = { may = everyone, params = { stream = stream, from = optional(position), to = position } },
     -- After all operations with this id in part_of have their outcome.
     end_transaction = { may = everyone, params = { id = bytes{max=16, min=16} } },
-    -- By the node itself, for all that its inbox holds from first to last.
-    confirm = { may = everyone, params = {
-      first = number, last = number, state = one_of{"received", "applied"} } },
+    -- By the node itself, for all deliveries in its inbox up to the last.
+    confirm = { may = everyone, params = { last = number } },
     -- By the account that took them.
     hand_over = { may = everyone, params = {
       first = number, last = number, table = optional(text{max=129}),

@@ -155,7 +155,7 @@ struct delivery {
   std::string author;
   std::int64_t distributed_ms = 0;
   std::optional<std::int64_t> deadline_ms;
-  one_of<"pending", "received", "applied"> state;
+  one_of<"pending", "applied"> state;
 };
 BOOST_DESCRIBE_STRUCT(delivery, (),
                       (number, table, key, row, height, author, distributed_ms, deadline_ms,

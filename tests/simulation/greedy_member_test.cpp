@@ -166,10 +166,7 @@ private:
                          {"number", field("number")},
                          {"signature", bytes(64)}}));
         if (each.table == "distribution.deliveries" && field("node") == value(node_names[node]))
-          send("distribution", "confirm",
-               make_row({{"first", field("number")},
-                         {"last", field("number")},
-                         {"state", "applied"}}));
+          send("distribution", "confirm", make_row({{"last", field("number")}}));
         if (each.table == "reconciliation.certificates")
           send("reconciliation", "attest",
                make_row({{"content", bytes(32)},

@@ -21,8 +21,7 @@ using contracts::distribution::deliveries_table;
 using contracts::distribution::max_at_once;
 
 constexpr std::uint8_t by_row = 0, by_state = 1, by_lateness = 2;
-constexpr const char* open_states[] = {"pending", "received", "applied"};
-/// Deliveries of each state that one query counts. The nodes share them equally.
+/// Open or late deliveries that one query counts. The nodes share them equally.
 constexpr std::size_t max_counted = 8000;
 
 result<storage::index_page> scan_deliveries(const query_context& context,
@@ -33,24 +32,45 @@ result<storage::index_page> scan_deliveries(const query_context& context,
       limit);
 }
 
+/// A field of a node's inbox.
+result<std::int64_t> inbox_number(const query_context& context, const std::string& node,
+                                  std::string_view field) {
+  const auto& inboxes = *context.rules->find_table(contracts::distribution::inboxes_table);
+  TALLYMESH_TRY(const auto inbox,
+                context.node.ledger.tables.row(inboxes.full_name,
+                                               *contracts::key_of(inboxes, value_list{node})));
+  return inbox.row ? number_in(contracts::stored_row(*inbox.row), field) : 0;
+}
+
+/// Replaces the stored state by the one that users see.
+result<void> derive_state(const query_context& context, value_map& delivery) {
+  TALLYMESH_TRY(const auto applied,
+                inbox_number(context, text_in(delivery, "node"), "applied"));
+  put(delivery, "state",
+      contracts::distribution::state_of(text_in(delivery, "state"),
+                                        number_in(delivery, "number"), applied));
+  return {};
+}
+
+result<void> append_visible(const query_context& context, contracts::visible_rows& visible,
+                            const storage::index_entry& delivery, delivery_list& out) {
+  auto& fields = out.deliveries.emplace_back(
+      visible.fields({delivery.row_key, delivery.created}, delivery.row));
+  return fields ? derive_state(context, *fields) : result<void>();
+}
+
 /// The number before the first open delivery, or the last number if none is open.
 result<std::int64_t> oldest_open(const query_context& context, const contracts::table& table) {
-  std::optional<std::int64_t> lowest;
-  for (const char* state : open_states) {
-    TALLYMESH_TRY(const auto first,
-                  scan_deliveries(context, table, by_state, {context.reader.node, state}, 1));
-    if (first.entries.empty()) continue;
-    const auto number = number_in(contracts::stored_row(first.entries.front().row), "number");
-    lowest = std::min(lowest.value_or(number), number);
-  }
-  if (lowest) return *lowest - 1;
-  TALLYMESH_TRY(const auto* inboxes, context.table("distribution.inboxes"));
-  const auto key = contracts::key_of(*inboxes, value_list{context.reader.node});
-  TALLYMESH_TRY(const auto inbox, context.node.ledger.tables.row(inboxes->full_name, *key));
-  return inbox.row ? number_in(contracts::stored_row(*inbox.row), "last") : 0;
+  // First, or a delivery that is added between the two reads would be skipped.
+  TALLYMESH_TRY(const auto last, inbox_number(context, context.reader.node, "last"));
+  TALLYMESH_TRY(const auto first,
+                scan_deliveries(context, table, by_state, {context.reader.node, "open"}, 1));
+  if (first.entries.empty()) return last;
+  return number_in(contracts::stored_row(first.entries.front().row), "number") - 1;
 }
 
 result<open_delivery> with_row(const query_context& context, value_map delivery) {
+  TALLYMESH_CHECK(derive_state(context, delivery));
   TALLYMESH_TRY(const auto* table, context.table(text_in(delivery, "table")));
   const auto key = *find(delivery, "row_key")->as<bytes>();
   TALLYMESH_TRY(const auto stored, context.row_at(*table, key));
@@ -62,24 +82,22 @@ result<open_delivery> with_row(const query_context& context, value_map delivery)
 
 using by_deadline = std::multimap<std::int64_t, storage::index_entry>;
 
-/// Keeps the deliveries that are most overdue in `overdue`. `limit`: for each state.
+/// Keeps the deliveries that are most overdue in `overdue`.
 result<node_lateness> count_late(const query_context& context, const contracts::table& table,
                                  const std::string& name, std::size_t limit,
                                  by_deadline& overdue) {
   const auto now_ms = wall_clock_ms();
   node_lateness counts{name};
-  for (const char* state : open_states) {
-    TALLYMESH_TRY(auto found, scan_deliveries(context, table, by_state, {name, state}, limit));
-    counts.is_complete = counts.is_complete && found.next.empty();
-    counts.open += found.entries.size();
-    for (auto& each : found.entries) {
-      const auto deadline_ms = number_in(contracts::stored_row(each.row), "deadline_ms");
-      if (deadline_ms == 0 || deadline_ms >= now_ms) continue;
-      ++counts.late;
-      counts.max_delay_ms = std::max(counts.max_delay_ms, now_ms - deadline_ms);
-      overdue.emplace(deadline_ms, std::move(each));
-      if (overdue.size() > default_page_rows) overdue.erase(std::prev(overdue.end()));
-    }
+  TALLYMESH_TRY(auto found, scan_deliveries(context, table, by_state, {name, "open"}, limit));
+  counts.is_complete = found.next.empty();
+  counts.open = found.entries.size();
+  for (auto& each : found.entries) {
+    const auto deadline_ms = number_in(contracts::stored_row(each.row), "deadline_ms");
+    if (deadline_ms == 0 || deadline_ms >= now_ms) continue;
+    ++counts.late;
+    counts.max_delay_ms = std::max(counts.max_delay_ms, now_ms - deadline_ms);
+    overdue.emplace(deadline_ms, std::move(each));
+    if (overdue.size() > default_page_rows) overdue.erase(std::prev(overdue.end()));
   }
   TALLYMESH_TRY(const auto taken,
                 scan_deliveries(context, table, by_lateness, {true, name}, limit));
@@ -145,8 +163,7 @@ result<lateness_report> measure_lateness(const query_context& context,
   }
   contracts::visible_rows visible(context.rights, *table);
   for (const auto& [deadline_ms, each] : overdue)
-    report.most_overdue.deliveries.push_back(
-        visible.fields({each.row_key, each.created}, each.row));
+    TALLYMESH_CHECK(append_visible(context, visible, each, report.most_overdue));
   return report;
 }
 
@@ -162,7 +179,7 @@ result<delivery_list> list_row_deliveries(const query_context& context, const ro
   delivery_list list{{}, found.next.empty()};
   contracts::visible_rows visible(context.rights, *table);
   for (const auto& each : found.entries)
-    list.deliveries.push_back(visible.fields({each.row_key, each.created}, each.row));
+    TALLYMESH_CHECK(append_visible(context, visible, each, list));
   return list;
 }
 

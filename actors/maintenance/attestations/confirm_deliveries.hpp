@@ -5,8 +5,7 @@
 
 namespace tallymesh::maintenance {
 
-/// One operation confirms a delivery as received and applied, because its row is already
-/// stored.
+/// One operation confirms all deliveries so far, at most every ten seconds.
 duty confirm_deliveries();
 
 } // namespace tallymesh::maintenance

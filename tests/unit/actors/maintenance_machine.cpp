@@ -1,5 +1,4 @@
 // Operations that a node submits itself: each takes effect once, despite restarts and losses.
-#include "actors/machines/maintenance/confirmations.hpp"
 #include "actors/machines/maintenance/machine.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -193,43 +192,6 @@ BOOST_AUTO_TEST_CASE(the_number_of_pending_operations_is_limited) {
   const auto next = node.look(all);
   BOOST_TEST_REQUIRE(next.size() == 1u);
   BOOST_TEST((next[0].id == id_of(chain, 2, attestation_for("c"), 0)));
-}
-
-BOOST_AUTO_TEST_CASE(few_operations_confirm_many_deliveries) {
-  BOOST_TEST(confirmations().owed_for({}, 10).empty());
-  const auto runs = confirmations().owed_for({7, 8, 9, 500, 1006, 1007, 1008, 9000}, 10);
-  BOOST_TEST_REQUIRE(runs.size() == 3u);
-  BOOST_TEST(runs[0].purpose == "deliveries 7 to 1006"); // a thousand numbers
-  BOOST_TEST(runs[1].purpose == "deliveries 1007 to 1008");
-  BOOST_TEST(runs[2].purpose == "deliveries 9000 to 9000");
-  BOOST_TEST(runs[1].contract == "distribution");
-  BOOST_TEST(runs[1].action == "confirm");
-  BOOST_TEST((runs[1].arguments
-              == value_map{{"first", std::int64_t{1007}},
-                           {"last", std::int64_t{1008}},
-                           {"state", "applied"}}));
-  BOOST_TEST(confirmations().owed_for({1, 5000, 9000}, 2).size() == 2u);
-}
-
-BOOST_AUTO_TEST_CASE(new_deliveries_do_not_change_a_pending_confirmation) {
-  confirmations inbox;
-  const auto purposes = [&](const std::vector<std::int64_t>& numbers, std::size_t limit = 10) {
-    std::vector<std::string> all;
-    for (const auto& each : inbox.owed_for(numbers, limit))
-      all.push_back(each.purpose);
-    return all;
-  };
-  using texts = std::vector<std::string>;
-  BOOST_TEST(purposes({1, 2, 3}) == (texts{"deliveries 1 to 3"}));
-  BOOST_TEST(purposes({1, 2, 3, 4, 5}) == (texts{"deliveries 1 to 3", "deliveries 4 to 5"}));
-  BOOST_TEST(purposes({3, 4, 5, 6})
-                 == (texts{"deliveries 1 to 3", "deliveries 4 to 5", "deliveries 6 to 6"}),
-             "a pending run keeps its range, even if part of it is done");
-  BOOST_TEST(purposes({4, 6, 7})
-             == (texts{"deliveries 4 to 5", "deliveries 6 to 6", "deliveries 7 to 7"}));
-  BOOST_TEST(purposes({6, 8}, 1) == (texts{"deliveries 6 to 6"}));
-  BOOST_TEST(purposes({8, 9}) == (texts{"deliveries 8 to 9"}),
-             "deliveries that did not fit before");
 }
 
 BOOST_AUTO_TEST_CASE(an_operation_waits_for_its_time_and_is_repeated_if_it_came_too_soon) {

@@ -35,12 +35,12 @@ struct inboxes : mesh_in_memory {
     return row("distribution.deliveries", {node, number});
   }
   std::string state(const std::string& node, std::int64_t number) {
-    return text_in(delivery(node, number), "state");
+    return distribution::state_of(text_in(delivery(node, number), "state"), number,
+                                  number_in(row("distribution.inboxes", {node}), "applied"));
   }
-  refusal confirm(const std::string& node, std::int64_t first, std::int64_t last,
-                  const std::string& reached, const std::string& account = "node") {
-    return act("distribution", node, "confirm",
-               {{"first", first}, {"last", last}, {"state", reached}}, account);
+  refusal confirm(const std::string& node, std::int64_t last,
+                  const std::string& account = "node") {
+    return act("distribution", node, "confirm", {{"last", last}}, account);
   }
   refusal hand_over(const std::string& node, std::int64_t first, std::int64_t last,
                     const std::string& account = "clerk") {
@@ -111,41 +111,32 @@ BOOST_AUTO_TEST_CASE(a_delivery_records_the_time_of_each_state) {
   must(distribute("orders", {"A1"}, {{"node", "east"}, {"within_s", n(60)}}));
   BOOST_TEST(number_in(delivery("east", 1), "deadline_ms") == time_ms + 60'000);
   next_block();
-  const auto received = time_ms;
-  must(confirm("east", 1, 1, "received"));
-  next_block();
-  const auto applied = time_ms;
-  must(confirm("east", 1, 1, "applied"));
-  must(confirm("east", 1, 1, "received")); // late: a state never goes back
+  must(confirm("east", 1));
+  BOOST_TEST(number_in(row("distribution.inboxes", {"east"}), "applied_ms") == time_ms);
   next_block();
   must(hand_over("east", 1, 1));
-  const auto row = delivery("east", 1);
-  BOOST_TEST(text_in(row, "state") == "handed_over");
-  BOOST_TEST(number_in(row, "received_ms") == received);
-  BOOST_TEST(number_in(row, "applied_ms") == applied);
-  BOOST_TEST(number_in(row, "handed_over_ms") == time_ms);
-  BOOST_TEST(text_in(row, "handed_over_to") == "clerk@east");
+  BOOST_TEST(state("east", 1) == "handed_over");
+  BOOST_TEST(number_in(delivery("east", 1), "handed_over_ms") == time_ms);
+  BOOST_TEST(text_in(delivery("east", 1), "handed_over_to") == "clerk@east");
 }
 
 BOOST_AUTO_TEST_CASE(a_subscriber_can_take_a_delivery_before_it_is_confirmed) {
   must(distribute("orders", {"A1"}, {{"node", "east"}}));
   must(hand_over("east", 1, 1));
-  const auto x = delivery("east", 1);
-  must(confirm("east", 1, 1, "applied"));
-  BOOST_TEST((delivery("east", 1) == x));
-  BOOST_TEST(number_in(x, "received_ms") == time_ms);
+  must(confirm("east", 1));
+  BOOST_TEST(state("east", 1) == "handed_over");
 }
 
-BOOST_AUTO_TEST_CASE(one_confirmation_covers_many_deliveries) {
-  for (int i = 0; i < 10; ++i) {
-    must(distribute("orders", {"A1"}, {{"node", "east"}}));
-    must(distribute("orders", {"A2"}, {{"node", "east"}}));
-  }
-  must(confirm("east", 1, 20, "applied"));
-  BOOST_TEST(state("east", 19) == "applied");
-  BOOST_TEST(state("east", 20) == "applied");
-  BOOST_TEST(why(confirm("east", 1, 1001, "applied")) == outcome::out_of_range);
-  BOOST_TEST(why(confirm("east", 3, 2, "applied")) == outcome::out_of_range);
+BOOST_AUTO_TEST_CASE(a_confirmation_covers_all_earlier_deliveries_and_no_later_one) {
+  for (const std::string id : {"A1", "A2"})
+    must(distribute("orders", {id}, {{"node", "east"}}));
+  BOOST_TEST(why(confirm("east", 3)) == outcome::out_of_range);
+  must(confirm("east", 2));
+  must(confirm("east", 1)); // late: a state never goes back
+  must(distribute("orders", {"A1"}, {{"account", "clerk@east"}}));
+  BOOST_TEST(state("east", 1) == "applied");
+  BOOST_TEST(state("east", 2) == "applied");
+  BOOST_TEST(state("east", 3) == "pending");
 }
 
 BOOST_AUTO_TEST_CASE(only_the_named_deliveries_are_handed_over) {
@@ -162,13 +153,12 @@ BOOST_AUTO_TEST_CASE(only_the_named_deliveries_are_handed_over) {
 BOOST_AUTO_TEST_CASE(a_range_can_end_at_the_largest_number) {
   const auto last = std::numeric_limits<std::int64_t>::max();
   must(hand_over("coop", last - 1, last));
-  must(confirm("coop", last, last, "applied"));
 }
 
 BOOST_AUTO_TEST_CASE(only_the_node_itself_confirms) {
   must(distribute("orders", {"A1"}, {{"node", "east"}}));
-  BOOST_TEST(why(confirm("east", 1, 1, "applied", "clerk")) == outcome::forbidden);
-  must(confirm("west", 1, 1, "applied")); // confirms in its own inbox, which is empty
+  BOOST_TEST(why(confirm("east", 1, "clerk")) == outcome::forbidden);
+  BOOST_TEST(why(confirm("west", 1)) == outcome::out_of_range); // its own inbox is empty
   BOOST_TEST(state("east", 1) == "pending");
 }
 

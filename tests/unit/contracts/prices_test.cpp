@@ -241,8 +241,7 @@ void add_rows(priced_mesh& mesh, examples& all) {
       {{"table", "items"},
        {"key", key},
        {"to", make_row({{"tier", value_list(64, "level3")}})}});
-  add(all, "distribution.confirm", {{"first", n(1)}, {"last", n(999)}, {"state", "applied"}},
-      "node");
+  add(all, "distribution.confirm", {{"last", n(1)}}, "node");
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
   add(all, "distribution.move_position", {{"stream", "log"}, {"to", "1"}});
   add(all, "distribution.report_writer",

@@ -152,7 +152,7 @@ BOOST_AUTO_TEST_CASE(the_distributed_row_is_shown_only_to_sender_recipient_and_r
     const auto& fields = shown.at("row").as_object();
     BOOST_TEST(fields.contains("row") == fields.contains("row_key"));
     BOOST_TEST(fields.contains("row") == fields.contains("record"));
-    BOOST_TEST(text_of(fields, "state") == "pending");
+    BOOST_TEST(text_of(fields, "state") == "open");
     return fields.contains("row");
   };
   BOOST_TEST(seen("coop,1", operator_token)); // the sender

@@ -1,5 +1,6 @@
 // `tally delivery send` sends a row to recipients; `tally delivery list` shows who has received
 // it.
+#include "contracts/builtin/distribution.hpp"
 #include "contracts/model/contract.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/common/operations.hpp"
@@ -56,9 +57,11 @@ public:
 
   /// Nobody waits for an open delivery to a node that has left.
   std::string state_of(const json::value& row) const {
-    const auto state = text_at(row, "state");
-    return state != "handed_over" && retired.contains(text_at(row, "node")) ? "node_removed"
-                                                                            : state;
+    const auto state = text_at(row, "state"), node = text_at(row, "node");
+    if (state != "handed_over" && retired.contains(node)) return "node_removed";
+    const auto inbox = applied.find(node);
+    return contracts::distribution::state_of(state, number_at(row, "number"),
+                                             inbox == applied.end() ? 0 : inbox->second);
   }
   void add(const json::value& row) {
     const auto to = recipient_of(row);
@@ -88,8 +91,9 @@ public:
 
   std::map<record, by_recipient> records;
   std::set<std::string> recipients;
-  std::set<std::string> retired; ///< nodes
-  bool cut = false;              ///< some rows were left out
+  std::set<std::string> retired;               ///< nodes
+  std::map<std::string, std::int64_t> applied; ///< of each inbox
+  bool cut = false;                            ///< some rows were left out
 
 private:
   void keep_newest() {
@@ -110,9 +114,12 @@ private:
   std::map<record, std::pair<std::int64_t, by_recipient>> all_; ///< with the highest height
 };
 
-constexpr const char* deliveries_table = "distribution.deliveries";
+using contracts::distribution::deliveries_table;
 
-result<void> read_retired(client::connection& client, matrix& into) {
+result<void> read_nodes(client::connection& client, matrix& into) {
+  TALLYMESH_TRY(const auto inboxes, list_table(client, contracts::distribution::inboxes_table));
+  for (const auto& inbox : inboxes)
+    into.applied[text_at(inbox, "node")] = number_at(inbox, "applied");
   return client.each_row("mesh.members", {}, [&](const client::row& row) {
     if (row.text("role") == "retired") into.retired.insert(row.text("name"));
     return true;
@@ -122,7 +129,7 @@ result<void> read_retired(client::connection& client, matrix& into) {
 /// Reads deliveries by node or by table if an index allows it, otherwise all.
 result<void> read_all(client::connection& client, const delivery_options& options,
                       matrix& into) {
-  TALLYMESH_CHECK(read_retired(client, into));
+  TALLYMESH_CHECK(read_nodes(client, into));
   client::parameters conditions;
   if (!options.recipient.empty())
     conditions.emplace_back("node", options.recipient.substr(options.recipient.find('@') + 1));
@@ -136,7 +143,7 @@ result<void> read_all(client::connection& client, const delivery_options& option
 
 /// Reads late deliveries by indexes, so the time does not depend on the total number.
 result<void> read_late(client::connection& client, std::int64_t now, matrix& into) {
-  TALLYMESH_CHECK(read_retired(client, into));
+  TALLYMESH_CHECK(read_nodes(client, into));
   const auto add_if_late = [&](const client::row& stored) {
     const auto& row = stored.fields;
     const delivery x{into.state_of(row), number_at(row, "number"),
@@ -145,12 +152,9 @@ result<void> read_late(client::connection& client, std::int64_t now, matrix& int
     return true;
   };
   TALLYMESH_CHECK(client.each_row(deliveries_table, {{"late", "true"}}, add_if_late));
-  const auto inboxes = list_table(client, "distribution.inboxes");
-  if (!inboxes) return inboxes.error();
-  for (const auto& inbox : *inboxes)
-    for (const auto* state : {"pending", "received", "applied"})
-      TALLYMESH_CHECK(client.each_row(
-          deliveries_table, {{"node", text_at(inbox, "node")}, {"state", state}}, add_if_late));
+  for (const auto& [node, applied] : into.applied)
+    TALLYMESH_CHECK(
+        client.each_row(deliveries_table, {{"node", node}, {"state", "open"}}, add_if_late));
   return {};
 }
 
@@ -191,8 +195,8 @@ void print_counts(const matrix& all, std::int64_t now) {
     }
     lines.push_back(
         {subject.table, subject.row, std::to_string(deliveries.size()),
-         std::to_string(count["pending"]), std::to_string(count["received"]),
-         std::to_string(count["applied"]), std::to_string(count["handed_over"]),
+         std::to_string(count["pending"]), std::to_string(count["applied"]),
+         std::to_string(count["handed_over"]),
          cell(late.empty() ? "-" : late, late.empty() ? colour::none : colour::red)});
   }
   print_table(std::cout,
@@ -200,7 +204,7 @@ void print_counts(const matrix& all, std::int64_t now) {
                {"record"},
                {"recipients", true},
                {"pending", true},
-               {"received", true},
+
                {"applied", true},
                {"handed over", true},
                {"late"}},
@@ -306,8 +310,8 @@ void add_deliveries(command& program) {
   const auto options = std::make_shared<delivery_options>();
   auto& deliveries = group.add(
       "list",
-      "Show the state of each distributed row for each recipient.\nStates: pending, received "
-      "(by the recipient's node), applied (stored there), handed over (to a\nsubscriber). With "
+      "Show the state of each distributed row for each recipient.\nStates: pending, "
+      "applied (stored by the recipient's node), handed over (to a subscriber).\nWith "
       "--late the exit code is 1 if there are late deliveries.",
       {"tally delivery list", "tally delivery list --table orders.orders",
        "tally delivery list --late -o json"});
