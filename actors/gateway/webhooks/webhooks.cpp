@@ -121,7 +121,7 @@ void webhooks::read(const entry_ptr& hook) {
 }
 
 void webhooks::take(const entry_ptr& hook, reading outcome) {
-  auto& [found, at, rules, erased_through] = outcome;
+  auto& [at, rules, erased_through, found] = outcome;
   if (!found && storage::is_archived(found.error())) { // no failure of the target
     hook->problem = found.error().context;
     return pause(hook, std::chrono::seconds(10));

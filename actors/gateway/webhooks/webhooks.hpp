@@ -52,10 +52,10 @@ private:
   using entry_ptr = std::shared_ptr<entry>;
   /// As in `entry`.
   struct reading {
-    result<std::vector<chain_event>> events = std::vector<chain_event>();
     event_place to;
     contracts::contract_set_ptr rules;
     block_height erased_through = 0;
+    result<std::vector<chain_event>> events = std::vector<chain_event>();
   };
 
   void advance(const entry_ptr& hook);
