@@ -566,10 +566,11 @@ BOOST_AUTO_TEST_CASE(s41_6_a_node_gets_the_blocks_after_those_that_are_given_up)
   constexpr block_height last_lost = 21;
   const history_item item{history_item::kind::start, served.height, last_lost + 1};
   const auto path = eager.chain->log.path(item.number, item.height).value();
-  auto cut = eager.chain->catalogue.cut_after(last_lost).value();
-  std::erase_if(cut, [](const lane_tip& tip) { return tip.seq == 0; });
+  auto last_cut = eager.chain->catalogue.cut_after(last_lost).value();
+  std::erase_if(last_cut, [](const lane_tip& tip) { return tip.seq == 0; });
 
-  newcomer.archive(given_up_blocks{{5, last_lost}, cut, history::left_subtrees(item, path)});
+  newcomer.archive(
+      given_up_blocks{{5, last_lost}, last_cut, history::left_subtrees(item, path)});
   BOOST_TEST_REQUIRE(newcomer.archive().wanted.first == item.number);
   restore(newcomer, item.number, served.height);
 

@@ -331,7 +331,7 @@ outcome discard_lost(const settings& file, const decision_options& options,
     TALLYMESH_CHECK(require_confirmation(
         "this replaces the rows of all mirrors, and their history, by those of the chain",
         options.is_confirmed, args));
-    TALLYMESH_CHECK(local.transaction([&]() -> result<void> {
+    const auto give_up = [&]() -> result<void> {
       for (const auto& [name, table] : state.tables)
         if (table.role == table_role::mirror) {
           TALLYMESH_CHECK(local.change_table(name, table_events::invalidated{}));
@@ -339,7 +339,8 @@ outcome discard_lost(const settings& file, const decision_options& options,
       return local.set_state({{state_key::keeps_lost_rows, ""},
                               {state_key::history_for, ""},
                               {state_key::loaded_for, ""}});
-    }));
+    };
+    TALLYMESH_CHECK(local.transaction(give_up));
   }
   if (args.json())
     print_json(json::object{{"discarded", state.keeps_lost_rows}});
