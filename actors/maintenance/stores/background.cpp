@@ -166,13 +166,13 @@ private:
 
   result<void> rewrite_for_a_turn() {
     for (const auto end_ms = monotonic_ms() + turn_ms; rewrite_ && monotonic_ms() < end_ms;) {
+      const auto files = unconverted_files(); // one step can end a small one
       const auto progress = rewrite_->advance(rewrite_step_bytes);
       if (!progress) return end_rewrite(progress.error());
       progress_ = *progress;
       if (std::exchange(is_first_step_, false) && converts_)
         spdlog::info("converting the stores for mesh version {}: {} % of a file, {} left",
-                     context_.version_in_force(), progress_.copied_percent,
-                     unconverted_files());
+                     context_.version_in_force(), progress_.copied_percent, files);
       if (progress_.now == stage::awaits_backup) break;
       if (progress_.now == stage::done) TALLYMESH_CHECK(end_rewrite({}));
     }

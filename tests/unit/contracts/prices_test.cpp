@@ -169,6 +169,7 @@ void add_membership(priced_mesh& mesh, examples& all) {
   add(all, "mesh.set_display_name", {{"name", "admin"}, {"display_name", "Head office"}});
   add(all, "mesh.move_node", {{"name", node_name(0)}, {"address", "host:1"}});
   add(all, "mesh.set_budget", {{"name", "*"}, {"bytes_per_day", n(1 << 20)}});
+  add(all, "mesh.give_up_history", {{"height", n(1)}});
   add(all, "mesh.upgrade_vm", {{"version", "mesh version 2"}, {"prices", bytes(32)}});
   all.emplace("mesh.ready",
               example{membership::offer(facts, node_name(0), mesh.height(), key_named("new"),
