@@ -293,6 +293,7 @@ export default {
   'delivery.confirm': ['Confirm', '签收'],
   'delivery.confirm.about': ['You confirm that you have received {key} of {table}. It leaves the inbox of your node, also for programs that fetch deliveries.',
     '确认已收到 {table} 的记录 {key}。签收后它将移出本节点的收件箱，对接程序也不会再取到它。'],
+  'delivery.open': ['Not confirmed yet', '待签收'],
   'delivery.pending': ['Sent', '已发出'],
   'delivery.applied': ['Not confirmed yet', '待签收'],
   'delivery.handed_over': ['Confirmed', '已签收'],
