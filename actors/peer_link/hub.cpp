@@ -194,10 +194,10 @@ bool hub::cleanup(caf::error&& reason, caf::execution_unit* host) {
 // --- opening
 
 result<void> hub::make_identity() {
-  std::optional<voucher> vouched;
+  std::optional<delegation> delegated;
   if (settings_.member_key)
-    vouched = voucher::make(*settings_.member_key, settings_.link_key.public_part());
-  TALLYMESH_TRY(auto identity, tls_context::make(settings_.link_key, vouched));
+    delegated = delegation::make(*settings_.member_key, settings_.link_key.public_part());
+  TALLYMESH_TRY(auto identity, tls_context::make(settings_.link_key, delegated));
   identity_ = std::move(identity);
   return {};
 }
@@ -367,9 +367,9 @@ bool hub::admit(connection& x, const public_key& key) {
       x.with = peer;
       return true;
     }
-  const auto& vouched = x.tls->peer_voucher();
+  const auto& delegated = x.tls->peer_delegation();
   for (const auto& each : *operators_) // members are last
-    if (each.is_member ? vouched && vouched->member == each.key && vouched->is_for(key)
+    if (each.is_member ? delegated && delegated->member == each.key && delegated->is_for(key)
                        : each.key == key) {
       x.with = std::make_shared<operator_session>(each, settings_.limits, operators_sink_);
       return true;

@@ -29,8 +29,8 @@ using peer_list = std::shared_ptr<const std::vector<peer_identity>>;
 struct operator_identity {
   std::string name;
   public_key key;
-  /// `key` is the link key of a member, and admits the keys that have its voucher. They share
-  /// the limits of one operator.
+  /// `key` is the link key of a member, and admits the keys that have its delegation. They
+  /// share the limits of one operator.
   bool is_member = false;
 };
 using operator_list = std::shared_ptr<const std::vector<operator_identity>>;
@@ -83,7 +83,7 @@ struct link_settings {
   caf::actor resolver = {};
   /// Gets the links of this node and of its peers. If null, no reports are sent or kept.
   std::shared_ptr<link_registry> registry = {};
-  /// For an operator's shell: the link key of a member, which vouches for `link_key`.
+  /// For an operator's shell: the link key of a member, which delegates to `link_key`.
   std::optional<signing_key> member_key = {};
 
   digest last_plan() const { return plans.empty() ? digest() : plans.back(); }

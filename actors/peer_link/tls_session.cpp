@@ -30,26 +30,26 @@ key_ptr private_key(const signing_key& key) {
           &EVP_PKEY_free};
 }
 
-std::string vouched_text(const public_key& operator_key) {
+std::string delegation_text(const public_key& operator_key) {
   return "tallymesh operator 1\n" + operator_key.hex();
 }
 
 /// It is the description in the subject: key and signature, in hexadecimal.
-bool add_voucher(X509_NAME* subject, const voucher& vouched) {
-  const auto text = vouched.member.hex() + to_hex(vouched.signed_by.raw);
+bool add_delegation(X509_NAME* subject, const delegation& delegated) {
+  const auto text = delegated.member.hex() + to_hex(delegated.signed_by.raw);
   return X509_NAME_add_entry_by_NID(subject, NID_description, MBSTRING_ASC,
                                     as_bytes(text).data(), static_cast<int>(text.size()), -1, 0)
          == 1;
 }
 
-std::optional<voucher> voucher_in(X509* certificate) {
+std::optional<delegation> delegation_in(X509* certificate) {
   std::array<char, 256> text{};
   if (X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_description,
                                 text.data(), text.size())
       < 0)
     return std::nullopt;
   const auto raw = from_hex(text.data());
-  voucher found;
+  delegation found;
   if (!raw || raw->size() != found.member.raw.size() + found.signed_by.raw.size())
     return std::nullopt;
   std::copy_n(raw->begin(), found.member.raw.size(), found.member.raw.begin());
@@ -57,8 +57,8 @@ std::optional<voucher> voucher_in(X509* certificate) {
   return found;
 }
 
-/// Only contains the key, and perhaps a voucher. Names and dates are never checked.
-certificate_ptr self_signed(EVP_PKEY* key, const std::optional<voucher>& vouched) {
+/// Only contains the key, and perhaps a delegation. Names and dates are never checked.
+certificate_ptr self_signed(EVP_PKEY* key, const std::optional<delegation>& delegated) {
   certificate_ptr certificate{X509_new(), &X509_free};
   std::uint64_t serial = 0;
   if (!certificate || RAND_bytes(reinterpret_cast<unsigned char*>(&serial), sizeof serial) != 1)
@@ -70,7 +70,7 @@ certificate_ptr self_signed(EVP_PKEY* key, const std::optional<voucher>& vouched
       && ASN1_INTEGER_set_uint64(X509_get_serialNumber(certificate.get()), serial >> 1) == 1
       && X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, common, -1, -1, 0) == 1
       && X509_set_issuer_name(certificate.get(), name) == 1
-      && (!vouched || add_voucher(name, *vouched))
+      && (!delegated || add_delegation(name, *delegated))
       && ASN1_TIME_set_string(X509_getm_notBefore(certificate.get()), "20000101000000Z") == 1
       && ASN1_TIME_set_string(X509_getm_notAfter(certificate.get()), "99991231235959Z") == 1
       && X509_set_pubkey(certificate.get(), key) == 1
@@ -96,7 +96,7 @@ int verify_pinned_key(X509_STORE_CTX* store, void*) {
   auto* session = static_cast<tls_session*>(SSL_get_app_data(ssl));
   auto* certificate = X509_STORE_CTX_get0_cert(store);
   const auto key = ed25519_key(certificate);
-  if (key && session->judge(*key, voucher_in(certificate))) return 1;
+  if (key && session->judge(*key, delegation_in(certificate))) return 1;
   X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REJECTED);
   return 0;
 }
@@ -125,20 +125,20 @@ bool configure(SSL_CTX* x) {
 
 } // namespace
 
-voucher voucher::make(const signing_key& member_key, const public_key& operator_key) {
-  return {member_key.public_part(), member_key.sign(as_bytes(vouched_text(operator_key)))};
+delegation delegation::make(const signing_key& member_key, const public_key& operator_key) {
+  return {member_key.public_part(), member_key.sign(as_bytes(delegation_text(operator_key)))};
 }
 
-bool voucher::is_for(const public_key& operator_key) const {
-  return verify(member, as_bytes(vouched_text(operator_key)), signed_by);
+bool delegation::is_for(const public_key& operator_key) const {
+  return verify(member, as_bytes(delegation_text(operator_key)), signed_by);
 }
 
 result<tls_context> tls_context::make(const signing_key& link_key,
-                                      const std::optional<voucher>& vouched) {
+                                      const std::optional<delegation>& delegated) {
   ERR_clear_error();
   const auto key = private_key(link_key);
   if (!key) return cannot("load the link key");
-  const auto certificate = self_signed(key.get(), vouched);
+  const auto certificate = self_signed(key.get(), delegated);
   if (!certificate) return cannot("create a certificate");
   std::shared_ptr<SSL_CTX> context{SSL_CTX_new(TLS_method()), &SSL_CTX_free};
   if (!context || !configure(context.get()))
@@ -164,8 +164,8 @@ tls_session::tls_session(const tls_context& identity, tls_role role, admission a
 
 tls_session::~tls_session() = default;
 
-bool tls_session::judge(const public_key& key, std::optional<voucher> vouched) {
-  voucher_ = vouched;
+bool tls_session::judge(const public_key& key, std::optional<delegation> delegated) {
+  delegation_ = delegated;
   if (admit_(key))
     peer_ = key;
   else

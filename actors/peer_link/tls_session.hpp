@@ -17,21 +17,21 @@ namespace tallymesh::peer_link {
 enum class tls_role { accepting, dialing };
 
 /// The holder of a member's link key says that another key is its operator's.
-struct voucher {
+struct delegation {
   public_key member;
   signature signed_by;
 
-  static voucher make(const signing_key& member_key, const public_key& operator_key);
+  static delegation make(const signing_key& member_key, const public_key& operator_key);
   bool is_for(const public_key& operator_key) const;
 };
 
 /// This side's key, and a certificate that is created from it.
 class tls_context {
 public:
-  /// The certificate has the `voucher`, if there is one. Errors: unsupported (OpenSSL lacks a
-  /// feature).
+  /// The certificate has the `delegation`, if there is one. Errors: unsupported (OpenSSL lacks
+  /// a feature).
   static result<tls_context> make(const signing_key& link_key,
-                                  const std::optional<voucher>& vouched = {});
+                                  const std::optional<delegation>& delegated = {});
 
 private:
   friend class tls_session;
@@ -75,10 +75,10 @@ public:
   const std::optional<public_key>& peer() const { return peer_; }
 
   /// That of the other side's certificate, from the call of `admission` on. Not verified.
-  const std::optional<voucher>& peer_voucher() const { return voucher_; }
+  const std::optional<delegation>& peer_delegation() const { return delegation_; }
 
   /// Used by OpenSSL's verification callback.
-  bool judge(const public_key& key, std::optional<voucher> vouched);
+  bool judge(const public_key& key, std::optional<delegation> delegated);
 
 private:
   result<void> advance_handshake();
@@ -87,7 +87,7 @@ private:
   std::unique_ptr<ssl_st, void (*)(ssl_st*)> ssl_;
   admission admit_;
   std::optional<public_key> peer_;
-  std::optional<voucher> voucher_;
+  std::optional<delegation> delegation_;
   std::size_t handshake_bytes_ = 0;
   bool refused_ = false;
   bool established_ = false;

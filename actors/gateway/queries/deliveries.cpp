@@ -52,8 +52,9 @@ result<void> derive_state(const query_context& context, value_map& delivery) {
   return {};
 }
 
-result<void> append_visible(const query_context& context, contracts::visible_rows& visible,
-                            const storage::index_entry& delivery, delivery_list& out) {
+result<void> append_visible_delivery(const query_context& context,
+                                     contracts::visible_rows& visible,
+                                     const storage::index_entry& delivery, delivery_list& out) {
   auto& fields = out.deliveries.emplace_back(
       visible.fields({delivery.row_key, delivery.created}, delivery.row));
   return fields ? derive_state(context, *fields) : result<void>();
@@ -163,7 +164,7 @@ result<lateness_report> measure_lateness(const query_context& context,
   }
   contracts::visible_rows visible(context.rights, *table);
   for (const auto& [deadline_ms, each] : overdue)
-    TALLYMESH_CHECK(append_visible(context, visible, each, report.most_overdue));
+    TALLYMESH_CHECK(append_visible_delivery(context, visible, each, report.most_overdue));
   return report;
 }
 
@@ -179,7 +180,7 @@ result<delivery_list> list_row_deliveries(const query_context& context, const ro
   delivery_list list{{}, found.next.empty()};
   contracts::visible_rows visible(context.rights, *table);
   for (const auto& each : found.entries)
-    TALLYMESH_CHECK(append_visible(context, visible, each, list));
+    TALLYMESH_CHECK(append_visible_delivery(context, visible, each, list));
   return list;
 }
 

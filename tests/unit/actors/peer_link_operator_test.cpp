@@ -133,14 +133,14 @@ BOOST_AUTO_TEST_CASE(an_unknown_key_is_refused) {
   operators->change([](introspector_log& x) { BOOST_TEST(x.sessions.empty()); });
 }
 
-BOOST_AUTO_TEST_CASE(only_a_member_can_vouch_for_an_unknown_key) {
+BOOST_AUTO_TEST_CASE(only_a_member_can_delegate_to_an_unknown_key) {
   const auto key = signing_key::generate();
-  auto vouched = shell(key);
-  vouched.member_key = alice;
-  BOOST_TEST(!node(vouched).wait_up(1, 1s));
-  vouched.member_key = mesh.keys[0];
-  BOOST_TEST(node(vouched).wait_up(1));
-  const auto seen = voucher::make(mesh.keys[0], key.public_part());
+  auto delegated = shell(key);
+  delegated.member_key = alice;
+  BOOST_TEST(!node(delegated).wait_up(1, 1s));
+  delegated.member_key = mesh.keys[0];
+  BOOST_TEST(node(delegated).wait_up(1));
+  const auto seen = delegation::make(mesh.keys[0], key.public_part());
   BOOST_TEST((seen.is_for(key.public_part()) && !seen.is_for(bob.public_part())));
 }
 
