@@ -69,25 +69,33 @@ struct recipient {
 
 } // namespace
 
-/// Sorted, so that deliveries are numbered alike on all nodes.
+/// Sorted, so that deliveries are numbered alike on all nodes. A node that has left the mesh is
+/// left out if there are others, because a row can name it for ever.
 static result<std::set<recipient>, refusal> recipients_of(const request& request,
                                                           const mesh_facts& mesh) {
   std::set<recipient> all;
+  std::optional<std::string> retired;
   for (const auto& name : request.recipients) {
     if (const auto level = tier_named(name)) {
       for (const auto& node : mesh.nodes)
         if (node.is_present() && node.at == *level) all.insert({node.name, {}});
-    } else if (const auto at = name.find('@'); at != name.npos && at > 0) {
-      const auto* account = mesh.find_account(name);
-      if (account == nullptr || !account->is_active || !is_present(mesh, name.substr(at + 1)))
-        return refuse(outcome::not_found, name);
-      all.insert({name.substr(at + 1), name.substr(0, at)});
-    } else {
-      const auto node = name.substr(at == 0 ? 1 : 0);
-      if (!is_present(mesh, node)) return refuse(outcome::not_found, node);
-      all.insert({node, {}});
+      continue;
     }
+    const auto at = name.find('@');
+    const bool is_account = at != name.npos && at > 0;
+    const auto node = at == name.npos ? name : name.substr(at + 1);
+    const auto& shown = is_account ? name : node;
+    const auto number = mesh.index_of(node);
+    if (number && mesh.nodes[*number].role == node_role::retired) {
+      retired = shown;
+      continue;
+    }
+    const auto* account = is_account ? mesh.find_account(name) : nullptr;
+    if (!is_present(mesh, node) || (is_account && (account == nullptr || !account->is_active)))
+      return refuse(outcome::not_found, shown);
+    all.insert({node, is_account ? name.substr(0, at) : std::string()});
   }
+  if (all.empty() && retired) return refuse(outcome::not_found, *retired);
   return all;
 }
 

@@ -543,6 +543,20 @@ BOOST_AUTO_TEST_CASE(deliveries_and_erasures_wait_only_for_present_nodes) {
   BOOST_TEST(text_in(rows("erasure.erasures").at(0), "state") == "done");
 }
 
+BOOST_AUTO_TEST_CASE(a_recipient_that_has_left_is_skipped_unless_it_is_the_only_one) {
+  add_observer(e);
+  run(a, store_item());
+  remove(e);
+  const auto distribute_to = [&](value_list nodes) {
+    return act(
+        a, "shop.distribute",
+        {{"table", "items"}, {"key", value_list{"x"}}, {"to", make_row({{"node", nodes}})}});
+  };
+  BOOST_TEST(distribute_to({"e"}) != "done");
+  BOOST_TEST(distribute_to({"b", "e"}) == "done");
+  BOOST_TEST(rows("distribution.deliveries").size() == 1u);
+}
+
 BOOST_AUTO_TEST_CASE(s20_money_cannot_prevent_a_removal_by_force) {
   const value one = decimal{1, 0};
   add_observer(e);

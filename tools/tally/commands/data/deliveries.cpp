@@ -204,7 +204,6 @@ void print_counts(const matrix& all, std::int64_t now) {
                {"record"},
                {"recipients", true},
                {"pending", true},
-
                {"applied", true},
                {"handed over", true},
                {"late"}},
