@@ -75,7 +75,8 @@ duty confirm_deliveries() {
   return {.name = "confirming deliveries",
           .tables = {contracts::distribution::inboxes_table},
           .look = std::bind_front(&delivery_confirmer::look, state),
-          .resume_at_ms = std::bind_front(&delivery_confirmer::resume_at_ms, state)};
+          .resume_at_ms = std::bind_front(&delivery_confirmer::resume_at_ms, state),
+          .has_local_work = true}; // so that a node that submits nothing stops waking up
 }
 
 } // namespace tallymesh::maintenance
