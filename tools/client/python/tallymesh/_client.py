@@ -22,6 +22,7 @@ _VALID_FOR_MS = 3_600_000
 _MAX_SCHEMA_AGE_S = 60
 _MAX_SILENCE_S = 30  # a stream sends something every 15 s
 _MAX_HANDED_OVER = 1000  # numbers that one operation covers
+_INBOX_CURSOR_S = 60
 
 
 def _escaped(text: str) -> str:
@@ -59,6 +60,7 @@ class Client:
             raise InvalidValueError("bad_config", "a client needs a gateway, and a timeout above 0")
         self._endpoints = [Endpoint(gateway, ca_file, timeout) for gateway in gateways]
         self._current = self._endpoints[0]
+        self._inbox_cursors: dict[str | None, tuple[int | None, float]] = {}  # by table: where to go on, and until when
         self._key = None if key_file is None else load_key(key_file)
         self._retry_for, self._consistency = retry_for, consistency
         self._wait_ms = min(max(int(timeout * 800), 1), 300_000)  # so the node answers before the timeout
@@ -226,12 +228,19 @@ class Client:
                 None if each["row"] is None else _row(declared, each["row"], None), member(each, "author", str), each.get("deadline_ms")))
                 for each in member(page, "deliveries", list)]
 
-        end, after = time.monotonic() + wait, None
-        while True:
+        end, short_pages = time.monotonic() + wait, 0
+        after, expires = self._inbox_cursors.get(table, (None, 0.0))
+        if expires <= time.monotonic():  # the account may have got more rights
+            after, expires = None, time.monotonic() + _INBOX_CURSOR_S
+        while True:  # a page can have only deliveries to others
             reached, found = self._retry(next_page, self._endpoints[0])
-            if found or reached == after and time.monotonic() >= end:
+            # After a recovery the numbers have a gap, so one short page need not be the last.
+            short_pages = short_pages + 1 if after is not None and reached - after < _MAX_HANDED_OVER else 0
+            is_at_end = reached == after or short_pages > 1
+            after = found[0].number - 1 if found else reached
+            self._inbox_cursors[table] = (after, expires)
+            if found or is_at_end and time.monotonic() >= end:
                 return found
-            after = reached  # the page may have had only deliveries to others
 
     def acknowledge(self, deliveries: Iterable[Delivery]) -> None:
         """Hands them over, so that they do not come again. It can be repeated. Raises as `submit` does."""

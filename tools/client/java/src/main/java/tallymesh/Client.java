@@ -10,6 +10,7 @@ import java.security.cert.Certificate;
 import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.*;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
@@ -23,6 +24,7 @@ import org.bouncycastle.util.encoders.Hex;
 public final class Client implements AutoCloseable {
   private static final long VALID_FOR_MS = 3_600_000, MAX_SCHEMA_AGE_MS = 60_000;
   private static final int MAX_HANDED_OVER = 1000; // numbers that one operation covers
+  private static final long INBOX_CURSOR_MS = 60_000;
 
   /** How fresh reads are; see API.md. */
   public enum Consistency { LOCAL, BOUNDED, LATEST }
@@ -107,6 +109,7 @@ public final class Client implements AutoCloseable {
   private final AtomicLong minHeight = new AtomicLong();
   private final AtomicReference<Object> session = new AtomicReference<>(); // set once: as another account, the same id would be executed again
   private volatile Endpoint current;
+  private final Map<String, InboxCursor> inboxCursors = new ConcurrentHashMap<>(); // by table
   private volatile boolean isClosed;
   volatile Schema schema;
 
@@ -231,9 +234,12 @@ public final class Client implements AutoCloseable {
   public List<Delivery> deliveries(String table, Duration wait) {
     long endMs = nowMs() + wait.toMillis();
     List<Delivery> found = new ArrayList<>();
-    for (Long reached = null;;) { // a page can have only deliveries to others
-      Long after = reached;
-      reached = retry(endpoints.get(0), newDeadline(), endpoint -> {
+    String cursorKey = table == null ? "" : table;
+    InboxCursor cursor = inboxCursors.get(cursorKey);
+    if (cursor == null || cursor.expiresMs <= nowMs()) cursor = new InboxCursor(null, nowMs() + INBOX_CURSOR_MS); // the account may have got more rights
+    for (int shortPages = 0;;) { // a page can have only deliveries to others
+      Long after = cursor.after;
+      Long reached = retry(endpoints.get(0), newDeadline(), endpoint -> {
         requireHome(endpoint, "has the account's deliveries");
         long leftMs = Math.min(Math.max(endMs - nowMs(), 0), Math.min(waitMs, 60_000));
         Object page = endpoint.request(readPath("/v1/deliveries", Row.of("table", table, "after", after, "wait_ms", leftMs)), null);
@@ -241,7 +247,22 @@ public final class Client implements AutoCloseable {
         for (Object each : Json.list(page, "deliveries")) found.add(decoded(endpoint, Json.text(each, "table"), declared -> new Delivery(Json.map(each), declared)));
         return Json.member(page, "next", Long.class);
       });
-      if (!found.isEmpty() || reached.equals(after) && nowMs() >= endMs) return found;
+      // After a recovery the numbers have a gap, so one short page need not be the last.
+      shortPages = after != null && reached - after < MAX_HANDED_OVER ? shortPages + 1 : 0;
+      cursor = new InboxCursor(found.isEmpty() ? reached : found.get(0).number() - 1, cursor.expiresMs);
+      inboxCursors.put(cursorKey, cursor);
+      if (!found.isEmpty() || (reached.equals(after) || shortPages > 1) && nowMs() >= endMs) return found;
+    }
+  }
+
+  /** Where the search for deliveries goes on, so that it passes those to others only once. */
+  private static final class InboxCursor {
+    final Long after;
+    final long expiresMs;
+
+    InboxCursor(Long after, long expiresMs) {
+      this.after = after;
+      this.expiresMs = expiresMs;
     }
   }
 
