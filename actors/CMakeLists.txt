@@ -4,6 +4,7 @@ add_library(tallymesh_machines STATIC
   machines/consensus/describe.cpp
   machines/consensus/leaders.cpp
   machines/consensus/machine.cpp
+  machines/consensus/observers.cpp
   machines/consensus/pace.cpp
   machines/consensus/reads.cpp
   machines/contract_executor/execution_fetch.cpp

@@ -75,6 +75,10 @@ void observe_from_now_on(self_ptr self, const std::string& why) {
   self->send(state.wired->core.mempool, mempool::own_lane_doubted{});
 }
 
+void log_source(const node::context& context, std::optional<node_index> source) {
+  if (source) spdlog::info("follows the voter {}", context.name_of(*source));
+}
+
 /// S15: stores all waiting records in one commit, then carries out the other effects.
 void flush(self_ptr self) {
   auto& state = self->state;
@@ -91,6 +95,10 @@ void flush(self_ptr self) {
                   [&](cut_wanted& x) { self->send(core.mempool, std::move(x)); },
                   [&](batches_wanted& x) { self->send(core.mempool, std::move(x)); },
                   [&](pace_changed& x) { self->send(core.mempool, x); },
+                  [&](subscriptions_changed& x) {
+                    log_source(context, x.source);
+                    self->send(core.mempool, std::move(x));
+                  },
                   [&](deliver& x) { self->send(core.contract_executor, std::move(x)); },
                   [&](serve_range& x) { serve(self, x); },
                   [&](prune& x) { state.context->votes->prune(x.through); },
@@ -146,6 +154,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
           [=](fetch_range& message, epoch_number epoch) { receive(self, message, epoch); },
           [=](fetched_range& message, epoch_number epoch) { receive(self, message, epoch); },
           [=](attestation& message, epoch_number epoch) { receive(self, message, epoch); },
+          [=](head_message& message, epoch_number epoch) { receive(self, message, epoch); },
           [=](read_request& message, epoch_number epoch) { receive(self, message, epoch); },
           [=](read_reply& message, epoch_number epoch) { receive(self, message, epoch); },
           // From the actors of this node.

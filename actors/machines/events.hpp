@@ -30,17 +30,19 @@ struct send {
   node_index to = 0;
   wire_message message;
 };
-/// To all connected peers; to those that are no voters only if `concerns_observers`.
+/// To all connected voters, and to the other peers if `concerns_observers`.
 struct broadcast {
   wire_message message;
 };
-/// S31: what a node needs to follow the chain without voting.
+/// S31.1.
 inline bool concerns_observers(const wire_message& x) {
-  const auto* as_vote = std::get_if<vote>(&x);
-  return as_vote ? as_vote->kind == item_kind::finalize
-                 : !std::holds_alternative<have_message>(x)
-                       && !std::holds_alternative<read_request>(x);
+  return std::holds_alternative<status>(x);
 }
+/// To these peers. The owner encodes the message only once.
+struct multicast {
+  std::vector<node_index> to;
+  wire_message message;
+};
 /// Replaces the previous alarm.
 struct set_alarm {
   std::int64_t at_monotonic_ms = 0;
@@ -67,6 +69,11 @@ struct pace_changed {
   std::uint32_t load_percent = 0;     ///< of the longest waits for more operations (S11)
   std::uint32_t window_percent = 100; ///< of the basic window of a lane (S32.1)
   bool operator==(const pace_changed&) const = default;
+};
+/// S31.5. A voter has no source, and only a voter has subscribers.
+struct subscriptions_changed {
+  std::optional<node_index> source = {};
+  std::vector<node_index> subscribers = {};
 };
 
 // --- from the mempool to consensus

@@ -155,6 +155,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context,
           [=](cut_wanted& x) { node::apply(self, std::move(x)); },
           [=](batches_wanted& x) { node::apply(self, std::move(x)); },
           [=](pace_changed x) { node::apply(self, x); },
+          [=](subscriptions_changed& x) { node::apply(self, std::move(x)); },
           [=](cut_finalized& x) { node::apply(self, std::move(x)); },
           [=](own_lane_doubted x) { node::apply(self, x); },
           [=](introspector::locate_atom, const operation_id& id) {

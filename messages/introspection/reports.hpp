@@ -340,13 +340,16 @@ struct consensus_report {
   std::int64_t blocks_held = 0, effects_waiting = 0, evidence = 0;
   std::vector<view_report> views;
   std::vector<consensus_peer_report> peers;
+  std::optional<std::int64_t> source;    ///< the voter that a node without a vote follows
+  std::vector<std::int64_t> subscribers; ///< the nodes that follow this voter
 };
 BOOST_DESCRIBE_STRUCT(consensus_report, (),
                       (self, epoch, nodes, quorum, voter, closing, pending, observing, halted,
                        catching_up, halted_why, waiting_for, execution, view, leader,
                        in_view_ms, views_given_up, finalized_view, finalized_height,
                        executed_height, attested_height, work_for_ms, nullify_in_ms,
-                       blocks_held, effects_waiting, evidence, views, peers))
+                       blocks_held, effects_waiting, evidence, views, peers, source,
+                       subscribers))
 
 struct lane_report {
   std::int64_t node = 0, stored = 0, available = 0, final = 0;

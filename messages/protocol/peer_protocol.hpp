@@ -19,7 +19,7 @@ concept listed_in = (std::is_same_v<T, Listed> || ...);
 template <class T>
 concept consensus_message =
     listed_in<T, proposal, vote, certificate, status, fetch_block, fetched_block, fetch_range,
-              fetched_range, attestation, read_request, read_reply>;
+              fetched_range, attestation, head_message, read_request, read_reply>;
 template <class T>
 concept mempool_message = listed_in<T, batch_message, have_message, fetch_batches,
                                     fetched_batches, fork_evidence, carry_request>;

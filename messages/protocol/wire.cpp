@@ -71,7 +71,8 @@ std::string_view name_of_kind(std::uint8_t kind) {
                                                "fetch_checkpoints",
                                                "fetched_checkpoints",
                                                "fetch_history",
-                                               "fetched_history"};
+                                               "fetched_history",
+                                               "head"};
   static_assert(std::size(names) == std::variant_size_v<wire_message>);
   return kind < std::size(names) ? names[kind] : "unknown";
 }
@@ -115,6 +116,11 @@ static result<void> check_form(const fetched_range& x) { return check_form(x.fin
 static result<void> check_form(const attestation& x) {
   if (x.item.kind != item_kind::attestation)
     return make_error(errc::malformed, "an attestation of an invalid kind");
+  return {};
+}
+static result<void> check_form(const head_message& x) {
+  if (x.head.signatures.size() > limits::max_nodes)
+    return make_error(errc::too_large, "a head with more than 128 signatures");
   return {};
 }
 static result<void> check_form(const fetched_execution& x) {

@@ -3,6 +3,7 @@
 // rest.
 #pragma once
 
+#include "messages/proofs/signed_head.hpp"
 #include "messages/protocol/block.hpp"
 
 namespace tallymesh {
@@ -62,11 +63,12 @@ struct status {
   block_height head_height = 0; ///< of its newest head of this epoch (S37.5)
   bool declines = false;        ///< the sender asks the others to skip its views (S13.2)
   std::uint32_t lead_ms = 0;    ///< its last lead time; 0: none (S13.3)
-  std::vector<node_index> unheard = {}; ///< voters that it has not heard lately (S13.1)
+  std::vector<node_index> unheard = {};  ///< voters that it has not heard lately (S13.1)
+  std::optional<node_index> source = {}; ///< the voter to which the sender subscribes (S31.5)
   template <class Archive>
   void serialize(Archive& a) {
     a(frontier, finalized_view, finalized_height, pending, votes, head_height, declines,
-      lead_ms, unheard);
+      lead_ms, unheard, source);
   }
   auto operator<=>(const status&) const = default;
 };
@@ -98,6 +100,14 @@ struct attestation {
   template <class Archive>
   void serialize(Archive& a) {
     a(item);
+  }
+};
+/// The attestations of a quorum, from a voter to its subscribers (S31.5).
+struct head_message {
+  proofs::signed_head head;
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(head);
   }
 };
 
@@ -249,7 +259,7 @@ using wire_message =
                  certificate, status, fetch_block, fetched_block, fetch_range, fetched_range,
                  attestation, fetch_execution, fetched_execution, fork_evidence, carry_request,
                  read_request, read_reply, fetch_checkpoints, fetched_checkpoints,
-                 fetch_history, fetched_history>;
+                 fetch_history, fetched_history, head_message>;
 
 constexpr std::uint8_t carry_kind = 16;
 static_assert(

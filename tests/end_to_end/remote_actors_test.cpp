@@ -207,10 +207,10 @@ BOOST_AUTO_TEST_CASE(a_peer_reaches_only_the_listed_actors_with_their_types) {
       kinds.emplace_back(name_of_kind(frame->front()));
     return kinds;
   };
-  BOOST_TEST(
-      kinds_at(coop.core.consensus)
-      == (words{"proposal", "vote", "certificate", "status", "fetch_block", "fetched_block",
-                "fetch_range", "fetched_range", "attestation", "read_request", "read_reply"}));
+  BOOST_TEST(kinds_at(coop.core.consensus)
+             == (words{"proposal", "vote", "certificate", "status", "fetch_block",
+                       "fetched_block", "fetch_range", "fetched_range", "attestation",
+                       "read_request", "read_reply", "head"}));
   BOOST_TEST(kinds_at(coop.core.mempool)
              == (words{"batch", "have", "fetch_batches", "fetched_batches", "fork_evidence",
                        "carry"}));

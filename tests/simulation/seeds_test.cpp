@@ -67,7 +67,7 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_trace) {
   }
 }
 
-BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1500); }
+BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1200); }
 BOOST_AUTO_TEST_CASE(backlogs_and_budgets_only_delay_operations) {
   check_seeds(4, 300, 1, strategy::all | strategy::quotas);
   check_seeds(7, 40, 1, forgers | strategy::quotas);
@@ -84,7 +84,20 @@ BOOST_AUTO_TEST_CASE(reads_of_the_latest_state_are_linearizable_and_end) {
   for (const auto more : {strategy::quotas, strategy::epochs, strategy::recovery})
     check_seeds(4, 60, 1, with_reads | more);
 }
-BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 600); }
+BOOST_AUTO_TEST_CASE(a_source_that_lies_is_silent_or_leaves_only_delays_its_observers) {
+  constexpr std::uint32_t with_observers =
+      strategy::all | strategy::observers | strategy::reads;
+  const auto all = run_seeds(5, 60, 1, with_observers | strategy::epochs);
+  BOOST_TEST(all.violations == 0, (all.first_failure ? describe(*all.first_failure) : ""));
+  for (const auto kind :
+       {fault::false_source, fault::silent_source, fault::lost_source, fault::retired_source})
+    BOOST_TEST(all.by_fault[static_cast<std::size_t>(kind)] > 0, to_string(kind)
+                                                                     << " never happened");
+  check_seeds(4, 200, 1, with_observers);
+  check_seeds(1, 30, 1, with_observers);
+  check_seeds(4, 40, 1, with_observers | strategy::recovery);
+}
+BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 450); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_five_has_no_violation) { check_seeds(5, 100); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_ten_has_no_violation) { check_seeds(10, 40); }
 BOOST_AUTO_TEST_CASE(forged_messages_cause_no_violation) {

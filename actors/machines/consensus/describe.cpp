@@ -39,6 +39,9 @@ introspection::consensus_report machine::describe(std::int64_t now_ms) const {
   out.quorum = settings_.nodes.quorum();
   out.nodes = settings_.nodes.size;
   out.self = self();
+  out.source = source();
+  out.subscribers.assign(subscribers_.begin(), subscribers_.end());
+  std::ranges::sort(out.subscribers);
   out.in_view_ms = now_ms - entered_ms_;
   if (work_since_ms_) {
     out.work_for_ms = now_ms - *work_since_ms_;

@@ -213,9 +213,11 @@ void machine::on(const received& event) {
 
 /// S26.2: views are numbered in each epoch, so only the height has a meaning here.
 void machine::read_other_epoch(const received& x) {
-  if (const auto* theirs = std::get_if<status>(&x.message))
-    peers_[x.sender].last = {.finalized_height = theirs->finalized_height,
-                             .votes = theirs->votes};
+  const auto* theirs = std::get_if<status>(&x.message);
+  if (!theirs) return;
+  peers_[x.sender].last = {.finalized_height = theirs->finalized_height,
+                           .votes = theirs->votes};
+  set_subscription(x.sender, false);
 }
 
 void machine::on(const peer_up& x) {
@@ -247,6 +249,7 @@ void machine::on(const peer_down& x) {
   if (x.peer >= peers_.size()) return;
   auto& peer = peers_[x.peer];
   peer.up = false;
+  set_subscription(x.peer, false);
   // S13: a closed link counts as 4Δ of silence.
   peer.heard_ms = std::min(peer.heard_ms, now_.monotonic_ms - 4 * settings_.delta_ms);
 }
@@ -412,6 +415,8 @@ void machine::read(node_index sender, const status& x) {
     greeted_ = settings_.nodes.has_quorum(
         [&](node_index i) { return i == self() || peers_[i].greeted; });
   peer.last = x;
+  set_subscription(sender, x.source == self());
+  if (subscription_) check_source();
   push_to(sender, x);
   if (!own_attestation_) return attest_again(); // it may not have been allowed to sign before
   const auto attested = own_attestation_->position;
@@ -444,13 +449,18 @@ void machine::read(node_index sender, const fetched_range& message) {
   if (message.blocks.empty()) return;
   const auto& last = *message.blocks.back();
   if (last.content.epoch != settings_.nodes.epoch) return; // S26.1
+  const bool is_passed_on = sender == source();
+  const auto note_passed = [&](block_height height) { // S31.7
+    if (is_passed_on)
+      subscription_->passed_height = std::max(subscription_->passed_height, height);
+  };
+  note_passed(std::min(last.content.height, final_height()));
   if (message.finalization.kind != item_kind::finalize || message.finalization.block != last.id
       || message.finalization.view != last.content.view
       || last.content.view <= executed_.block->content.view)
     return;
-  if (message.blocks.front()->content.height > final_height() + 1
-      || last.content.height <= final_height())
-    return;
+  const bool leaves_gap = message.blocks.front()->content.height > final_height() + 1;
+  if ((leaves_gap && !is_passed_on) || last.content.height <= final_height()) return; // S31.6
   // S17.2: verify the certificate, then the parent digests backwards, then the leaders.
   if (!proves_final(sender, message)) return;
   for (std::size_t i = message.blocks.size(); i-- > 1;)
@@ -461,8 +471,10 @@ void machine::read(node_index sender, const fetched_range& message) {
       return;
   for (const auto& each : message.blocks)
     if (each->content.height > final_height()) hold(each);
+  note_passed(last.content.height);
   add_certificate(message.finalization, true);
   extend_final_chain(last.id);
+  if (leaves_gap) return; // it was no answer
   peers_[sender].range_free_ms = now_.monotonic_ms + range_asking_ms;
   if (sender == range_peer_) range_asked_ms_.reset();
 }
@@ -477,7 +489,8 @@ void machine::read(node_index sender, const attestation& x) {
   if (x.item.position <= peer.attested || known != peer.early.end()
       || (sender != x.item.signer && !note_signature(sender, settings_.keys.check(x.item))))
     return;
-  if (x.item.position <= executed_.block->content.height) return compare_attestation(x.item);
+  if (x.item.position <= executed_.block->content.height)
+    return compare_attestation(x.item.signer, x.item);
   peer.early.emplace(x.item.position, x.item);
   if (peer.early.size() > early_attestations) peer.early.erase(peer.early.begin());
 }
@@ -736,6 +749,7 @@ void machine::advance() {
     moved |= try_deliver();
   }
   if (halted_) return;
+  follow_source();
   catch_up();
   advance_read_round();
   hasten_status();
@@ -1035,6 +1049,7 @@ bool machine::try_deliver() {
       auto& blocks = next.proof.emplace(*closed_).blocks;
       if (blocks.front()->id != block->block->id) blocks.insert(blocks.begin(), block->block);
     }
+    pass_on(next);
     emit(std::move(next));
     ++delivered_;
     moved = true;
@@ -1183,7 +1198,7 @@ void machine::retry_wanted_blocks() {
     for (std::size_t i = 0; i < peers_.size(); ++i) {
       const auto peer = want.next_peer;
       want.next_peer = static_cast<node_index>((want.next_peer + 1) % peers_.size());
-      if (!is_source(peer)) continue;
+      if (!serves_blocks(peer)) continue;
       emit(send{peer, fetch_block{id}});
       break;
     }
@@ -1338,7 +1353,8 @@ status machine::own_status() const {
           head_height(),
           reported_declines_,
           lead_times_.latest_ms(),
-          reported_unheard_};
+          reported_unheard_,
+          source()};
 }
 
 void machine::send_status() { // S14.1
@@ -1353,7 +1369,7 @@ void machine::send_status() { // S14.1
 /// S14.2: sends a peer what it lacks, at most once per Δ.
 void machine::push_to(node_index index, const status& theirs) {
   auto& peer = peers_[index];
-  if (!settings_.nodes.votes(self())) return;
+  if (!settings_.nodes.votes(self()) || !settings_.nodes.votes(index)) return; // S31.1
   if (peer.pushed_ms != 0 && now_.monotonic_ms < peer.pushed_ms + settings_.delta_ms) return;
   const auto before = out_.size();
   if (theirs.finalized_view < finalized_view_ && last_finalization_)
@@ -1406,7 +1422,7 @@ proposal machine::with_justification(const block_ptr& block) const {
 }
 
 /// Whether blocks can be requested from it. It may be a voter of a later epoch only (S26.3).
-bool machine::is_source(node_index peer) const {
+bool machine::serves_blocks(node_index peer) const {
   return peers_[peer].up && !peers_[peer].is_observer && !settings_.retired;
 }
 
@@ -1414,7 +1430,7 @@ bool machine::is_source(node_index peer) const {
 block_height machine::claimed_height() const {
   std::vector<block_height> claims;
   for (node_index i = 0; i < peers_.size(); ++i)
-    claims.push_back(is_source(i) ? peers_[i].last.finalized_height : 0);
+    claims.push_back(serves_blocks(i) ? peers_[i].last.finalized_height : 0);
   std::sort(claims.rbegin(), claims.rend());
   return claims[settings_.nodes.faulty()];
 }
@@ -1446,7 +1462,7 @@ machine::range_source machine::next_range_source() const {
     for (std::size_t i = 1; i <= peers_.size(); ++i) {
       const auto index = static_cast<node_index>((range_peer_ + i) % peers_.size());
       const auto& peer = peers_[index];
-      if (!is_source(index) || peer.last.finalized_height <= final_height()) continue;
+      if (!serves_blocks(index) || peer.last.finalized_height <= final_height()) continue;
       const bool failed = peer.range_failed_ms != 0
                           && now_.monotonic_ms < peer.range_failed_ms + 60 * settings_.delta_ms;
       if (failed && !also_failed) continue;
@@ -1470,7 +1486,7 @@ void machine::catch_up() {
   block_height target = 0;  // the highest claim: maybe only one node has these blocks
   bool epoch_ended = false; // then peers no longer repeat their votes
   for (node_index i = 0; i < peers_.size(); ++i) {
-    if (!is_source(i)) continue;
+    if (!serves_blocks(i)) continue;
     target = std::max(target, peers_[i].last.finalized_height);
     epoch_ended |= peers_[i].epoch > settings_.nodes.epoch;
   }
@@ -1480,7 +1496,8 @@ void machine::catch_up() {
     return;
   }
   if (!behind_since_ms_) behind_since_ms_ = now_.monotonic_ms;
-  const bool far = epoch_ended || target > final_height() + near_gap;
+  const bool has_gap = subscription_ && subscription_->passed_height > final_height(); // S31.6
+  const bool far = epoch_ended || has_gap || target > final_height() + near_gap;
   if (!far && now_.monotonic_ms < *behind_since_ms_ + settings_.delta_ms) return;
   if (range_asked_ms_) return;
   if (final_chain_.size() >= 2 * settings_.undelivered_blocks)
@@ -1526,6 +1543,7 @@ void machine::add_to_head(const signed_item& attested) {
       head.signatures.emplace_back(voter, found->second);
   }
   if (head.signatures.size() < settings_.nodes.quorum()) return;
+  if (!subscribers_.empty()) emit(multicast{subscribers_, head_message{head}}); // S31.5
   head_ = std::make_shared<const proofs::signed_head>(std::move(head));
   for (auto& peer : peers_)
     peer.agreeing.erase(peer.agreeing.begin(), peer.agreeing.upper_bound(height));
@@ -1546,13 +1564,13 @@ void machine::attest(block_height height, const digest& execution, std::int64_t 
     while (!early.empty() && early.begin()->first <= height) {
       const auto attested = early.begin()->second;
       early.erase(early.begin());
-      compare_attestation(attested);
+      compare_attestation(i, attested);
     }
   }
 }
 
 /// S10.6: halts if f + 1 nodes have another digest.
-void machine::compare_attestation(const signed_item& attested) {
+void machine::compare_attestation(node_index sender, const signed_item& attested) {
   const auto height = attested.position;
   const auto& execution = attested.subject;
   auto& peer = peers_[attested.signer];
@@ -1560,7 +1578,7 @@ void machine::compare_attestation(const signed_item& attested) {
   if (local_execution == executions_.end()) return; // older than the digests that are kept
   const bool is_equal = local_execution->second == execution;
   if ((!is_equal || height > head_height()) // S10.5
-      && !note_signature(attested.signer, settings_.keys.check(attested)))
+      && !note_signature(sender, settings_.keys.check(attested)))
     return;
   if (is_equal) {
     peer.attested = std::max(peer.attested, height);

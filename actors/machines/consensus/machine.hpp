@@ -130,7 +130,7 @@ struct read_round_ended {
 
 using effect = std::variant<persist, send, broadcast, set_alarm, cut_wanted, batches_wanted,
                             deliver, serve_range, prune, observed, stop_voting, halted,
-                            read_round_ended, pace_changed>;
+                            read_round_ended, pace_changed, multicast, subscriptions_changed>;
 
 /// The most important values, for status, shell and simulator.
 struct snapshot {
@@ -157,6 +157,8 @@ public:
   std::vector<effect> handle(const event& happened);
   snapshot look() const;
   std::optional<std::uint64_t> open_read_round() const;
+  /// S31.5: the voter that this node follows; none for a voter.
+  std::optional<node_index> source() const;
   /// Everything the shell shows (describe.cpp).
   introspection::consensus_report describe(std::int64_t now_ms) const;
 
@@ -221,6 +223,23 @@ private:
     block_height first_differing = 0;     ///< for operators
     std::optional<std::int64_t> level_ms; ///< S36.1: of its last status whose height is stored
     std::optional<height_report> unreached; ///< its first status after that
+    std::int64_t source_pause_deltas = 0, source_pause_end_ms = 0; ///< S31.7: it has failed
+    std::int64_t next_subscription_ms = 0; ///< S31.5: it cannot subscribe before
+  };
+
+  /// Of a node that does not vote (S31.6).
+  struct subscription {
+    /// S31.7: what f + 1 voters have reported, and when the source must have passed it on.
+    struct deadline {
+      block_height height = 0, head_height = 0;
+      block_height lag = 0; ///< blocks up to `height` that this node lacked, or whose batches
+      std::int64_t at_ms = 0;
+    };
+    node_index source = 0;
+    block_height passed_height = 0; ///< the highest block that the source has sent
+    std::map<block_height, proofs::signed_head> heads = {}; ///< not verified yet; bounded
+    std::optional<deadline> due = {};
+    bool is_late = false;
   };
 
   struct wanted_block {
@@ -278,6 +297,7 @@ private:
   void read(node_index sender, const fetch_range&);
   void read(node_index sender, const fetched_range&);
   void read(node_index sender, const attestation&);
+  void read(node_index sender, const head_message&);
   void read(node_index sender, const read_request&);
   void read(node_index sender, const read_reply&);
   template <class Other>
@@ -324,7 +344,7 @@ private:
   digest last_to_deliver(const digest& final_block);
   bool is_planned(const sealed_block& block) const;
   bool proves_final(node_index sender, const fetched_range& range);
-  bool is_source(node_index peer) const;
+  bool serves_blocks(node_index peer) const;
 
   // evidence (S18)
   void observe(const evidence& evidence);
@@ -340,6 +360,16 @@ private:
   void note_reported_height(peer_record& peer, block_height height);
   void note_reached_height(peer_record& peer);
   std::optional<std::int64_t> level_ms() const;
+
+  // // subscriptions (observers.cpp)
+  void set_subscription(node_index peer, bool subscribes);
+  void pass_on(const deliver& delivered);
+  void compare_passed_head();
+  bool can_be_source(node_index voter) const;
+  std::optional<node_index> best_source() const;
+  block_height reported_by_voters(block_height status::*height) const;
+  void check_source();
+  void follow_source();
 
   // skipped leaders and missing links (leaders.cpp)
   bool heard_lately(node_index peer) const;
@@ -405,7 +435,7 @@ private:
   void attest(block_height height, const digest& execution, std::int64_t block_gap_ms);
   void send_due_attestation();
   void attest_again();
-  void compare_attestation(const signed_item& attested);
+  void compare_attestation(node_index sender, const signed_item& attested);
   void add_to_head(const signed_item& attested);
   block_height head_height() const { return head_ ? head_->height : 0; }
 
@@ -473,6 +503,10 @@ private:
   std::optional<fetched_range>
       closed_; ///< the last block of the closing proof, and its finalization
   std::optional<read_round> read_round_;
+  std::optional<subscription> subscription_;
+  block_height voters_height_ = 0; ///< S31.7: executed by f + 1 voters, as they report
+  std::vector<node_index> subscribers_;
+  std::vector<block_ptr> unproven_; ///< delivered, and not yet passed on
   std::size_t evidence_ = 0;
   std::map<offence, evidence>
       untold_; ///< S18.3: not yet in a final block; bounded for each node

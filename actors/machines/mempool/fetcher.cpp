@@ -197,6 +197,8 @@ std::optional<node_index> fetcher::choose_peer(const view& now, const lane_tip& 
   if (why.only) return free(*why.only) ? why.only : std::nullopt;
   // S1.8: otherwise faulty peers could make an honest leader seem slow (S13.3).
   if (why.first && pending.attempts == 0 && free(*why.first)) return why.first;
+  // S31.6: if all subscribers asked the owner, it would upload a copy for each of them.
+  if (now.source && pending.attempts == 0 && free(*now.source)) return now.source;
   const auto& lane = now.lanes[newest.lane];
   const std::size_t n = now.up.size(), first = (options_.self + newest.seq) % n;
   std::vector<node_index> order;
@@ -205,7 +207,7 @@ std::optional<node_index> fetcher::choose_peer(const view& now, const lane_tip& 
       const auto i = static_cast<node_index>((first + k) % n);
       if (!now.up[i] || i == options_.self) continue;
       const bool has =
-          i == newest.lane
+          (i == newest.lane && !now.source)
           || (i < lane.peers.size()
               && std::max(lane.peers[i].supports, lane.peers[i].latest.seq) >= newest.seq);
       if (has == known) order.push_back(i);

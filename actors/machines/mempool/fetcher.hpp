@@ -44,6 +44,7 @@ public:
     const std::vector<lane>& lanes;
     const std::vector<bool>& up; ///< by number: connected, and no observer
     std::vector<gap> gaps;
+    std::optional<node_index> source = {}; ///< of a node that does not vote (S31.6)
   };
   struct result {
     std::vector<std::pair<node_index, fetch_batches>> requests;

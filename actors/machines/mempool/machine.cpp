@@ -142,6 +142,9 @@ std::vector<effect> machine::handle(event happened) {
   check_own_lane();
   fetch_missing();
   send_forwarded_batches();
+  if (!subscriptions_.subscribers.empty()) // S31.5
+    for (const auto& each : to_persist_)
+      out_.emplace_back(multicast{subscriptions_.subscribers, batch_message{each}});
   schedule();
   std::vector<effect> effects;
   // S15: a batch is stored before it is sent, announced or reported as ready.
@@ -943,7 +946,7 @@ void machine::read_unrequested(node_index sender, lane& lane, const batch_ptr& x
 }
 
 void machine::fetch_missing() {
-  fetcher::view now{now_ms_, lanes_, up_, {}};
+  fetcher::view now{now_ms_, lanes_, up_, {}, source()};
   for (const auto& each : cuts_)
     now.gaps.insert(now.gaps.end(), each.gaps.begin(), each.gaps.end());
   const auto fetched = fetcher_.run(now);

@@ -91,7 +91,8 @@ struct own_lane_doubted {};
 struct event {
   instant at;
   std::variant<started, operations_submitted, received, peer_up, peer_down, cut_wanted,
-               batches_wanted, cut_finalized, own_lane_doubted, alarm_rang, pace_changed>
+               batches_wanted, cut_finalized, own_lane_doubted, alarm_rang, pace_changed,
+               subscriptions_changed>
       payload;
 };
 
@@ -108,7 +109,7 @@ struct serve_batches {
 
 using effect =
     std::variant<persist, send, broadcast, set_alarm, admitted, work_changed, cut_built,
-                 batches_ready, batches_invalid, serve_batches, evidence_found>;
+                 batches_ready, batches_invalid, serve_batches, evidence_found, multicast>;
 
 /// The most important values, for status, shell and simulator.
 struct lane_snapshot {
@@ -141,6 +142,8 @@ public:
   introspection::mempool_report describe(std::int64_t now_ms) const;
   /// True if an operation with this id was accepted here and is not final.
   bool waits(const operation_id& id) const { return submitted_.contains(id); }
+  /// S31.5: the voter that this node follows; none for a voter.
+  std::optional<node_index> source() const { return subscriptions_.source; }
 
 private:
   /// A cut whose batches consensus waits for.
@@ -165,6 +168,7 @@ private:
   void on(const own_lane_doubted&);
   void on(const alarm_rang&);
   void on(const pace_changed& event) { pace_ = event; }
+  void on(subscriptions_changed& event) { subscriptions_ = std::move(event); }
   void read(node_index sender, const batch_message& x);
   void read(node_index sender, const have_message& x);
   void read(node_index sender, const fetch_batches& x);
@@ -248,6 +252,7 @@ private:
   bool cuts_changed_ = false;
 
   pace_changed pace_;
+  subscriptions_changed subscriptions_;
   quota_tracker quotas_;
   submissions submitted_;
   courier courier_;

@@ -68,6 +68,7 @@ auto common_effects(Self* self) {
   return overload{
       [self](machines::send& x) { self->state.peers.send(self, x.to, std::move(x.message)); },
       [self](machines::broadcast& x) { self->state.peers.broadcast(self, x.message); },
+      [self](machines::multicast& x) { self->state.peers.multicast(self, x.to, x.message); },
       [self](machines::set_alarm& x) {
         self->state.alarm.set(self, x.at_monotonic_ms, now().monotonic_ms);
       },
@@ -98,7 +99,9 @@ void read_frames(Self* self, node_index peer) {
   while (const auto frame = pacer.take(now_us())) {
     const auto began_us = processor_us();
     self->state.peers.dispatch(self, peer, frame);
-    pacer.charge(processor_us() - began_us, now_us());
+    // An observer gets everything from its source, which has three times the share of a voter.
+    const auto shares = self->state.machine->source() == peer ? 3 : 1;
+    pacer.charge((processor_us() - began_us) / shares, now_us());
   }
   const auto wait_us = pacer.wait_us(now_us());
   pacer.has_timer = wait_us.has_value();

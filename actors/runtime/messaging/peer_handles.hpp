@@ -39,6 +39,17 @@ public:
       if (!nodes.votes(peer) && allows(state, peer, content)) self->send(handle, message);
   }
 
+  template <class Self>
+  void multicast(Self* self, const std::vector<node_index>& peers,
+                 const wire_message& content) const {
+    const auto& state = self->state;
+    const auto message = to_message(content, state.epoch->members.epoch);
+    for (const auto peer : peers)
+      if (const auto at = handles_.find(peer);
+          at != handles_.end() && allows(state, peer, content))
+        self->send(at->second, message);
+  }
+
   /// The node that has sent the current message; nothing if the sender is no peer.
   template <class Self>
   std::optional<node_index> current_peer(Self* self) const {

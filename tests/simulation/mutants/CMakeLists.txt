@@ -38,6 +38,7 @@ add_library(tallymesh_mutant_machines STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/mempool_submissions_mutated.cpp
   ${CMAKE_CURRENT_BINARY_DIR}/recovery_mutated.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/consensus/describe.cpp
+  ${CMAKE_SOURCE_DIR}/actors/machines/consensus/observers.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/consensus/pace.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/history/holdings.cpp
   ${CMAKE_SOURCE_DIR}/actors/machines/mempool/quota_tracker.cpp

@@ -1814,6 +1814,148 @@ BOOST_AUTO_TEST_CASE(s25_4_evidence_of_another_epoch_is_not_kept) {
   BOOST_TEST(node.it->look().untold_evidence == 0u);
 }
 
+// --- S31.5 to S31.7: subscriptions
+
+namespace {
+
+constexpr node_index observer = 5, first_choice = observer % 4;
+
+fetched_range final_range(const block_ptr& block) {
+  return {{block}, certified(item_kind::finalize, block->content.view, block->id, 3)};
+}
+
+head_message head_of(block_height height, const digest& root) {
+  return {{1, height, root, certified(item_kind::attestation, height, root, 3).votes}};
+}
+
+void all_voters_report(subject& node, block_height height, block_height head_height = 0) {
+  for (node_index i = 0; i < 4; ++i)
+    node.hear(i, status{height + 1, height, height, false, true, head_height});
+}
+
+template <class Message>
+std::vector<node_index> recipients_of(const subject& node) {
+  for (const auto& each : node.effects<multicast>())
+    if (std::holds_alternative<Message>(each.message)) return each.to;
+  return {};
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(s31_5_a_voter_passes_final_blocks_and_heads_only_to_its_subscribers) {
+  subject voter(not_first_leader);
+  for (const node_index peer : {5, 6, 7}) {
+    voter.tell(peer_up{peer, true});
+    voter.hear(peer, status{.source = peer == 6 ? voter.other() : voter.self});
+  }
+  voter.hear(7, status{.source = voter.other()});
+  voter.hear(7, status{.source = voter.self}); // too soon
+  const auto first = block_after(voter.genesis, 1, {}), second = block_after(first, 2, {});
+  voter.hear(voter.other(),
+             fetched_range{{first, second}, certified(item_kind::finalize, 2, second->id)});
+  BOOST_TEST_REQUIRE(voter.effects<multicast>().size() == 1u);
+  BOOST_TEST(recipients_of<fetched_range>(voter) == std::vector<node_index>{5});
+  BOOST_TEST(std::get<fetched_range>(voter.effects<multicast>()[0].message).blocks.size()
+             == 2u);
+  voter.tell(executed{2, second->id}).after_ms(100);
+  for (const auto signer : {voter.other(0), voter.other(1)})
+    voter.hear(signer, attestation{keyed(signer).make(item_kind::attestation, 2, second->id)});
+  BOOST_TEST(recipients_of<head_message>(voter) == std::vector<node_index>{5});
+  voter.hear(6, status{});
+  BOOST_TEST(voter.effects<send>().empty(), "it repeats nothing to an observer");
+}
+
+BOOST_AUTO_TEST_CASE(s31_6_an_observer_takes_only_what_a_quorum_has_signed) {
+  subject node(observer);
+  const auto block = block_after(node.genesis, 1, {});
+  auto forged = final_range(block);
+  forged.finalization.votes[2].second = forged.finalization.votes[1].second;
+  BOOST_TEST(node.hear(first_choice, forged).effects<deliver>().empty());
+  BOOST_TEST(node.hear(first_choice, final_range(block)).effects<deliver>().size() == 1u);
+  auto false_head = head_of(1, block->id);
+  false_head.head.signatures[2].second = false_head.head.signatures[1].second;
+  node.hear(first_choice, false_head).tell(executed{1, block->id});
+  BOOST_TEST(!node.it->look().head);
+  BOOST_TEST(!!node.hear(first_choice, head_of(1, block->id)).it->look().head);
+}
+
+BOOST_AUTO_TEST_CASE(s31_6_an_observer_halts_at_a_head_with_another_root) {
+  subject node(observer);
+  const auto block = block_after(node.genesis, 1, {});
+  node.hear(first_choice, final_range(block)).tell(executed{1, block->id});
+  BOOST_TEST(node.hear(first_choice, head_of(1, domain.chain)).it->look().halted);
+}
+
+BOOST_AUTO_TEST_CASE(s31_6_blocks_beyond_a_gap_are_kept_and_the_gap_is_fetched_at_once) {
+  subject node(observer);
+  const auto missed = block_after(node.genesis, 1, {}), next = block_after(missed, 2, {});
+  all_voters_report(node, 1);
+  node.hear(first_choice, final_range(next));
+  const auto requests = node.effects<send>();
+  const auto asked = std::ranges::find_if(
+      requests, [](const send& x) { return std::holds_alternative<fetch_range>(x.message); });
+  BOOST_TEST_REQUIRE((asked != requests.end()));
+  BOOST_TEST(node.hear(asked->to, final_range(missed)).effects<deliver>().size() == 2u);
+}
+
+BOOST_AUTO_TEST_CASE(s31_7_an_observer_leaves_a_source_that_withholds_blocks_batches_or_heads) {
+  enum withheld { nothing, blocks, batches, heads };
+  for (const auto kind : {nothing, blocks, batches, heads}) {
+    subject node(observer);
+    const auto block = block_after(node.genesis, 1, {tip_of(0, 1)});
+    all_voters_report(node, 1, 1);
+    node.hear(kind == blocks ? 0 : first_choice, final_range(block));
+    if (kind != batches) node.tell(batches_ready{block->id}).tell(executed{1, block->id});
+    if (kind != heads) node.hear(first_choice, head_of(1, block->id));
+    all_voters_report(node.after_ms(2 * delta_ms - 1), 1, 1);
+    BOOST_TEST((node.it->source() == first_choice), "too early in case " << kind);
+    all_voters_report(node.after_ms(1), 1, 1);
+    BOOST_TEST((node.it->source() == first_choice) == (kind == nothing), "case " << kind);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s31_7_an_observer_that_catches_up_keeps_its_source) {
+  subject node(observer);
+  std::vector chain{node.genesis};
+  for (view_number view = 1; view <= 5; ++view)
+    chain.push_back(block_after(chain.back(), view, {}));
+  node.hear(first_choice, final_range(chain[5]));
+  for (block_height height = 1; height < 4; ++height) {
+    all_voters_report(node, 5);
+    BOOST_TEST((node.it->source() == first_choice));
+    node.hear(0, final_range(chain[height])).after_ms(2 * delta_ms);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s31_7_false_heights_of_f_voters_do_not_change_the_source) {
+  constexpr node_index candidate = 6;
+  const status boast{99, 99, 99, false, true, 99};
+  subject node(observer);
+  node.tell(peer_up{candidate});
+  for (int second = 0; second < 5; ++second) {
+    for (node_index i = 0; i < 4; ++i)
+      node.hear(i, i == 0 ? boast : status{1});
+    node.hear(candidate, boast);
+    BOOST_TEST((node.after_ms(1000).it->source() == first_choice));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(s31_7_the_subscribers_of_a_lost_voter_spread_and_return_after_a_pause) {
+  std::set<node_index> second_choices;
+  for (const node_index number : {observer + 0, observer + 4, observer + 8}) {
+    subject node(number);
+    node.tell(peer_down{first_choice});
+    second_choices.insert(node.broadcasts<status>().at(0).source.value());
+    node.tell(peer_up{first_choice});
+    for (int deltas = 0; deltas < 60; ++deltas) {
+      BOOST_TEST_REQUIRE((node.it->source() != first_choice));
+      all_voters_report(node.after_ms(delta_ms), 0);
+    }
+    BOOST_TEST((node.it->source() == first_choice));
+  }
+  BOOST_TEST((second_choices == std::set<node_index>{0, 2, 3}));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace consensus_rules_tests

@@ -513,6 +513,29 @@ BOOST_AUTO_TEST_CASE(the_same_events_give_the_same_effects) {
   BOOST_TEST((first == run_once()));
 }
 
+BOOST_AUTO_TEST_CASE(s31_5_a_voter_passes_on_each_batch_that_it_stores_once) {
+  subject voter(4);
+  voter.handle(subscriptions_changed{.subscribers = {8, 9}});
+  const auto batch = batch_of(1, 1, {});
+  const auto passed = all<multicast>(voter.hear_batch(batch));
+  BOOST_TEST_REQUIRE(passed.size() == 1u);
+  BOOST_TEST((passed[0].to == std::vector<node_index>{8, 9}));
+  BOOST_TEST((std::get<batch_message>(passed[0].message).batch == batch));
+  BOOST_TEST(all<multicast>(voter.hear_batch(batch)).empty());
+}
+
+BOOST_AUTO_TEST_CASE(s31_6_an_observer_asks_its_source_for_a_missing_batch_and_then_others) {
+  subject observer(4, 9);
+  observer.handle(subscriptions_changed{.source = 3});
+  auto cut = empty_cut(4);
+  cut[1] = batch_of(1, 1, {})->tip();
+  observer.handle(batches_wanted{chain_id(), empty_cut(4), cut, true});
+  const auto asked = sent<fetch_batches>(observer.wait(1000));
+  BOOST_TEST_REQUIRE(asked.size() > 2u);
+  BOOST_TEST(asked[0].first == 3);
+  BOOST_TEST((asked[1].first != 3 || asked[2].first != 3));
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace mempool_cuts_tests

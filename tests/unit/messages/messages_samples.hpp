@@ -262,7 +262,7 @@ public:
     case 6:
       return some_certificate();
     case 7:
-      return status{any(), any(), any(), flip(), flip(), any(), flip(), 40, {1, 3}};
+      return status{any(), any(), any(), flip(), flip(), any(), flip(), 40, {1, 3}, 2};
     case 8:
       return fetch_block{some_digest()};
     case 9:
@@ -302,6 +302,8 @@ public:
     case 22:
       return fetched_history{
           {history_item::kind::chunk, any(), any()}, 200, 100, some_bytes(20)};
+    case 23:
+      return head_message{{1, any(), some_digest(), some_certificate().votes}};
     case carry_kind:
       return carry_request{some_batch().operations};
     default:

@@ -473,7 +473,14 @@ bool show_consensus(shell_session& session, const words&) {
          {"mode", std::string(report.halted        ? "halted"
                               : report.observing   ? "observes only"
                               : report.catching_up ? "catches up"
-                                                   : "votes")}});
+                                                   : "votes")},
+         report.voter
+             ? std::pair<std::string, std::string>{"followed by",
+                                                   report.subscribers.empty()
+                                                       ? "no observer"
+                                                       : names(session, report.subscribers)}
+             : std::pair<std::string, std::string>{
+                 "follows", report.source ? session.name_of(*report.source) : "no voter"}});
     std::vector<std::vector<cell>> lines;
     for (const auto& each : report.views)
       lines.push_back(

@@ -93,7 +93,9 @@ void adversary::outgoing(node_index self, bool side_a, node_index to,
   if (does(x, strategy::selective) && chance_.chance(x.victims.contains(to) ? 700 : 50))
     return withheld();
   if (does(x, strategy::twins)) home_.count(fault::twin);
-  if (const auto bent = bend(self, x, to, packet))
+  const auto sent =
+      does(x, strategy::observers) && !home_.nodes.votes(to) ? mislead(x, to, packet) : packet;
+  if (const auto bent = sent ? bend(self, x, to, sent) : nullptr)
     home_.post(self, to, bent, chance_.chance(300));
 }
 

@@ -112,6 +112,7 @@ private:
 
   // forged messages (forgeries.cpp)
   packet_ptr forge_answer(const member& attacker, const wire_message& honest);
+  packet_ptr mislead(const member& attacker, node_index to, const packet_ptr& packet);
   void forge_range(const member& attacker, fetched_range& range);
   void forge_batches(const member& attacker, fetched_batches& reply);
   void answer_with_own_block(node_index self, const member& attacker, node_index to,

@@ -20,8 +20,11 @@ full_cut empty_cut(std::uint16_t lanes) {
   return cut;
 }
 
-model_disk::model_disk(const signing_domain& domain, std::uint16_t nodes)
+model_disk::model_disk(const signing_domain& domain, std::uint16_t nodes,
+                       std::uint16_t observers)
     : chain_(domain.chain), members_(domain.epoch, nodes), voters_(members_.facts.newest) {
+  for (; observers > 0; --observers)
+    members_.facts.nodes.emplace_back().role = node_role::observer;
   ledger_.push_back({genesis_block(domain),
                      empty_cut(nodes),
                      std::nullopt,

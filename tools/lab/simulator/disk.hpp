@@ -37,7 +37,8 @@ class model_disk {
 public:
   bool has_quotas = false; ///< strategy::quotas
 
-  explicit model_disk(const signing_domain& domain, std::uint16_t nodes);
+  explicit model_disk(const signing_domain& domain, std::uint16_t nodes,
+                      std::uint16_t observers = 0);
 
   void commit(const std::vector<consensus::record>& records);
   void commit(const std::vector<batch_ptr>& batches);

@@ -37,7 +37,8 @@ constexpr strategy_name strategy_names[] = {{strategy::all, "all"},
                                             {strategy::quotas, "quotas"},
                                             {strategy::epochs, "epochs"},
                                             {strategy::recovery, "recovery"},
-                                            {strategy::reads, "reads"}};
+                                            {strategy::reads, "reads"},
+                                            {strategy::observers, "observers"}};
 
 template <class Sealed>
 std::shared_ptr<const Sealed> with_forged_signature(const Sealed& x) {
@@ -174,6 +175,34 @@ certificate adversary::forged_finalization(const member& attacker, const sealed_
   for (node_index signer = 0; signer < home_.nodes.quorum(); ++signer)
     certificate.votes.emplace_back(home_.nodes.voters[signer], own.signed_by);
   return certificate;
+}
+
+/// What a source passes on instead (S31.5); null for nothing. Its status stays true, so that it
+/// keeps its subscribers as long as possible.
+packet_ptr adversary::mislead(const member& attacker, node_index to, const packet_ptr& packet) {
+  const auto& honest = packet->content;
+  const auto* passed = std::get_if<batch_message>(&honest);
+  const auto* attested = std::get_if<head_message>(&honest);
+  if (std::holds_alternative<status>(honest) || std::holds_alternative<read_reply>(honest))
+    return packet;
+  if (attacker.victims.contains(to)) {
+    home_.count(fault::silent_source);
+    return nullptr;
+  }
+  if (malice_.chance(500)) return packet;
+  home_.count(fault::false_source);
+  if (passed) {
+    auto content = passed->batch->content;
+    content.operations.front().id.raw[0] ^= 0x55;
+    return make_packet(batch_message{seal(attacker.keys, std::move(content))});
+  }
+  if (!attested) return forge_answer(attacker, honest);
+  auto head = attested->head;
+  if (malice_.chance(500))
+    head.root = random_digest();
+  else
+    head.signatures.front().second.raw[0] ^= 0x40;
+  return make_packet(head_message{std::move(head)});
 }
 
 // --- proposals

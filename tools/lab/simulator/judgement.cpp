@@ -112,6 +112,9 @@ void world::watch_silence() {
       if (process->last_activity_us() > *silent_since_us_)
         return checker_.report(process->node(), "quiet when idle",
                                "still " + process->last_deed());
+      if (const auto source = process->source(); source && !checker_.is_honest(*source))
+        return checker_.report(process->node(), "a silent source is replaced",
+                               "still follows n" + std::to_string(*source));
       // To each peer its status (S14.1) and one announcement a second, and both at the start.
       const auto status_us = std::min<std::int64_t>(1'000'000, 2000 * delta_ms_);
       const auto allowed = (watched_us / status_us + watched_us / 1'000'000 + 2) * (size_ - 1);

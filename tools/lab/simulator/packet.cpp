@@ -51,12 +51,16 @@ struct folder {
   void operator()(const status& x) {
     (*this)(x.frontier), (*this)(x.finalized_view), (*this)(x.finalized_height);
     (*this)(static_cast<std::uint64_t>(x.pending));
+    if (x.source) (*this)(*x.source);
   }
   void operator()(const fetch_block& x) { (*this)(x.block); }
   void operator()(const fetched_block& x) { (*this)(x.block); }
   void operator()(const fetch_range& x) { (*this)(x.from); }
   void operator()(const fetched_range& x) { (*this)(x.blocks), (*this)(x.finalization); }
   void operator()(const attestation& x) { (*this)(x.item); }
+  void operator()(const head_message& x) {
+    (*this)(certificate{item_kind::attestation, x.head.height, x.head.root, x.head.signatures});
+  }
   void operator()(const fetch_execution& x) { (*this)(x.height), (*this)(x.offset); }
   void operator()(const fetched_execution& x) {
     (*this)(x.height), (*this)(x.execution), (*this)(x.total_bytes), (*this)(x.offset);
@@ -101,7 +105,8 @@ struct describer {
   std::string operator()(const status& x) const {
     return "frontier v" + number(x.frontier) + " final v" + number(x.finalized_view) + " h"
            + number(x.finalized_height) + (x.pending ? " pending" : "")
-           + (x.declines ? " declines" : "");
+           + (x.declines ? " declines" : "")
+           + (x.source ? " follows n" + number(*x.source) : "");
   }
   std::string operator()(const fetch_block& x) const { return brief(x.block); }
   std::string operator()(const fetched_block& x) const {
@@ -117,6 +122,9 @@ struct describer {
   std::string operator()(const attestation& x) const {
     return "h" + number(x.item.position) + " " + brief(x.item.subject) + " by n"
            + number(x.item.signer);
+  }
+  std::string operator()(const head_message& x) const {
+    return "h" + number(x.head.height) + " " + brief(x.head.root);
   }
   std::string operator()(const fetch_execution& x) const {
     return "h" + number(x.height) + " from byte " + number(x.offset);

@@ -65,7 +65,7 @@ process::process(world& home, std::size_t id, node_index node, bool honest,
                  process_traits traits, consensus::settings agreement, mempool::settings lanes)
     : home_(home), id_(id), node_(node), honest_(honest), traits_(traits),
       agreement_settings_(std::move(agreement)), lanes_settings_(std::move(lanes)),
-      disk_(home.domain(), home.nodes().size), chance_(mix(home.seed() ^ mix(1000 + id))) {
+      disk_(home.empty_disk()), chance_(mix(home.seed() ^ mix(1000 + id))) {
   disk_.has_quotas = home.has_quotas();
   disk_.add_key(home.domain().epoch, quick_vote_key(node, 0));
   lanes_settings_.sign_as_origin = [node](bytes_view x) {
@@ -126,6 +126,10 @@ std::string process::why_not_quiet(std::int64_t now_us, std::int64_t for_us) con
     const auto& head = state.head; // S37.5
     if (!head || head->height != tip.block->content.height || head->root != tip.execution)
       return "has no head for its last block";
+    const auto& keys = agreement_settings_.keys;
+    for (const auto& [signer, signed_by] : head->signatures)
+      if (!keys.check({item_kind::attestation, signer, head->height, head->root, signed_by}))
+        return "has a head with a false signature";
   }
   // Operations in the queue may be final already: another node had them, too.
   if (lanes_->look().queued_operations > 0) return "has operations that wait for a batch";
@@ -219,6 +223,8 @@ void process::make_agreement() {
   disk_.enter_epoch();
   if (honest_) checks().started(node_, disk_);
   auto recovered = disk_.recover_agreement(node_);
+  if (agreement_ && source() && !disk_.voters().find(*source()))
+    home_.count(fault::retired_source);
   if (agreement_) recovered.read_round = agreement_->open_read_round();
   agreement_.emplace(agreement_settings_, std::move(recovered));
 }
@@ -467,46 +473,48 @@ void process::store(const mempool::persist& x) {
 
 void process::carry(const consensus::effect& effect) {
   home_.fold(effect.index() + 0x200);
-  std::visit(overload{[&](const consensus::persist& each) {
-                        store(each);
-                        commit_happened();
-                      },
-                      [&](const consensus::send& each) {
-                        transmit(each.to, make_packet(each.message));
-                      },
-                      [&](const consensus::broadcast& each) { send_all(each.message); },
-                      [&](const consensus::set_alarm& each) {
-                        set_alarm(part::agreement, each.at_monotonic_ms);
-                      },
-                      [&](const machines::cut_wanted& each) { pass(lanes_event{each}); },
-                      [&](const machines::batches_wanted& each) { pass(lanes_event{each}); },
-                      [&](const machines::pace_changed& each) { pass(lanes_event{each}); },
-                      [&](const consensus::deliver& each) { queue_execution(each); },
-                      [&](const consensus::serve_range& each) { serve(each); },
-                      [&](const consensus::prune& each) {
-                        if (honest_) checks().pruned(node_, each.through, disk_);
-                        if (traits_.forgets_eagerly) disk_.forget_votes_through(each.through);
-                      },
-                      [&](const consensus::observed& each) {
-                        home_.note(this, [&] {
-                          return "observes " + describe(each.proof.first) + " against "
-                                 + describe(each.proof.second);
-                        });
-                        if (honest_) checks().observed(node_, each.proof);
-                      },
-                      [&](const consensus::stop_voting& each) {
-                        home_.note(this, [&] { return "votes no more: " + each.reason; });
-                        lose_vote_log();
-                        if (honest_) checks().stopped_voting(node_, each.reason);
-                        pass(lanes_event{mempool::own_lane_doubted{}});
-                        home_.at(passed_us_[1], this, action{[this] { offer_key(); }});
-                      },
-                      [&](const consensus::read_round_ended&) { end_read_round(); },
-                      [&](const consensus::halted& each) {
-                        home_.note(this, [&] { return "halts: " + each.reason; });
-                        if (honest_) checks().halted(node_, each.reason);
-                      }},
-             effect);
+  std::visit(
+      overload{
+          [&](const consensus::persist& each) {
+            store(each);
+            commit_happened();
+          },
+          [&](const consensus::send& each) { transmit(each.to, make_packet(each.message)); },
+          [&](const consensus::broadcast& each) { send_all(each.message); },
+          [&](const consensus::multicast& each) { send_each(each); },
+          [&](const machines::subscriptions_changed& each) { pass(lanes_event{each}); },
+          [&](const consensus::set_alarm& each) {
+            set_alarm(part::agreement, each.at_monotonic_ms);
+          },
+          [&](const machines::cut_wanted& each) { pass(lanes_event{each}); },
+          [&](const machines::batches_wanted& each) { pass(lanes_event{each}); },
+          [&](const machines::pace_changed& each) { pass(lanes_event{each}); },
+          [&](const consensus::deliver& each) { queue_execution(each); },
+          [&](const consensus::serve_range& each) { serve(each); },
+          [&](const consensus::prune& each) {
+            if (honest_) checks().pruned(node_, each.through, disk_);
+            if (traits_.forgets_eagerly) disk_.forget_votes_through(each.through);
+          },
+          [&](const consensus::observed& each) {
+            home_.note(this, [&] {
+              return "observes " + describe(each.proof.first) + " against "
+                     + describe(each.proof.second);
+            });
+            if (honest_) checks().observed(node_, each.proof);
+          },
+          [&](const consensus::stop_voting& each) {
+            home_.note(this, [&] { return "votes no more: " + each.reason; });
+            lose_vote_log();
+            if (honest_) checks().stopped_voting(node_, each.reason);
+            pass(lanes_event{mempool::own_lane_doubted{}});
+            home_.at(passed_us_[1], this, action{[this] { offer_key(); }});
+          },
+          [&](const consensus::read_round_ended&) { end_read_round(); },
+          [&](const consensus::halted& each) {
+            home_.note(this, [&] { return "halts: " + each.reason; });
+            if (honest_) checks().halted(node_, each.reason);
+          }},
+      effect);
 }
 
 void process::carry(const mempool::effect& effect) {
@@ -519,6 +527,7 @@ void process::carry(const mempool::effect& effect) {
           },
           [&](const mempool::send& each) { transmit(each.to, make_packet(each.message)); },
           [&](const mempool::broadcast& each) { send_all(each.message); },
+          [&](const mempool::multicast& each) { send_each(each); },
           [&](const mempool::set_alarm& each) { set_alarm(part::lanes, each.at_monotonic_ms); },
           [&](const mempool::admitted& each) { settle_admission(each); },
           [&](const machines::work_changed& each) { pass(agreement_event{each}); },
@@ -552,9 +561,13 @@ void process::transmit(node_index to, const packet_ptr& packet) {
   // S37.5: an attacker can ask for an attestation with each status.
   const bool is_asked_for =
       std::holds_alternative<attestation>(packet->content) && !checks(which).is_honest(to);
+  // S31.7: an observer returns to its first choice, also in an idle mesh.
+  const bool welcomes = !agreement_settings_.nodes.votes(to)
+                        && (std::holds_alternative<fetched_range>(packet->content)
+                            || std::holds_alternative<head_message>(packet->content));
   if (is_quiet_talk(packet->content))
     ++talk_;
-  else if (!is_asked_for)
+  else if (!is_asked_for && !welcomes)
     active(name_of(packet->content));
   if (honest_) checks(which).sent(node_, packet, disk_);
   home_.transmit(*this, to, packet, epoch_of(which));
@@ -571,11 +584,19 @@ void process::send_all(wire_message content) {
       transmit(to, packet);
 }
 
+void process::send_each(const machines::multicast& x) {
+  const auto packet = make_packet(x.message);
+  const auto life = life_;
+  for (const auto to : x.to)
+    if (life == life_) transmit(to, packet);
+}
+
 void process::link_changed(node_index peer, bool up) {
   home_.note(this, [&] {
     return std::string(up ? "link up to n" : "link down to n") + std::to_string(peer);
   });
   const auto life = life_;
+  if (!up && source() == peer) home_.count(fault::lost_source);
   if (up)
     linked_.insert(peer);
   else

@@ -73,6 +73,7 @@ public:
   /// The last epoch in which it has stored a vote; 0 if there is none.
   std::uint32_t voted_epoch() const { return voted_epoch_; }
   consensus::snapshot look() const { return agreement_->look(); }
+  std::optional<node_index> source() const { return agreement_->source(); }
   /// True if a lane has a known fork above the final cut.
   bool knows_fork() const {
     return std::ranges::any_of(lanes_->look().lanes, &mempool::lane_snapshot::forked);
@@ -137,6 +138,7 @@ private:
   bool fails_to_store();
   void transmit(node_index to, const packet_ptr& packet);
   void send_all(wire_message content);
+  void send_each(const machines::multicast& x);
   void set_alarm(part which, std::int64_t at_monotonic_ms);
   void pass(agreement_event event);
   void pass(lanes_event event);

@@ -79,7 +79,7 @@ void world::recover(const std::vector<node_index>& participants) {
       if (plan.terms.next.find(process->node()))
         return checker_.report(process->node(), "participants do not rewind",
                                "refuses the plan");
-      process->put_back(model_disk(domain_, nodes_.size), false);
+      process->put_back(empty_disk(), false);
     }
     process->accept_recovery(*computed);
     if (options_.directed && plan.terms.next.find(process->node())) start(*process);

@@ -51,8 +51,12 @@ enum class fault : std::uint8_t {
   bad_carrier,
   handover_crash,
   recovery,
+  false_source,
+  silent_source,
+  lost_source,
+  retired_source,
 };
-constexpr std::size_t fault_count = static_cast<std::size_t>(fault::recovery) + 1;
+constexpr std::size_t fault_count = static_cast<std::size_t>(fault::retired_source) + 1;
 std::string_view to_string(fault fault);
 
 /// Situations around epochs. They are counted to show that the seeds reach them.
@@ -105,6 +109,7 @@ enum bit : std::uint32_t {
   recovery = 1 << 19, ///< the operators end the first epoch (S30); not together with `epochs`
   reads =
       1 << 20, ///< honest nodes read with `consistency=latest`; Byzantine ones reply falsely
+  observers = 1 << 21, ///< two of them from the start; Byzantine sources lie or are silent
 };
 /// The default strategies from which a seed selects. Newer ones are not included, so that old
 /// seeds still give the same runs.

@@ -67,6 +67,11 @@ void witness::received(const consensus::received& event, view_number final_view,
       vouched(event.sender, trusted || is_by_its_leader(each));
   } else if (const auto* attested = std::get_if<attestation>(&event.message)) {
     vouched(event.sender, keys_.check(attested->item));
+  } else if (const auto* passed = std::get_if<head_message>(&event.message)) {
+    const auto& head = passed->head;
+    for (const auto& [signer, signed_by] : head.signatures)
+      vouched(event.sender,
+              keys_.check({item_kind::attestation, signer, head.height, head.root, signed_by}));
   }
 }
 

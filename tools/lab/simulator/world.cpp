@@ -53,7 +53,11 @@ std::string_view to_string(fault fault) {
                                                "false_readiness",
                                                "bad_carrier",
                                                "handover_crash",
-                                               "recovery"};
+                                               "recovery",
+                                               "false_source",
+                                               "silent_source",
+                                               "lost_source",
+                                               "retired_source"};
   static_assert(std::size(names) == fault_count);
   return names[static_cast<std::size_t>(fault)];
 }
@@ -90,8 +94,9 @@ world::world(const options& options)
       nodes_(validator_set::make(domain_.chain, domain_.epoch,
                                  options.nodes
                                      - (options.directed ? options.directed->newcomers : 0))),
-      size_(options.nodes + (options.strategies & strategy::epochs ? max_newcomers : 0)),
-      checker_(eras_.emplace_back(*this, model_disk(domain_, nodes_.size)).checks),
+      size_(options.nodes + observers()
+            + (options.strategies & strategy::epochs ? max_newcomers : 0)),
+      checker_(eras_.emplace_back(*this, empty_disk()).checks),
       plan_(mix(options.seed ^ 0x706C616E)), net_(mix(options.seed ^ 0x6E6574)),
       work_(mix(options.seed ^ 0x776F726B)), by_node_(size_),
       links_(std::size_t{size_} * size_), adversary_(eras_.front().enemy) {
@@ -178,11 +183,13 @@ void world::choose_members() {
       continue;
     }
     enabled &= ~static_cast<std::uint32_t>(strategy::amnesia);
+    enabled |= options_.strategies & strategy::observers;
     if (treason) enabled = strategy::equivocate | strategy::hoard;
     byzantine.insert(node);
     adversary_.enlist(node, enabled, quick_credentials(node, nodes_.size, domain_));
   }
-  for (auto node = nodes_.size; node < size_ && !options_.directed; ++node) {
+  const node_index first_newcomer = nodes_.size + observers();
+  for (auto node = first_newcomer; node < size_ && !options_.directed; ++node) {
     if (!plan_.chance(250)) continue;
     byzantine.insert(node);
     adversary_.enlist(node, habits & ~(strategy::twins | strategy::mute),
@@ -206,7 +213,8 @@ void world::choose_members() {
       processes_.push_back(std::make_unique<process>(
           *this, processes_.size(), node, honest, choose_traits(), agreement, lanes_template_));
       processes_.back()->side_a = twin == 0;
-      processes_.back()->dormant = node >= nodes_.size || (twin == 1 && twins.contains(node));
+      processes_.back()->dormant =
+          node >= first_newcomer || (twin == 1 && twins.contains(node));
       by_node_[node].push_back(processes_.back().get());
     }
   }

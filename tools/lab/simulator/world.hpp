@@ -43,6 +43,9 @@ public:
   std::uint16_t size() const { return size_; }
   /// Of genesis.
   const validator_set& nodes() const { return nodes_; }
+  /// Of genesis; their numbers follow those of the voters.
+  std::uint16_t observers() const { return options_.strategies & strategy::observers ? 2 : 0; }
+  model_disk empty_disk() const { return model_disk(domain_, nodes_.size, observers()); }
   std::int64_t now_us() const { return now_us_; }
   std::int64_t now_ms() const { return now_us_ / 1000; }
   checker& checks(std::uint32_t epoch) { return era_of(epoch).checks; }
