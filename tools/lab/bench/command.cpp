@@ -57,6 +57,7 @@ comparison compare(const options& parameters, const workload& workload, const st
   for (const auto& system : split("tallymesh," + parameters.against))
     if (supports(system, workload)) out.systems.push_back({system});
   if (workload.kind == request_kind::encrypted_store) out.systems.push_back({unencrypted_mesh});
+  if (workload.kind == request_kind::upload) out.systems.push_back({unobserved_mesh});
   for (std::uint64_t run = 1; run <= parameters.runs; ++run)
     for (auto& each : out.systems) {
       const auto per_s =
@@ -73,6 +74,8 @@ comparison compare(const options& parameters, const workload& workload, const st
     if (&system.median == &baseline) continue;
     system.median["throughput_ratio"] =
         baseline["operations_per_s"] / system.median["operations_per_s"];
+    if (workload.kind == request_kind::upload)
+      system.median["upload_ratio"] = baseline["upload_bytes"] / system.median["upload_bytes"];
     if (baseline.contains("p50_ms"))
       system.median["p50_ratio"] = baseline["p50_ms"] / system.median["p50_ms"];
   }
@@ -113,6 +116,8 @@ void print(const comparison& measured) {
       {"blocks", "blocks/operation"},
       {"messages", "messages to peers/operation/node"},
       {"message_bytes", "  their bytes"},
+      {"upload_bytes", "bytes/operation from the first node"},
+      {"upload_ratio", "  tallymesh / this"},
       {"disk_bytes", "disk bytes/operation/node"},
       {"syncs", "syncs/operation/node"},
       {"client_cpu_us", "client CPU µs/operation"},
@@ -477,13 +482,15 @@ void tallymesh::tally::add_bench(command& program) {
       "WORKLOAD", parameters->workloads,
       "bulk, single, one (these three by default), separate, random-ids, random, reads, lua, "
       "orders, "
-      "latest, signed, encrypted, observer, catch-up, catch-up-erased, leader-kill, sync, "
+      "latest, signed, encrypted, observer, upload, catch-up, catch-up-erased, leader-kill, "
+      "sync, "
       "large, network, years, join");
   added.option("--against", parameters->against,
                "List of postgres, etcd, lmdb, and directories of other builds");
   added.option("--programs", parameters->programs,
                "Directory of tally and tallyd (default: this build)");
   added.option("--nodes", parameters->nodes, "Number of nodes", 1, 128);
+  added.option("--observers", parameters->observers, "With upload: their number", 1, 1024);
   added.option("--runs", parameters->runs, "Repetitions; the median is reported", 1, 100);
   added.option("--seconds", parameters->seconds, "Duration of a measurement", 1, 3600);
   added.option("--operations", parameters->operations,

@@ -18,6 +18,7 @@ enum class request_kind {
   signed_store,
   encrypted_store,
   observer_store,
+  upload,
   order
 };
 
@@ -65,6 +66,8 @@ public:
   virtual void erase(std::uint64_t record_number) = 0;
   /// Throws if a node has ended by itself.
   virtual void check_processes() = 0;
+  /// Returns when they have started and have caught up.
+  virtual void add_observers(std::size_t count) = 0;
   virtual bool last_node_leads() = 0;
   virtual void kill_last_node() = 0;
   virtual void restart_killed() = 0;

@@ -51,9 +51,11 @@ std::string_view read_some(int socket);
 struct usage {
   std::map<std::string, double> cpu_s; ///< by name of the thread
   double client_cpu_s = 0, loopback_bytes = 0, disk_bytes = 0, syncs = 0;
-  double messages = 0,
-         message_bytes = 0;     ///< that nodes have sent to each other; only for orders
-  double blocks = 0;            ///< only for orders
+  // Only for the workloads `orders` and `upload`:
+  double messages = 0, message_bytes = 0; ///< that nodes have sent to each other
+  double upload_bytes = 0;                ///< the same, of the first node
+  double blocks = 0;
+
   double peak_memory_bytes = 0; ///< of the largest process
   double steal_s = 0; ///< for which a hypervisor ran other machines, on average for each core
 };

@@ -90,8 +90,8 @@ class local_mesh : public mesh_database {
 public:
   local_mesh(const fs::path& programs, std::size_t count, request_kind kind,
              const std::optional<faults::line_quality>& line, mesh_setup setup = {})
-      : programs_(programs), setup_(std::move(setup)),
-        has_orders_(kind == request_kind::order) {
+      : programs_(programs), setup_(std::move(setup)), has_orders_(kind == request_kind::order),
+        counts_messages_(has_orders_ || kind == request_kind::upload) {
     configure(count, kind);
     if (line) add_lines(*line);
     restart_killed();
@@ -100,7 +100,7 @@ public:
         const auto status = each.http.status();
         return status && status->peers_up == status->peers_total && each.http.is_ready();
       });
-    if (kind == request_kind::observer_store) add_observer();
+    if (kind == request_kind::observer_store) local_mesh::add_observers(1);
     if (has_orders_) {
       json::array routes;
       for (const auto& province : std::span(nodes_).subspan(platform_of(count) + 1))
@@ -124,10 +124,12 @@ public:
     std::vector<int> sockets;
     for (std::size_t i = 0; sockets.size() < shape.clients * sockets_per_client(); ++i) {
       // A signature is valid for one account, and only the first node has it.
-      const auto& to = shape_.kind == request_kind::signed_store     ? nodes_.front()
-                       : shape_.kind == request_kind::observer_store ? nodes_.back()
-                       : has_orders_ ? party_of(i / order_parties, i % order_parties)
-                                     : nodes_[i % nodes_.size()];
+      const auto& to =
+          shape_.kind == request_kind::signed_store || shape_.kind == request_kind::upload
+              ? nodes_.front()
+          : shape_.kind == request_kind::observer_store ? nodes_.back()
+          : has_orders_ ? party_of(i / order_parties, i % order_parties)
+                        : nodes_[i % nodes_.size()];
       if (shape.avoids_last_node && &to == &nodes_.back()) continue;
       sockets.push_back(connect_to(to.http.target().port));
       connections_.push_back({sockets.back(), headers_for(to)});
@@ -211,7 +213,7 @@ public:
 
   usage used() override {
     auto totals = space_.used();
-    if (!has_orders_) return totals;
+    if (!counts_messages_) return totals;
     totals.blocks = static_cast<double>(value_of(nodes_.front().http.status()).executed_height);
     space_.run({"sh", "-c",
                 R"("$0" shell --mesh mesh --all --timeout 60s -c links -o json > links.json)",
@@ -221,6 +223,8 @@ public:
       for (const auto& link : list_at(report.value(), "peers")) {
         totals.messages += number_at(link, "frames_out");
         totals.message_bytes += number_at(link, "bytes_out");
+        if (report.key() == nodes_.front().name)
+          totals.upload_bytes += number_at(link, "bytes_out");
       }
     return totals;
   }
@@ -273,6 +277,28 @@ public:
     for (const auto& each : nodes_)
       if (each.pid != 0 && space_.has_succeeded(each.pid, each.name))
         fail(each.name + " has stopped");
+  }
+
+  void add_observers(std::size_t count) override {
+    for (auto left = count; left > 0; --left) {
+      const auto name = "n" + std::to_string(nodes_.size());
+      // The workspace must own the process. Until it runs, the command ends with the exit
+      // code 1.
+      space_.run({"sh", "-c", R"("$@"; test $? -eq 1)", "sh", programs_ / "tally", "node",
+                  "add", name, "--observer", "--tier", "level1", "--no-start", "--mesh",
+                  directory()});
+      const auto found =
+          value_of(find_gateway({.mesh = directory(), .node = name, .consistency = "bounded"}));
+      insert_after(found.directory / "node.toml", "[gateway]\n", "max_connections = 16384\n");
+      nodes_.push_back({name, client::connection(found.target)});
+      restart_killed();
+    }
+    for (auto& each : std::span(nodes_).last(count))
+      wait_until("the observer " + each.name, [&] {
+        const auto status = each.http.status();
+        return status && status->role == "observer" && status->peers_up == status->peers_total
+               && each.http.is_ready();
+      });
   }
 
   bool last_node_leads() override {
@@ -399,23 +425,6 @@ private:
     }
   }
 
-  void add_observer() {
-    const auto name = "n" + std::to_string(nodes_.size());
-    // The workspace must own the process. Until it runs, the command ends with the exit code 1.
-    space_.run({"sh", "-c", R"("$@"; test $? -eq 1)", "sh", programs_ / "tally", "node", "add",
-                name, "--observer", "--tier", "level1", "--no-start", "--mesh", directory()});
-    const auto found =
-        value_of(find_gateway({.mesh = directory(), .node = name, .consistency = "bounded"}));
-    insert_after(found.directory / "node.toml", "[gateway]\n", "max_connections = 16384\n");
-    nodes_.push_back({name, client::connection(found.target)});
-    restart_killed();
-    wait_until("the observer " + name, [&] {
-      auto& http = nodes_.back().http;
-      const auto status = http.status();
-      return status && status->role == "observer" && http.is_ready();
-    });
-  }
-
   void add_lines(const faults::line_quality& quality) {
     const auto genesis = read_text(directory() / "genesis.toml");
     for (std::uint16_t from = 0; from < nodes_.size(); ++from) {
@@ -483,7 +492,7 @@ private:
   workspace space_;
   fs::path programs_;
   const mesh_setup setup_;
-  const bool has_orders_;
+  const bool has_orders_, counts_messages_;
   signing_key key_ = signing_key::generate();
   std::vector<node> nodes_;
   std::vector<connection> connections_;

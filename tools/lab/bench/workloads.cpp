@@ -38,6 +38,11 @@ const std::vector<workload> workloads = {
      .kind = request_kind::observer_store,
      .is_bulk = true,
      .is_mesh_only = true},
+    {.name = "upload",
+     .kind = request_kind::upload,
+     .is_bulk = true,
+     .is_mesh_only = true,
+     .uses_sets = true},
     {.name = "catch-up",
      .kind = request_kind::store,
      .is_bulk = true,
@@ -63,7 +68,7 @@ traffic default_traffic(const std::string& system, bool is_bulk) {
 }
 
 fs::path programs_of(const std::string& system, const settings& parameters) {
-  return system == "tallymesh" ? parameters.programs : system;
+  return system == "tallymesh" || system == unobserved_mesh ? parameters.programs : system;
 }
 
 std::unique_ptr<database> start(const std::string& system, request_kind kind,
@@ -108,6 +113,7 @@ figures observe(database& target, double nodes, const std::function<load_result(
               {"peak_memory_mib", after.peak_memory_bytes / (1 << 20)}};
   if (after.syncs > 0) out["syncs"] = (after.syncs - before.syncs) / count / nodes;
   if (after.messages > 0) {
+    out["upload_bytes"] = (after.upload_bytes - before.upload_bytes) / count;
     out["blocks"] = (after.blocks - before.blocks) / count;
     out["messages"] = (after.messages - before.messages) / count / nodes;
     out["message_bytes"] = (after.message_bytes - before.message_bytes) / count / nodes;
@@ -208,6 +214,8 @@ figures measure(const std::string& system, const workload& workload, const setti
     mesh->sign({0, records.end()});
     filling.kind = workload.kind;
   }
+  if (workload.kind == request_kind::upload && system != unobserved_mesh)
+    mesh->add_observers(parameters.observers);
   if (workload.kind == request_kind::order) filling = shape;
   if (table_rows > 0) generator(*target, filling).run("filling the table", {0, table_rows});
   target->wait_for_replicas();

@@ -12,7 +12,8 @@ struct settings {
   std::string programs;
   std::uint64_t nodes = 4, seconds = 5;
   std::uint64_t operations = 0, table_rows = 0, clients = 0, request_rows = 0;
-  std::uint64_t delay_ms = 0; ///< one way, between all nodes of a mesh
+  std::uint64_t observers = 24; ///< of the workload `upload`
+  std::uint64_t delay_ms = 0;   ///< one way, between all nodes of a mesh
 };
 
 struct workload {
@@ -31,6 +32,8 @@ bool is_mesh(const std::string& system);
 /// The system beside which the workload `encrypted` runs: the same mesh without encrypted
 /// fields.
 constexpr char unencrypted_mesh[] = "unencrypted";
+/// The system beside which the workload `upload` runs.
+constexpr char unobserved_mesh[] = "no observers";
 
 bool supports(const std::string& system, const workload& workload);
 /// `rate`: operations a second; 0 for a closed loop.

@@ -1,4 +1,4 @@
-add_library(tallymesh_scaling STATIC command.cpp model.cpp)
+add_library(tallymesh_scaling STATIC command.cpp model.cpp orders.cpp)
 tallymesh_target(tallymesh_scaling)
 target_link_libraries(tallymesh_scaling PRIVATE tallymesh_chart tallymesh_faults tallymesh_network_cases
   tallymesh_simulation tallymesh_common)

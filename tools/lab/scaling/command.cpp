@@ -2,11 +2,12 @@
 #include "tools/common/mesh.hpp"
 #include "tools/lab/chart.hpp"
 #include "tools/lab/commands.hpp"
-#include "tools/lab/scaling/model.hpp"
+#include "tools/lab/scaling/orders.hpp"
 
 #include <algorithm>
 #include <cmath>
 #include <iostream>
+#include <sstream>
 
 namespace tallymesh::tally::scaling {
 
@@ -15,14 +16,25 @@ namespace {
 struct options : costs {
   std::uint64_t max_nodes = 100, rounds = 2;
   std::uint64_t seconds = 5, delay_ms = network_case::default_delay_ms;
-  std::string workload, cases, svg;
+  std::uint64_t voters = 41, observers = 200;
+  std::string workload, cases, svg, rates = "1,10,100,300,580";
+
+  mesh_size size() const {
+    return {static_cast<std::uint16_t>(voters), static_cast<std::uint16_t>(observers)};
+  }
 };
 
 using series = std::map<std::uint16_t, outcome>; ///< by number of nodes
 
+const auto& busiest(const outcome& x) {
+  return *std::ranges::max_element(x.busy, {}, [](const auto& each) { return each.second; });
+}
+
+std::string percent(double share) { return grouped(std::lround(100 * share)) + " %"; }
+
 std::string bound_of(const outcome& x) {
-  const auto& [name, share] =
-      *std::ranges::max_element(x.busy, {}, [](const auto& each) { return each.second; });
+  const auto& [name, share] = busiest(x);
+
   if (share > 0.6) return name;
   return x.unsealed > 0.5 ? "lane window" : "round trips";
 }
@@ -40,7 +52,7 @@ void print(const load& offered, const series& results) {
                      rounded(measured.messages_per_operation), rounded(measured.real_event_us),
                      bound_of(measured)});
     for (const auto& [name, share] : measured.busy)
-      lines.back().push_back(grouped(std::lround(100 * share)) + " %");
+      lines.back().push_back(percent(share));
   }
   std::cout << offered.name << ": " << offered.clients << " in flight, "
             << grouped(offered.request_rows) << " per request\n";
@@ -95,11 +107,109 @@ exit_code run_network(const options& parameters, const invocation& args) {
   return exit_code::ok;
 }
 
+std::vector<double> rates_in(const std::string& list) {
+  std::vector<double> rates;
+  std::istringstream items(list);
+  for (std::string item; std::getline(items, item, ',');) {
+    char* end = nullptr;
+    const auto rate = rates.emplace_back(std::strtod(item.c_str(), &end));
+    if (*end != '\0' || !(rate >= 0.1 && rate <= 10'000))
+      throw std::runtime_error(
+          "--rate " + item + ": expected orders a second from 0.1 to 10000, such as 10,100");
+  }
+  return rates;
+}
+
+exit_code run_orders(const options& parameters, const invocation& args) {
+  constexpr double day_s = 86'400, min_steps = 100, max_seconds = 100;
+  const auto rates = rates_in(parameters.rates);
+  std::vector<std::vector<cell>> lines;
+  json::array list;
+  progress bar("orders", rates.size());
+  for (const auto rate : rates) {
+    const auto steps_per_s = rate * order_flow::steps_per_order;
+    const auto seconds =
+        std::max<double>(parameters.seconds, std::min(min_steps / steps_per_s, max_seconds));
+    const auto x = simulate_orders(parameters.size(), parameters, steps_per_s, seconds);
+    const auto mbit = [&](double step_bytes) {
+      return step_bytes * x.operations_per_s * 8 / 1e6;
+    };
+    const auto reached = x.operations_per_s / order_flow::steps_per_order;
+    const auto disk_gb = x.disk_bytes * x.operations_per_s * day_s / 1e9;
+    lines.push_back({rounded(rate), rounded(reached), rounded(x.p50_ms), rounded(x.p99_ms),
+                     rounded(x.blocks), rounded(mbit(x.upload_bytes)),
+                     rounded(mbit(x.observer_download_bytes)), rounded(disk_gb),
+                     busiest(x).first + ", " + percent(busiest(x).second)});
+    auto entry = as_json({"orders"}, parameters.voters, x).as_object();
+    entry.insert({{"offered_orders_per_s", rate},
+                  {"orders_per_s", reached},
+                  {"blocks", x.blocks},
+                  {"disk_bytes", x.disk_bytes},
+                  {"disk_gb_per_day", disk_gb},
+                  {"upload_mbit", mbit(x.upload_bytes)},
+                  {"download_mbit", mbit(x.download_bytes)},
+                  {"observer_download_mbit", mbit(x.observer_download_bytes)}});
+    list.push_back(std::move(entry));
+    bar.update(list.size());
+  }
+  bar.finish();
+  if (args.json()) {
+    print_json(list);
+    return exit_code::ok;
+  }
+  std::cout << parameters.voters << " voters and " << parameters.observers
+            << " observers. Times and blocks are for a step; an order has five.\n";
+  print_table(std::cout,
+              {{"orders/s", true},
+               {"reached", true},
+               {"p50 ms", true},
+               {"p99 ms", true},
+               {"blocks", true},
+               {"voter Mbit/s", true},
+               {"observer Mbit/s", true},
+               {"GB/day", true},
+               {"busiest"}},
+              lines);
+  return exit_code::ok;
+}
+
+/// As `tally bench upload`.
+exit_code run_upload(const options& parameters, const invocation& args) {
+  const load offered{"upload", 16, 1000, 32 * parameters.rounds, true};
+  const auto size = parameters.size();
+  const auto alone = simulate({size.voters}, parameters, offered);
+  const auto followed = simulate(size, parameters, offered);
+  std::vector<std::vector<cell>> lines;
+  json::array list;
+  for (const auto& [observers, x] : {std::pair{0, alone}, {size.observers, followed}}) {
+    const auto ratio = x.upload_bytes / alone.upload_bytes;
+    lines.push_back({grouped(observers), rounded(x.operations_per_s), rounded(x.upload_bytes),
+                     rounded(ratio), bound_of(x)});
+    auto entry = as_json(offered, size.voters, x).as_object();
+    entry.insert(
+        {{"observers", observers}, {"upload_bytes", x.upload_bytes}, {"upload_ratio", ratio}});
+    list.push_back(std::move(entry));
+  }
+  if (args.json())
+    print_json(list);
+  else
+    print_table(std::cout,
+                {{"observers", true},
+                 {"rows/s", true},
+                 {"uploaded bytes/row", true},
+                 {"ratio", true},
+                 {"bound by"}},
+                lines);
+  return exit_code::ok;
+}
+
 exit_code run(const options& parameters, const invocation& args) {
+  if (parameters.workload == "orders") return run_orders(parameters, args);
+  if (parameters.workload == "upload") return run_upload(parameters, args);
   if (parameters.workload == "network") return run_network(parameters, args);
   if (!parameters.workload.empty())
     throw std::runtime_error("unknown workload " + parameters.workload
-                             + "; expected network or none");
+                             + "; expected orders, upload, network or none");
   std::vector<double> sizes{4, 7, 16, 31, 64, 100};
   std::erase_if(sizes, [&](double x) { return x > parameters.max_nodes; });
   chart throughput{
@@ -112,7 +222,7 @@ exit_code run(const options& parameters, const invocation& args) {
     series results;
     progress bar(offered.name, sizes.size());
     for (const std::uint16_t nodes : sizes) {
-      results[nodes] = simulate(nodes, parameters, offered);
+      results[nodes] = simulate({nodes}, parameters, offered);
       list.push_back(as_json(offered, nodes, results[nodes]));
       bar.update(results.size());
     }
@@ -140,13 +250,25 @@ void tallymesh::tally::add_scaling(command& program) {
                "provincial capitals of China. Percentages show how busy a resource is.",
                {"tally simulate scaling --svg scaling.svg",
                 "tally simulate scaling --max-nodes 31 --uplink-mbit 100",
+                "tally simulate scaling orders --voters 41 --observers 200 --rate 10,100",
+                "tally simulate scaling upload --uplink-mbit 100",
                 "tally simulate scaling network --max-nodes 7"});
   added.optional_argument("WORKLOAD", parameters->workload,
-                          "network: the cases of `tally bench network`, for 4, 7 and 31 nodes");
+                          "orders, upload or network: as in `tally bench`; none: stored rows");
+  added.option("--voters", parameters->voters, "With orders and upload: their number", 4, 128);
+  added.option("--observers", parameters->observers, "With orders and upload: their number", 0,
+               1024);
+  added.option("--rate", parameters->rates, "With orders: list of orders a second");
   added.option("--max-nodes", parameters->max_nodes, "Leave out larger meshes", 4, 100);
   added.option("--rounds", parameters->rounds, "Requests of each client", 1, 30);
   added.option("--operation-us", parameters->operation_us,
                "CPU time of an operation at each node", 0, 500);
+  added.option("--step-us", parameters->step_us,
+               "CPU time to execute and store a step of an order", 1, 100'000);
+  added.option("--step-gas", parameters->step_gas,
+               "Gas of a step, with that of its written bytes", 10'000, 1'000'000);
+  added.option("--step-disk-bytes", parameters->step_disk_bytes,
+               "Disk space of a step, without its block", 0, 1'000'000);
   added.option("--sign-us", parameters->sign_us, "CPU time to sign", 0, 10'000);
   added.option("--verify-us", parameters->verify_us, "CPU time to verify a signature", 0,
                10'000);
@@ -163,8 +285,8 @@ void tallymesh::tally::add_scaling(command& program) {
   added.option("--cases", parameters->cases, "With network: list of cases (default: all)");
   added.option("--delay-ms", parameters->delay_ms,
                "With network: one-way delay between all nodes", 1, 300);
-  added.option("--seconds", parameters->seconds, "With network: virtual duration of a case", 1,
-               120);
+  added.option("--seconds", parameters->seconds,
+               "With orders and network: virtual duration of a case", 1, 120);
   added.option("--svg", parameters->svg, "Draw the results into this file");
   added.on_run(
       [parameters](const invocation& args) { return scaling::run(*parameters, args); });

@@ -4,6 +4,7 @@
 #include "messages/protocol/peer_protocol.hpp"
 #include "tools/lab/faults/tcp_stream.hpp"
 #include "tools/lab/scaling/capitals.hpp"
+#include "tools/lab/scaling/orders.hpp"
 #include "tools/lab/simulator/disk.hpp"
 #include "tools/lab/simulator/quick_credentials.hpp"
 
@@ -19,6 +20,7 @@ namespace {
 constexpr double start_us = 200'000, limit_us = 300e6; // links are up at the start
 constexpr std::int64_t epoch_ms = 1'760'000'000'000;
 constexpr std::size_t row_bytes = 130, packet_header_bytes = 74; // IP, TCP and TLS
+constexpr std::size_t batch_disk_bytes = 200;                    // without its operations
 constexpr std::size_t range_blocks = 256;                        // as in the consensus actor
 
 using message_ptr = std::shared_ptr<const machines::received>;
@@ -67,27 +69,30 @@ struct node {
   node_index index;
   actor<consensus::machine, consensus::event, consensus::persist> agreement;
   actor<mempool::machine, mempool::event, mempool::persist> lanes;
-  simulation::full_cut delivered;
   resource links, uplink, executor;
   std::vector<peer_line> lines;           ///< to each node
   std::vector<consensus::deliver> ledger; ///< from height 1
+  double sent_bytes = 0, received_bytes = 0;
 };
 
 class model {
 public:
-  model(std::uint16_t count, const costs& prices, const load& offered)
-      : costs_(prices), load_(offered), batches_(domain_, count), entry_nodes_(count) {
-    const auto members = validator_set::make(domain_.chain, domain_.epoch, count);
+  model(const mesh_size& size, const costs& prices, const load& offered)
+      : size_(size), costs_(prices), load_(offered), batches_(domain_, size.voters),
+        entry_nodes_(offered.only_first_node ? 1 : size.voters),
+        final_cut_(simulation::empty_cut(size.voters)) {
+    const auto members = validator_set::make(domain_.chain, domain_.epoch, size.voters);
+    const auto count = size.voters + size.observers;
     for (node_index i = 0; i < count; ++i) {
       batches_.add_key(domain_.epoch, simulation::quick_vote_key(i, 0));
-      const auto keys = charged(simulation::quick_credentials(i, count, domain_));
+      const auto keys = charged(simulation::quick_credentials(i, size.voters, domain_));
       consensus::settings agreement{members, keys};
       mempool::settings lanes{members, keys};
+      lanes.sign_as_origin = keys.sign;
       nodes_.push_back(
           {i,
            {consensus::machine(agreement, batches_.recover_agreement(i))},
-           {mempool::machine(lanes, batches_.recover_lanes(mempool::lane_trust::unsure))},
-           simulation::empty_cut(count)});
+           {mempool::machine(lanes, batches_.recover_lanes(mempool::lane_trust::unsure))}});
       for (node_index to = 0; to < count; ++to)
         nodes_[i].lines.push_back({costs_.hop_us + distance_km(i, to) * costs_.km_ns / 1000});
     }
@@ -97,8 +102,26 @@ public:
     start_nodes();
     for (std::uint64_t i = 0; i < load_.clients; ++i)
       submit_soon();
-    run_until([&] { return executed_ >= load_.requests * load_.request_rows * nodes_.size(); });
-    return summary();
+    const auto operations = load_.requests * load_.request_rows;
+    run_until([&] { return executed_ >= operations * nodes_.size(); });
+    return summary(operations);
+  }
+
+  outcome run_orders(double steps_per_s, double seconds) {
+    constexpr double warm_up_us = 1e6;
+    orders_.emplace(size_, costs_);
+    start_nodes();
+    at(start_us, [=, this] { submit_steps(1e6 / steps_per_s); });
+    // Also a short run has confirmations.
+    const auto first_us = std::min(seconds * 1e6, order_flow::confirmation_interval_us) / 2;
+    at(start_us + warm_up_us + first_us, [this] { confirm_deliveries(); });
+    run_until([&] { return now_us_ >= start_us + warm_up_us; });
+    restart_counters();
+    run_until([&] { return now_us_ >= counted_from_us_ + seconds * 1e6; });
+    if (confirmed_ == 0) throw std::runtime_error("the simulated mesh executed no step");
+    auto out = summary(confirmed_);
+    out.disk_bytes = costs_.step_disk_bytes + block_bytes_ / confirmed_;
+    return out;
   }
 
   std::map<std::string, double> run(const network_case& tested, std::uint64_t delay_ms,
@@ -133,7 +156,9 @@ private:
   struct request {
     double began_us;
     std::uint64_t open_rows;
-    double latency_us = 0;
+    node_index entry; ///< the node that answers
+    bool is_measured = true;
+    double latency_us = 0; ///< 0: not answered
   };
 
   void run_until(const std::function<bool()>& is_done) {
@@ -173,8 +198,11 @@ private:
   void start(node& self, Actor& actor) {
     handle(self, actor, machines::started{});
     for (const auto& peer : nodes_)
-      if (&peer != &self) handle(self, actor, machines::peer_up{peer.index});
+      if (&peer != &self && (votes(self.index) || votes(peer.index)))
+        handle(self, actor, machines::peer_up{peer.index, !votes(peer.index)});
   }
+
+  bool votes(std::size_t index) const { return index < size_.voters; }
 
   /// The machine runs at once, but with the time at which its thread would take the event.
   template <class Actor>
@@ -217,16 +245,22 @@ private:
     if constexpr (std::is_convertible_v<Effect, decltype(mempool::event::payload)>)
       handle(self, self.lanes, x);
   }
-  void carry(node& self, const machines::send& x) { transmit(self, x.message, x.to); }
+  void carry(node& self, const machines::send& x) { transmit(self, x.message, {x.to}); }
+  void carry(node& self, const machines::multicast& x) { transmit(self, x.message, x.to); }
   void carry(node& self, const machines::broadcast& x) {
-    transmit(self, x.message, self.index + 1, nodes_.size() - 1);
+    const bool to_all = votes(self.index) && machines::concerns_observers(x.message);
+    const std::size_t count = to_all ? nodes_.size() : size_.voters;
+    std::vector<node_index> recipients;
+    for (std::size_t i = 1; i <= count; ++i)
+      if (const auto to = (self.index + i) % count; to != self.index) recipients.push_back(to);
+    transmit(self, x.message, recipients);
   }
   void carry(node&, const mempool::persist& x) { batches_.commit(x.batches); }
   void carry(node&, const mempool::admitted& x) {
     unsealed_us_ += now_us_ - requests_[x.ticket].began_us;
   }
   void carry(node& self, const mempool::serve_batches& x) {
-    transmit(self, batches_.read_batches(x.request, 8), x.to);
+    transmit(self, batches_.read_batches(x.request, 8), {x.to});
   }
 
   void carry(node& self, const consensus::serve_range& x) {
@@ -240,29 +274,49 @@ private:
       finalized = answer.blocks.size();
     }
     answer.blocks.resize(finalized);
-    if (finalized > 0) transmit(self, answer, x.to);
+    if (finalized > 0) transmit(self, answer, {x.to});
+  }
+
+  /// The first node that reaches a height executes it for all.
+  const block_result& result_of(const consensus::deliver& delivery) {
+    const auto& content = delivery.block->content;
+    if (content.height <= results_.size()) return results_[content.height - 1];
+    std::vector<batch_ptr> added;
+    for (const auto& tip : content.cut) {
+      const auto found = batches_.read_batches({tip, final_cut_[tip.lane].seq}, SIZE_MAX);
+      added.insert(added.end(), found.batches.rbegin(), found.batches.rend());
+    }
+    final_cut_ = delivery.full_cut;
+    ++blocks_;
+    block_bytes_ += added.size() * batch_disk_bytes + delivery.block->body.size()
+                    + (delivery.finalization ? encode(*delivery.finalization).size() : 0);
+    if (!results_.empty() && results_.back().resume_after_ms)
+      deferred_us_ += now_us_ - std::max(last_block_us_, counted_from_us_);
+    last_block_us_ = now_us_;
+    if (orders_) return results_.emplace_back(orders_->execute(content, added));
+    auto& result = results_.emplace_back();
+    for (const auto& batch : added)
+      for (const auto& each : batch->content.operations)
+        result.executed.push_back(each.id);
+    result.executor_us = result.executed.size() * costs_.operation_us;
+    return result;
   }
 
   void carry(node& self, const consensus::deliver& delivery) {
-    std::uint64_t operations = 0;
-    std::vector<batch_ptr> local_batches;
-    for (const auto& tip : delivery.block->content.cut)
-      for (const auto& each :
-           batches_.read_batches({tip, self.delivered[tip.lane].seq}, SIZE_MAX).batches) {
-        operations += each->content.operations.size();
-        if (tip.lane == self.index) local_batches.push_back(each);
-      }
-    self.delivered = delivery.full_cut;
-    at(self.executor.use(now_us_, operations * costs_.operation_us + costs_.sync_us),
-       [=, this, &self] {
-         executed_ += operations;
+    const auto& result = result_of(delivery);
+    at(self.executor.use(now_us_, result.executor_us + costs_.sync_us),
+       [=, this, &self, &result] {
+         executed_ += result.executed.size();
          self.ledger.push_back(delivery);
          handle(self, self.agreement,
-                consensus::executed{
-                    delivery.block->content.height, delivery.block->id, {}, {}, operations});
-         handle(self, self.lanes, mempool::cut_finalized{delivery.full_cut});
-         for (const auto& each : local_batches)
-           confirm(each->content);
+                consensus::executed{delivery.block->content.height,
+                                    delivery.block->id,
+                                    {},
+                                    result.resume_after_ms,
+                                    result.executed.size()});
+         handle(self, self.lanes, mempool::cut_finalized{delivery.full_cut, result.usage});
+         for (const auto& id : result.executed)
+           confirm(self, id);
        });
   }
 
@@ -283,18 +337,19 @@ private:
       }
   }
 
-  /// To `count` nodes, beginning with `first`.
-  void transmit(node& sender, const wire_message& content, std::size_t first,
-                std::size_t count = 1) {
+  void transmit(node& sender, const wire_message& content,
+                const std::vector<node_index>& recipients) {
     const auto message =
         std::make_shared<const machines::received>(machines::received{sender.index, content});
     const auto frame_bytes = make_frame(content).size();
     const auto line_us = 8.0 * (frame_bytes + packet_header_bytes) / costs_.uplink_mbit;
-    if (now_us_ >= start_us) messages_ += count;
-    for (auto i = first; i < first + count; ++i) {
-      auto& to = nodes_[i % nodes_.size()];
+    if (now_us_ >= start_us) messages_ += recipients.size();
+    for (const auto index : recipients) {
+      auto& to = nodes_[index];
       const auto& line = sender.lines[to.index];
       if (line.is_cut) continue;
+      sender.sent_bytes += frame_bytes + packet_header_bytes;
+      to.received_bytes += frame_bytes + packet_header_bytes;
       const auto sent_us =
           sender.uplink.use(sender.links.use(now_us_, costs_.message_us), line_us);
       if (line.lost_ppm > 0)
@@ -352,45 +407,84 @@ private:
   void submit() {
     const std::uint64_t number = requests_.size();
     if (number == load_.requests || now_us_ >= load_ends_us_) return;
-    requests_.push_back({now_us_, load_.request_rows});
-    operation operation{.contract = "bench", .action = "store", .author = "admin"};
-    put(operation.arguments, "row", bytes(row_bytes));
+    operation stored{.contract = "bench", .action = "store", .author = "admin"};
+    put(stored.arguments, "row", bytes(row_bytes));
+    submit(number % entry_nodes_, stored);
+  }
+
+  /// One request with `load_.request_rows` copies.
+  void submit(node_index entry, operation copied, bool is_measured = true) {
+    const std::uint64_t number = requests_.size();
+    requests_.push_back({now_us_, load_.request_rows, entry, is_measured});
     mempool::operations_submitted all{number};
     for (std::uint64_t row = 0; row < load_.request_rows; ++row) {
       const std::uint64_t id[] = {number, row};
-      std::memcpy(operation.id.raw.data(), id, sizeof id);
-      all.operations.push_back(operation);
+      std::memcpy(copied.id.raw.data(), id, sizeof id);
+      all.operations.push_back(copied);
     }
-    auto& to = nodes_[number % entry_nodes_];
-    handle(to, to.lanes, std::move(all));
+    handle(nodes_[entry], nodes_[entry].lanes, std::move(all));
   }
 
-  void confirm(const batch& executed) {
-    for (const auto& each : executed.operations) {
-      std::uint64_t number = 0;
-      std::memcpy(&number, each.id.raw.data(), sizeof number);
-      auto& answered = requests_[number];
-      if (--answered.open_rows > 0) continue;
-      answered.latency_us = now_us_ - answered.began_us;
-      waited_us_ += answered.latency_us;
-      ++confirmed_;
-      if (load_.clients > 0) submit_soon();
+  void submit_steps(double interval_us) {
+    const auto [entry, step] = orders_->next_step();
+    submit(entry, step);
+    at(now_us_ + interval_us, [=, this] { submit_steps(interval_us); });
+  }
+
+  void confirm_deliveries() {
+    for (const auto& [entry, confirmation] : orders_->take_confirmations())
+      submit(entry, confirmation, false);
+    at(now_us_ + order_flow::confirmation_interval_us, [this] { confirm_deliveries(); });
+  }
+
+  void confirm(const node& self, const operation_id& executed) {
+    std::uint64_t number = 0;
+    std::memcpy(&number, executed.raw.data(), sizeof number);
+    auto& answered = requests_[number];
+    if (answered.entry != self.index || --answered.open_rows > 0 || !answered.is_measured)
+      return;
+    answered.latency_us = now_us_ - answered.began_us;
+    waited_us_ += answered.latency_us;
+    ++confirmed_;
+    if (load_.clients > 0) submit_soon();
+  }
+
+  // --- results
+
+  void restart_counters() {
+    counted_from_us_ = now_us_;
+    confirmed_ = messages_ = blocks_ = 0;
+    block_bytes_ = deferred_us_ = 0;
+    for (auto& each : requests_)
+      each.latency_us = 0;
+    for (auto& each : nodes_) {
+      each.sent_bytes = each.received_bytes = 0;
+      for (auto* used : {&each.executor, &each.agreement.thread, &each.lanes.thread,
+                         &each.links, &each.uplink})
+        used->busy_us = std::max(used->free_us - now_us_, 0.0);
     }
   }
 
   std::vector<double> sorted_latencies_us(std::size_t first_request) const {
     std::vector<double> times_us;
     for (auto i = first_request; i < requests_.size(); ++i)
-      times_us.push_back(requests_[i].latency_us);
+      if (requests_[i].latency_us > 0) times_us.push_back(requests_[i].latency_us);
     std::ranges::sort(times_us);
     return times_us;
   }
 
-  outcome summary() {
+  outcome summary(double operations) {
     const auto times_us = sorted_latencies_us(0);
-    const double took_us = now_us_ - start_us, operations = load_.requests * load_.request_rows;
+    const double took_us = now_us_ - counted_from_us_;
     outcome out{operations / took_us * 1e6, percentile_ms(times_us, 50),
                 percentile_ms(times_us, 99), messages_ / operations};
+    out.blocks = blocks_ / operations;
+    if (orders_) out.busy["gas quota"] = deferred_us_ / took_us;
+    for (const auto& each : nodes_) {
+      out.upload_bytes = std::max(out.upload_bytes, each.sent_bytes / operations);
+      auto& download = votes(each.index) ? out.download_bytes : out.observer_download_bytes;
+      download = std::max(download, each.received_bytes / operations);
+    }
     out.real_event_us = in_machines_.count() / events_;
     out.unsealed = unsealed_us_ / waited_us_;
     for (const auto& node : nodes_)
@@ -405,12 +499,16 @@ private:
     return out;
   }
 
+  const mesh_size size_;
   const costs costs_;
   const load load_;
   const signing_domain domain_{{}, 1};
   simulation::model_disk batches_; ///< shared: the machines know which ones their node has
   std::deque<node> nodes_;
   std::size_t entry_nodes_; ///< so many first nodes get the requests
+  simulation::full_cut final_cut_;
+  std::deque<block_result> results_; ///< from height 1
+  std::optional<order_flow> orders_;
   std::map<std::pair<node_index, node_index>, lossy_queue> lossy_queues_;
   simulation::random_source chance_{1};
   std::multimap<double, std::function<void()>> tasks_;
@@ -418,21 +516,28 @@ private:
   std::size_t confirmed_ = 0;
   double now_us_ = 0, signatures_us_ = 0, unsealed_us_ = 0, waited_us_ = 0;
   double next_request_us_ = start_us, load_ends_us_ = INFINITY;
+  double counted_from_us_ = start_us, last_block_us_ = 0, deferred_us_ = 0, block_bytes_ = 0;
+  std::uint64_t blocks_ = 0;
   std::chrono::duration<double, std::micro> in_machines_{};
   std::uint64_t events_ = 0, executed_ = 0, messages_ = 0; ///< by all nodes together
 };
 
 } // namespace
 
-outcome simulate(std::uint16_t nodes, const costs& prices, const load& offered) {
-  return model(nodes, prices, offered).run();
+outcome simulate(const mesh_size& size, const costs& prices, const load& offered) {
+  return model(size, prices, offered).run();
+}
+
+outcome simulate_orders(const mesh_size& size, const costs& prices, double steps_per_s,
+                        double seconds) {
+  return model(size, prices, {"orders", 0, 1, UINT64_MAX}).run_orders(steps_per_s, seconds);
 }
 
 std::map<std::string, double> simulate(std::uint16_t nodes, const costs& prices,
                                        const network_case& tested, std::uint64_t delay_ms,
                                        double seconds) {
   const std::uint64_t waiting_clients = tested.load == network_load::steady ? 0 : 1;
-  return model(nodes, prices, {"network", waiting_clients, 1, UINT64_MAX})
+  return model({nodes}, prices, {"network", waiting_clients, 1, UINT64_MAX})
       .run(tested, delay_ms, seconds);
 }
 

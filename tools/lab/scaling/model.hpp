@@ -14,6 +14,11 @@ namespace tallymesh::tally::scaling {
 struct costs {
   std::uint64_t operation_us = 10, sign_us = 27, verify_us = 86, message_us = 6, event_us = 5;
   std::uint64_t sync_us = 100, uplink_mbit = 1000, km_ns = 7500, hop_us = 250;
+  std::uint64_t step_us = 170, step_gas = 95'000, step_disk_bytes = 3200;
+};
+
+struct mesh_size {
+  std::uint16_t voters = 4, observers = 0;
 };
 
 /// A closed loop that ends after `requests`. They go to the nodes in turn. Without `clients`,
@@ -21,6 +26,7 @@ struct costs {
 struct load {
   const char* name;
   std::uint64_t clients, request_rows, requests;
+  bool only_first_node = false;
 };
 
 struct outcome {
@@ -28,10 +34,20 @@ struct outcome {
   std::map<std::string, double> busy; ///< of each resource at its busiest node, from 0 to 1
   double real_event_us = 0; ///< what an event took on this machine; affects no other result
   double unsealed = 0;      ///< the share of the latency before operations are in a batch
+  // For each operation:
+  double blocks = 0, disk_bytes = 0;           ///< the second one only for orders
+  double upload_bytes = 0, download_bytes = 0; ///< of the node with the most
+  double observer_download_bytes = 0;
 };
 
 /// Throws if the mesh does not execute all operations.
-outcome simulate(std::uint16_t nodes, const costs& prices, const load& offered);
+outcome simulate(const mesh_size& size, const costs& prices, const load& offered);
+
+/// Steps of orders at a steady rate, for `seconds`; each step is an operation. If the mesh
+/// cannot keep up, the rate of the outcome is lower. The resource "gas quota" is busy while
+/// operations are deferred (S33). Throws if no step is executed.
+outcome simulate_orders(const mesh_size& size, const costs& prices, double steps_per_s,
+                        double seconds);
 
 /// The same figures as `tally bench network`, for any case but an import. All lines have
 /// `delay_ms`, whatever the distance. Throws if a request gets no answer.
