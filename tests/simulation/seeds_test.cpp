@@ -234,6 +234,8 @@ constexpr once_failed regressions[] = {
     {4, 36, with_epochs, true, "a retired node requested parts of the next epoch forever"},
     {4, 19851, with_epochs, true, "the check for quiet began during a handover on a slow disk"},
     {4, 3094, with_epochs, true, "a failed request to a later voter was counted out of bounds"},
+    {4, 2178, strategy::all | strategy::observers | strategy::reads | strategy::forge, true,
+     "a new subscriber woke up requests that the mempool had given up"},
 };
 } // namespace
 
