@@ -191,6 +191,8 @@ figures measure(const std::string& system, const workload& workload, const setti
   // Each client has one order at a time. With too many, no order would reach its last step.
   if (workload.kind == request_kind::order && rate > 0)
     shape.clients = std::clamp<std::uint64_t>(2 * rate, 1, shape.clients);
+  // These calls are deferred (S33), and a node refuses more than 2,048 of one account.
+  if (workload.kind == request_kind::settle) shape.clients = parameters.nodes;
   shape.kind = workload.kind;
   const bool catches_up = workload.name.starts_with("catch-up"),
              erases = workload.name.ends_with("-erased");
