@@ -20,8 +20,9 @@ namespace {
 constexpr double start_us = 200'000, limit_us = 300e6; // links are up at the start
 constexpr std::int64_t epoch_ms = 1'760'000'000'000;
 constexpr std::size_t row_bytes = 130, packet_header_bytes = 74; // IP, TCP and TLS
-constexpr std::size_t batch_disk_bytes = 200;                    // without its operations
-constexpr std::size_t range_blocks = 256;                        // as in the consensus actor
+// Besides operations, blocks and certificates; fitted to `tally bench one` and `orders`.
+constexpr std::size_t batch_disk_bytes = 600, block_disk_bytes = 1300;
+constexpr std::size_t range_blocks = 256; // as in the consensus actor
 
 using message_ptr = std::shared_ptr<const machines::received>;
 
@@ -288,7 +289,8 @@ private:
     }
     final_cut_ = delivery.full_cut;
     ++blocks_;
-    block_bytes_ += added.size() * batch_disk_bytes + delivery.block->body.size()
+    block_bytes_ += block_disk_bytes + added.size() * batch_disk_bytes
+                    + delivery.block->body.size()
                     + (delivery.finalization ? encode(*delivery.finalization).size() : 0);
     if (!results_.empty() && results_.back().resume_after_ms)
       deferred_us_ += now_us_ - std::max(last_block_us_, counted_from_us_);
