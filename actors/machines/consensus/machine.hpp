@@ -366,6 +366,7 @@ private:
   void pass_on(const deliver& delivered);
   void compare_passed_head();
   bool can_be_source(node_index voter) const;
+  bool lags(node_index voter) const;
   std::optional<node_index> best_source() const;
   block_height reported_by_voters(block_height status::*height) const;
   void check_source();

@@ -11,6 +11,7 @@ namespace {
 
 constexpr std::size_t max_passed_blocks = 256; // in one range, as in S17.2
 constexpr std::size_t max_waiting_heads = 256; // of heights that are not executed here
+constexpr block_height max_source_lag = 256;   // S31.7
 constexpr block_height max_head_distance = 16; // S10.5
 constexpr std::int64_t first_pause_deltas = 60, longest_pause_deltas = 960; // S31.7
 
@@ -90,16 +91,19 @@ bool machine::can_be_source(node_index voter) const {
   return peers_[voter].up && heard_lately(voter) && !ignored(voter);
 }
 
+bool machine::lags(node_index voter) const {
+  const auto& height = peers_[voter].reported_height;
+  return height && voters_height_ > max_source_lag && *height < voters_height_ - max_source_lag;
+}
+
 /// Consecutive numbers have different first choices. Nodes with the same first choice have
 /// different second ones, so the subscribers of a failed voter spread over the others.
 std::optional<node_index> machine::best_source() const {
   const auto& voters = settings_.nodes.voters;
   const auto n = voters.size();
   const auto free_ms = [&](node_index voter) {
-    const auto& peer = peers_[voter];
-    const bool is_far_behind = peer.reported_height && voters_height_ > max_passed_blocks
-                               && *peer.reported_height < voters_height_ - max_passed_blocks;
-    return is_far_behind ? INT64_MAX : std::max(peer.source_pause_end_ms, now_.monotonic_ms);
+    return lags(voter) ? INT64_MAX
+                       : std::max(peers_[voter].source_pause_end_ms, now_.monotonic_ms);
   };
   std::optional<node_index> best;
   for (std::size_t choice = 0; choice < n; ++choice) {
@@ -151,8 +155,9 @@ void machine::check_source() {
 void machine::follow_source() {
   if (settings_.nodes.votes(self()) || settings_.retired || settings_.recovery) return;
   if (subscription_) compare_passed_head();
-  if (subscription_ && (subscription_->is_late || !can_be_source(subscription_->source))) {
-    auto& failed = peers_[subscription_->source];
+  if (const auto voter = source();
+      voter && (subscription_->is_late || !can_be_source(*voter) || lags(*voter))) {
+    auto& failed = peers_[*voter];
     if (now_.monotonic_ms
         > failed.source_pause_end_ms + longest_pause_deltas * settings_.delta_ms)
       failed.source_pause_deltas = 0;

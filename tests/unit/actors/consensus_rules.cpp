@@ -1927,6 +1927,14 @@ BOOST_AUTO_TEST_CASE(s31_7_an_observer_that_catches_up_keeps_its_source) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(s31_7_a_source_cannot_escape_its_pause_by_reporting_a_low_height) {
+  subject node(observer);
+  all_voters_report(node, 1000);
+  node.hear(first_choice, status{});
+  all_voters_report(node, 1000);
+  BOOST_TEST((node.it->source() != first_choice));
+}
+
 BOOST_AUTO_TEST_CASE(s31_7_false_heights_of_f_voters_do_not_change_the_source) {
   constexpr node_index candidate = 6;
   const status boast{99, 99, 99, false, true, 99};
