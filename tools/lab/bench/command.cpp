@@ -74,7 +74,7 @@ comparison compare(const options& parameters, const workload& workload, const st
     if (&system.median == &baseline) continue;
     system.median["throughput_ratio"] =
         baseline["operations_per_s"] / system.median["operations_per_s"];
-    if (workload.kind == request_kind::upload)
+    if (workload.kind == request_kind::upload && system.median.contains("upload_bytes"))
       system.median["upload_ratio"] = baseline["upload_bytes"] / system.median["upload_bytes"];
     if (baseline.contains("p50_ms"))
       system.median["p50_ratio"] = baseline["p50_ms"] / system.median["p50_ms"];

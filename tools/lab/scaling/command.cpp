@@ -17,7 +17,7 @@ struct options : costs {
   std::uint64_t max_nodes = 100, rounds = 2;
   std::uint64_t seconds = 5, delay_ms = network_case::default_delay_ms;
   std::uint64_t voters = 41, observers = 200;
-  std::string workload, cases, svg, rates = "1,10,100,300,580";
+  std::string workload, cases, svg, rates = "12,58,81,290,400";
 
   mesh_size size() const {
     return {static_cast<std::uint16_t>(voters), static_cast<std::uint16_t>(observers)};
@@ -136,7 +136,10 @@ exit_code run_orders(const options& parameters, const invocation& args) {
     };
     const auto reached = x.operations_per_s / order_flow::steps_per_order;
     const auto disk_gb = x.disk_bytes * x.operations_per_s * day_s / 1e9;
-    lines.push_back({rounded(rate), rounded(reached), rounded(x.p50_ms), rounded(x.p99_ms),
+    // The delays would grow with the length of the run.
+    const bool is_overloaded = reached < 0.95 * rate;
+    const auto delay = [&](double ms) { return is_overloaded ? "overload" : rounded(ms); };
+    lines.push_back({rounded(rate), rounded(reached), delay(x.p50_ms), delay(x.p99_ms),
                      rounded(x.blocks), rounded(mbit(x.upload_bytes)),
                      rounded(mbit(x.observer_download_bytes)), rounded(disk_gb),
                      busiest(x).first + ", " + percent(busiest(x).second)});
@@ -149,6 +152,7 @@ exit_code run_orders(const options& parameters, const invocation& args) {
                   {"upload_mbit", mbit(x.upload_bytes)},
                   {"download_mbit", mbit(x.download_bytes)},
                   {"observer_download_mbit", mbit(x.observer_download_bytes)}});
+    if (is_overloaded) entry["p50_ms"] = entry["p99_ms"] = nullptr;
     list.push_back(std::move(entry));
     bar.update(list.size());
   }
@@ -173,7 +177,7 @@ exit_code run_orders(const options& parameters, const invocation& args) {
   return exit_code::ok;
 }
 
-/// As `tally bench upload`.
+/// As `tally bench upload`, but with an operation for each row.
 exit_code run_upload(const options& parameters, const invocation& args) {
   const load offered{"upload", 16, 1000, 32 * parameters.rounds, true};
   const auto size = parameters.size();
