@@ -232,7 +232,7 @@ private:
     /// S31.7: what f + 1 voters have reported, and when the source must have passed it on.
     struct deadline {
       block_height height = 0, head_height = 0;
-      block_height lag = 0; ///< blocks up to `height` that this node lacked, or whose batches
+      block_height lag = 0; ///< blocks up to `height` that could not be delivered then
       std::int64_t at_ms = 0;
     };
     node_index source = 0;
@@ -361,7 +361,7 @@ private:
   void note_reached_height(peer_record& peer);
   std::optional<std::int64_t> level_ms() const;
 
-  // // subscriptions (observers.cpp)
+  // subscriptions (observers.cpp)
   void set_subscription(node_index peer, bool subscribes);
   void pass_on(const deliver& delivered);
   void compare_passed_head();
