@@ -34,7 +34,7 @@ struct send {
 struct broadcast {
   wire_message message;
 };
-/// S31.1.
+/// S31.1: of all broadcasts, observers get only the status.
 inline bool concerns_observers(const wire_message& x) {
   return std::holds_alternative<status>(x);
 }

@@ -67,7 +67,7 @@ BOOST_AUTO_TEST_CASE(the_same_seed_gives_the_same_trace) {
   }
 }
 
-BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1200); }
+BOOST_AUTO_TEST_CASE(a_mesh_of_four_has_no_violation) { check_seeds(4, 1500); }
 BOOST_AUTO_TEST_CASE(backlogs_and_budgets_only_delay_operations) {
   check_seeds(4, 300, 1, strategy::all | strategy::quotas);
   check_seeds(7, 40, 1, forgers | strategy::quotas);
@@ -97,7 +97,7 @@ BOOST_AUTO_TEST_CASE(a_source_that_lies_is_silent_or_leaves_only_delays_its_obse
   check_seeds(1, 30, 1, with_observers);
   check_seeds(4, 40, 1, with_observers | strategy::recovery);
 }
-BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 450); }
+BOOST_AUTO_TEST_CASE(a_mesh_of_seven_has_no_violation) { check_seeds(7, 600); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_five_has_no_violation) { check_seeds(5, 100); }
 BOOST_AUTO_TEST_CASE(a_mesh_of_ten_has_no_violation) { check_seeds(10, 40); }
 BOOST_AUTO_TEST_CASE(forged_messages_cause_no_violation) {

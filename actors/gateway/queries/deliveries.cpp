@@ -163,8 +163,8 @@ result<lateness_report> measure_lateness(const query_context& context,
                   count_late(context, *table, name, max_counted / names.size(), overdue));
   }
   contracts::visible_rows visible(context.rights, *table);
-  for (const auto& [deadline_ms, each] : overdue)
-    TALLYMESH_CHECK(append_visible_delivery(context, visible, each, report.most_overdue));
+  for (const auto& [deadline_ms, delivery] : overdue)
+    TALLYMESH_CHECK(append_visible_delivery(context, visible, delivery, report.most_overdue));
   return report;
 }
 
@@ -179,8 +179,8 @@ result<delivery_list> list_row_deliveries(const query_context& context, const ro
                                 max_page_rows));
   delivery_list list{{}, found.next.empty()};
   contracts::visible_rows visible(context.rights, *table);
-  for (const auto& each : found.entries)
-    TALLYMESH_CHECK(append_visible_delivery(context, visible, each, list));
+  for (const auto& delivery : found.entries)
+    TALLYMESH_CHECK(append_visible_delivery(context, visible, delivery, list));
   return list;
 }
 

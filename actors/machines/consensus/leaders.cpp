@@ -110,7 +110,8 @@ void machine::measure_lead_time(view_number first) {
   }
   if (!duration_ms) return;
   lead_times_.add(*duration_ms);
-  if (is_slow(lead_times_.latest_ms())) pause_.begin(now_.monotonic_ms, settings_.delta_ms);
+  if (is_slow(lead_times_.latest_ms()) && !pause_.lasts(now_.monotonic_ms))
+    pause_.begin(now_.monotonic_ms, 16 * settings_.delta_ms, 128 * settings_.delta_ms);
 }
 
 /// S13.5.

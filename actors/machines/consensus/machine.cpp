@@ -474,7 +474,7 @@ void machine::read(node_index sender, const fetched_range& message) {
   note_passed(last.content.height);
   add_certificate(message.finalization, true);
   extend_final_chain(last.id);
-  if (leaves_gap) return; // it was no answer
+  if (leaves_gap) return; // so it does not answer a range request
   peers_[sender].range_free_ms = now_.monotonic_ms + range_asking_ms;
   if (sender == range_peer_) range_asked_ms_.reset();
 }

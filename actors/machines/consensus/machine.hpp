@@ -223,8 +223,8 @@ private:
     block_height first_differing = 0;     ///< for operators
     std::optional<std::int64_t> level_ms; ///< S36.1: of its last status whose height is stored
     std::optional<height_report> unreached; ///< its first status after that
-    std::int64_t source_pause_deltas = 0, source_pause_end_ms = 0; ///< S31.7: it has failed
-    std::int64_t next_subscription_ms = 0; ///< S31.5: it cannot subscribe before
+    exponential_backoff source_backoff;     ///< S31.7: after it has failed as the source
+    std::int64_t next_subscription_ms = 0;  ///< S31.5: it cannot subscribe before
   };
 
   /// Of a node that does not vote (S31.6).
@@ -482,7 +482,7 @@ private:
 
   std::optional<proposal_time> proposed_; ///< by this node, in a view that has not ended
   lead_times lead_times_;
-  leading_pause pause_;
+  exponential_backoff pause_;      ///< S13.3
   std::int64_t early_from_ms_ = 0; ///< S6.6: no early proposal before that
   load_meter load_;
   pace_changed pace_; ///< as the mempool knows it

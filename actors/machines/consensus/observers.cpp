@@ -13,7 +13,6 @@ constexpr std::size_t max_passed_blocks = 256; // in one range, as in S17.2
 constexpr std::size_t max_waiting_heads = 256; // of heights that are not executed here
 constexpr block_height max_source_lag = 256;   // S31.7
 constexpr block_height max_head_distance = 16; // S10.5
-constexpr std::int64_t first_pause_deltas = 60, longest_pause_deltas = 960; // S31.7
 
 } // namespace
 
@@ -101,15 +100,16 @@ bool machine::lags(node_index voter) const {
 std::optional<node_index> machine::best_source() const {
   const auto& voters = settings_.nodes.voters;
   const auto n = voters.size();
-  const auto free_ms = [&](node_index voter) {
+  const auto usable_from_ms = [&](node_index voter) {
     return lags(voter) ? INT64_MAX
-                       : std::max(peers_[voter].source_pause_end_ms, now_.monotonic_ms);
+                       : std::max(peers_[voter].source_backoff.end_ms(), now_.monotonic_ms);
   };
   std::optional<node_index> best;
   for (std::size_t choice = 0; choice < n; ++choice) {
     const auto offset = choice == 0 ? 0 : 1 + (self() / n + choice - 1) % (n - 1);
     const auto voter = voters[(self() + offset) % n];
-    if (can_be_source(voter) && (!best || free_ms(voter) < free_ms(*best))) best = voter;
+    if (can_be_source(voter) && (!best || usable_from_ms(voter) < usable_from_ms(*best)))
+      best = voter;
   }
   return best;
 }
@@ -157,14 +157,8 @@ void machine::follow_source() {
   if (subscription_) compare_passed_head();
   if (const auto voter = source();
       voter && (subscription_->is_late || !can_be_source(*voter) || lags(*voter))) {
-    auto& failed = peers_[*voter];
-    if (now_.monotonic_ms
-        > failed.source_pause_end_ms + longest_pause_deltas * settings_.delta_ms)
-      failed.source_pause_deltas = 0;
-    failed.source_pause_deltas =
-        std::clamp(2 * failed.source_pause_deltas, first_pause_deltas, longest_pause_deltas);
-    failed.source_pause_end_ms =
-        now_.monotonic_ms + failed.source_pause_deltas * settings_.delta_ms;
+    peers_[*voter].source_backoff.begin(now_.monotonic_ms, 60 * settings_.delta_ms,
+                                        960 * settings_.delta_ms);
     subscription_->is_late = false; // it stays if there is no other voter
   }
   const auto best = best_source();

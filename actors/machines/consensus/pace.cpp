@@ -19,9 +19,7 @@ std::uint32_t lead_times::window_percent() const {
   return std::clamp<std::uint64_t>(100 * windows, 100, machines::max_window_percent);
 }
 
-void leading_pause::begin(std::int64_t now_ms, std::int64_t delta_ms) {
-  if (lasts(now_ms)) return;
-  const auto min_ms = 16 * delta_ms, max_ms = 128 * delta_ms;
+void exponential_backoff::begin(std::int64_t now_ms, std::int64_t min_ms, std::int64_t max_ms) {
   length_ms_ = std::clamp(now_ms < end_ms_ + max_ms ? 2 * length_ms_ : 0, min_ms, max_ms);
   end_ms_ = now_ms + length_ms_;
 }

@@ -22,12 +22,14 @@ private:
   std::deque<std::uint32_t> last_;
 };
 
-/// S13.3: for how long a slow node declines its views before it tries again.
-class leading_pause {
+/// A pause that grows while failures repeat: of a slow leader (S13.3), or before an observer
+/// returns to a source (S31.7).
+class exponential_backoff {
 public:
-  /// Twice as long as the last one, if that ended recently.
-  void begin(std::int64_t now_ms, std::int64_t delta_ms);
+  /// Twice as long as the last pause, unless that ended more than `max_ms` ago.
+  void begin(std::int64_t now_ms, std::int64_t min_ms, std::int64_t max_ms);
   bool lasts(std::int64_t now_ms) const { return length_ms_ > 0 && now_ms < end_ms_; }
+  std::int64_t end_ms() const { return end_ms_; }
 
 private:
   std::int64_t length_ms_ = 0, end_ms_ = 0;

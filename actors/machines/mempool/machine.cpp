@@ -133,7 +133,7 @@ std::vector<effect> machine::handle(event happened) {
   now_ms_ = happened.at.monotonic_ms;
   quotas_.set_time(happened.at.wall_ms);
   std::visit([this](auto& x) { on(x); }, happened.payload);
-  // It changes only where later messages go. So an observer cannot cause other work with it.
+  // An observer can cause this event, so it must not trigger the work below.
   if (std::holds_alternative<subscriptions_changed>(happened.payload)) return {};
   store_throttled();
   submitted_.review(quotas_);

@@ -130,28 +130,29 @@ exit_code run_orders(const options& parameters, const invocation& args) {
     const auto steps_per_s = rate * order_flow::steps_per_order;
     const auto seconds =
         std::max<double>(parameters.seconds, std::min(min_steps / steps_per_s, max_seconds));
-    const auto x = simulate_orders(parameters.size(), parameters, steps_per_s, seconds);
+    const auto measured = simulate_orders(parameters.size(), parameters, steps_per_s, seconds);
     const auto mbit = [&](double step_bytes) {
-      return step_bytes * x.operations_per_s * 8 / 1e6;
+      return step_bytes * measured.operations_per_s * 8 / 1e6;
     };
-    const auto reached = x.operations_per_s / order_flow::steps_per_order;
-    const auto disk_gb = x.disk_bytes * x.operations_per_s * day_s / 1e9;
+    const auto reached = measured.operations_per_s / order_flow::steps_per_order;
+    const auto disk_gb = measured.disk_bytes * measured.operations_per_s * day_s / 1e9;
     // The delays would grow with the length of the run.
     const bool is_overloaded = reached < 0.95 * rate;
     const auto delay = [&](double ms) { return is_overloaded ? "overload" : rounded(ms); };
-    lines.push_back({rounded(rate), rounded(reached), delay(x.p50_ms), delay(x.p99_ms),
-                     rounded(x.blocks), rounded(mbit(x.upload_bytes)),
-                     rounded(mbit(x.observer_download_bytes)), rounded(disk_gb),
-                     busiest(x).first + ", " + percent(busiest(x).second)});
-    auto entry = as_json({"orders"}, parameters.voters, x).as_object();
+    lines.push_back({rounded(rate), rounded(reached), delay(measured.p50_ms),
+                     delay(measured.p99_ms), rounded(measured.blocks),
+                     rounded(mbit(measured.upload_bytes)),
+                     rounded(mbit(measured.observer_download_bytes)), rounded(disk_gb),
+                     busiest(measured).first + ", " + percent(busiest(measured).second)});
+    auto entry = as_json({"orders"}, parameters.voters, measured).as_object();
     entry.insert({{"offered_orders_per_s", rate},
                   {"orders_per_s", reached},
-                  {"blocks", x.blocks},
-                  {"disk_bytes", x.disk_bytes},
+                  {"blocks", measured.blocks},
+                  {"disk_bytes", measured.disk_bytes},
                   {"disk_gb_per_day", disk_gb},
-                  {"upload_mbit", mbit(x.upload_bytes)},
-                  {"download_mbit", mbit(x.download_bytes)},
-                  {"observer_download_mbit", mbit(x.observer_download_bytes)}});
+                  {"upload_mbit", mbit(measured.upload_bytes)},
+                  {"download_mbit", mbit(measured.download_bytes)},
+                  {"observer_download_mbit", mbit(measured.observer_download_bytes)}});
     if (is_overloaded) entry["p50_ms"] = entry["p99_ms"] = nullptr;
     list.push_back(std::move(entry));
     bar.update(list.size());
@@ -185,13 +186,14 @@ exit_code run_upload(const options& parameters, const invocation& args) {
   const auto followed = simulate(size, parameters, offered);
   std::vector<std::vector<cell>> lines;
   json::array list;
-  for (const auto& [observers, x] : {std::pair{0, alone}, {size.observers, followed}}) {
-    const auto ratio = x.upload_bytes / alone.upload_bytes;
-    lines.push_back({grouped(observers), rounded(x.operations_per_s), rounded(x.upload_bytes),
-                     rounded(ratio), bound_of(x)});
-    auto entry = as_json(offered, size.voters, x).as_object();
-    entry.insert(
-        {{"observers", observers}, {"upload_bytes", x.upload_bytes}, {"upload_ratio", ratio}});
+  for (const auto& [observers, measured] : {std::pair{0, alone}, {size.observers, followed}}) {
+    const auto ratio = measured.upload_bytes / alone.upload_bytes;
+    lines.push_back({grouped(observers), rounded(measured.operations_per_s),
+                     rounded(measured.upload_bytes), rounded(ratio), bound_of(measured)});
+    auto entry = as_json(offered, size.voters, measured).as_object();
+    entry.insert({{"observers", observers},
+                  {"upload_bytes", measured.upload_bytes},
+                  {"upload_ratio", ratio}});
     list.push_back(std::move(entry));
   }
   if (args.json())
@@ -270,7 +272,7 @@ void tallymesh::tally::add_scaling(command& program) {
   added.option("--step-us", parameters->step_us,
                "CPU time to execute and store a step of an order", 1, 100'000);
   added.option("--step-gas", parameters->step_gas,
-               "Gas of a step, with that of its written bytes", 10'000, 1'000'000);
+               "Gas of a step, including the charge for written bytes", 10'000, 1'000'000);
   added.option("--step-disk-bytes", parameters->step_disk_bytes,
                "Disk space of a step, without its block", 0, 1'000'000);
   added.option("--sign-us", parameters->sign_us, "CPU time to sign", 0, 10'000);

@@ -218,7 +218,7 @@ class Client:
 
     def deliveries(self, table: str | None = None, *, wait: float = 0, limit: int = 100) -> list[Delivery]:
         """The oldest deliveries that the account may take, from its own node. They come again until you acknowledge them.
-        Empty if there is none for `wait` seconds. Those that new rights reveal can come up to a minute later."""
+        Empty if there is none for `wait` seconds. After a grant of rights, older deliveries can take a minute to appear."""
         def next_page(endpoint: Endpoint) -> tuple[int, list[Delivery]]:
             _require_home(endpoint, "has the account's deliveries")
             wait_ms = min(max(int((end - time.monotonic()) * 1000), 0), self._wait_ms, 60_000)

@@ -227,7 +227,7 @@ public final class Client implements AutoCloseable {
 
   /**
    * Up to 100 of the oldest deliveries that the account may take, from its own node. They come again until you acknowledge them.
-   * Those that new rights reveal can come up to a minute later.
+   * After a grant of rights, older deliveries can take a minute to appear.
    *
    * @param table null for all
    * @return empty if there is none within {@code wait}
