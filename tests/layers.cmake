@@ -23,8 +23,9 @@ set(layers
   tools/tables/database tools/tables/source tools/tables tools/tables/reconcile tools/tables/storing
   tools/sql/values tools/sql/language tools/sql/tables tools/sql
   tools/job
-  tools/sync/machines tools/sync/dialects tools/sync/model tools/sync/planning tools/sync tools/sync/outbox tools/sync/log
-  tools/sync/inbox tools/sync/adoption tools/sync/files tools/sync/commands
+  tools/sync/machines tools/sync/dialects tools/sync/model tools/sync/planning tools/sync/debezium tools/sync/kafka
+  tools/sync tools/sync/outbox tools/sync/log tools/sync/topics
+  tools/sync/inbox tools/sync/adoption tools/sync/files tools/sync/publishing tools/sync/commands
   tools/tally tools/tally/commands
   tools/admin tools/admin/shell tools/admin/commands
   tools/lab/simulator tools/lab/faults tools/lab

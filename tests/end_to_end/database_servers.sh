@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2154 # lib.sh sets these variables
 # Database servers for the shell tests, after lib.sh. Each listens only on a socket in the scratch directory, and
-# ends with the test. With TALLYMESH_MYSQLD, that program of MySQL stands in for MariaDB.
+# ends with the test. With TALLYMESH_MYSQLD, that program of MySQL stands in for MariaDB. For programs that need TCP,
+# PGPORT and mysql_port add a port of loopback.
 
 readonly postgres_bin=/usr/lib/postgresql/15/bin
 # Where the functions below connect, and as whom. To use something else once: `db_name=copy postgresql SQL`.
@@ -28,7 +29,7 @@ start_postgresql() {
     expect 0 "${as_server[@]}" $postgres_bin/initdb -D "$data" -U tally -A trust -E UTF8 --no-sync
     printf '%s\n' 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' >> "$data/postgresql.conf"
   fi
-  "${as_server[@]}" $postgres_bin/postgres -D "$data" -k "$data" -h '' -F > "$data.log" 2>&1 &
+  "${as_server[@]}" $postgres_bin/postgres -D "$data" -k "$data" -h "${PGPORT:+127.0.0.1}" -F > "$data.log" 2>&1 &
   postgresql_pid=$!
   background+=($!)
   within "$deadline_s" $postgres_bin/pg_isready -q -h "$data" -U tally -d postgres
@@ -69,7 +70,8 @@ start_mariadb() {
     [ -e "$scratch/maria/data" ] ||
       expect 0 "${as_server[@]}" mariadb-install-db "${options[@]}" --auth-root-authentication-method=normal --skip-test-db --skip-name-resolve
   fi
-  "${as_server[@]}" "${server[@]}" --socket="$scratch/maria/socket" --skip-networking > "$scratch/maria.log" 2>&1 &
+  if [ -n "${mysql_port:-}" ]; then server+=(--bind-address=127.0.0.1 --port="$mysql_port"); else server+=(--skip-networking); fi
+  "${as_server[@]}" "${server[@]}" --socket="$scratch/maria/socket" > "$scratch/maria.log" 2>&1 &
   mariadb_pid=$!
   background+=($!)
   db_user=root within "$deadline_s" mariadb_client -e "$set_up" 2> /dev/null

@@ -57,6 +57,8 @@ tallymesh_test(unit_gateway LABEL unit SOURCES gateway/gateway_audit.cpp gateway
 
 tallymesh_test(unit_sync LABEL unit SANITIZE LINK tallymesh_sync_machines
   SOURCES sync/sync_schedule.cpp sync/sync_guards.cpp sync/sync_moves.cpp sync/sync_superseding.cpp)
+tallymesh_test(unit_sync_debezium LABEL unit LINK tallymesh_sync_debezium
+  SOURCES sync/sync_debezium_format.cpp sync/sync_debezium_merger.cpp)
 tallymesh_test(unit_sync_planning LABEL unit LINK tallymesh_sync_planning
   SOURCES sync/sync_planner.cpp sync/sync_table_state.cpp)
 tallymesh_test(unit_gateway_xml LABEL unit SANITIZE SOURCES gateway/gateway_xml.cpp LINK tallymesh_xml)

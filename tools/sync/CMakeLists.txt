@@ -44,6 +44,14 @@ tallymesh_target(tallymesh_sync_planning)
 tallymesh_replaceable(planning/formats.cpp)
 target_link_libraries(tallymesh_sync_planning PUBLIC tallymesh_tables tallymesh_sync_dialects)
 
+# Debezium's format, and Kafka.
+add_library(tallymesh_sync_debezium STATIC debezium/columns.cpp debezium/decoder.cpp debezium/encoder.cpp debezium/merger.cpp)
+tallymesh_target(tallymesh_sync_debezium)
+target_link_libraries(tallymesh_sync_debezium PUBLIC tallymesh_sync_planning spdlog::spdlog)
+add_library(tallymesh_sync_kafka STATIC kafka/client.cpp kafka/topic_catalog.cpp)
+tallymesh_target(tallymesh_sync_kafka)
+target_link_libraries(tallymesh_sync_kafka PUBLIC tallymesh_sync_debezium PRIVATE PkgConfig::rdkafka)
+
 # Carries out plans, and the effects of the machines.
 add_library(tallymesh_sync STATIC
   adoption/contract_text.cpp
@@ -77,9 +85,12 @@ add_library(tallymesh_sync STATIC
   outbox/sender_driver.cpp
   outbox/truncate_watch.cpp
   survey.cpp
+  topics/held_values.cpp
+  topics/positions.cpp
+  topics/topic_source.cpp
 )
 tallymesh_target(tallymesh_sync)
-target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_planning)
+target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka)
 
 # The target of files.
 add_library(tallymesh_sync_files STATIC
@@ -98,6 +109,8 @@ tallymesh_subprogram(sync SOURCES
   commands/process.cpp
   commands/screens.cpp
   commands/status.cpp
+  commands/topic_target.cpp
   commands/writers.cpp
+  publishing/publisher.cpp
   LINK tallymesh_sync_files Threads::Threads)
 tallymesh_allocator(tally_sync)

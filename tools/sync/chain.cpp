@@ -3,6 +3,8 @@
 #include "tools/client/declaration.hpp"
 #include "tools/client/request_signer.hpp"
 
+#include <unistd.h>
+
 namespace tallymesh::tally::sync {
 
 static std::string contract_in(const std::string& target) {
@@ -128,6 +130,34 @@ bool may_retire(const contracts::table& declared) {
   const auto& name = declared.full_name;
   return declared.retire || name == "settlement.entries" || name == "settlement.closed_rows"
          || name == "distribution.deliveries";
+}
+
+result<void> each_retired_row(
+    client::connection& node, const contracts::table& declared, std::uint64_t since,
+    std::uint64_t through,
+    const std::function<result<void>(const std::vector<json::value>& page)>& visit) {
+  if (!may_retire(declared)) return {};
+  std::optional<std::string> before;
+  do {
+    TALLYMESH_TRY(const auto page,
+                  node.changes(declared.full_name, {{"limit", 1000}, {"before", before}}));
+    before = page.next;
+    std::vector<json::value> rows;
+    for (const auto& change : page.changes)
+      if (change.height <= since)
+        before.reset();
+      else if (change.height <= through && change.action == "retire"
+               && change.before.json.is_object())
+        rows.push_back(change.before.json);
+    TALLYMESH_CHECK(visit(rows));
+  } while (before);
+  return {};
+}
+
+std::string host_name() {
+  std::array<char, 256> name{};
+  ::gethostname(name.data(), name.size() - 1);
+  return name.data();
 }
 
 result<last_change> last_change_of(client::connection& node, const contracts::table& declared,

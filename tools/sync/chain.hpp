@@ -46,6 +46,9 @@ result<std::vector<api::result_line>> submit_lines(client::connection& node, std
                                                    std::size_t count,
                                                    const client::parameters& query);
 
+/// For reports, so that a second process notices the first.
+std::string host_name();
+
 /// `is_latest`: a quorum confirms it.
 result<std::uint64_t> head_height(client::connection& node, bool is_latest);
 
@@ -68,6 +71,13 @@ result<std::set<row_key>> ordered_erasures(client::connection& node);
 
 /// R1.6: whether rows can leave the table without a delete.
 bool may_retire(const contracts::table& declared);
+
+/// The rows that have retired in the blocks after `since`, up to `through`. A snapshot lacks
+/// them.
+result<void> each_retired_row(
+    client::connection& node, const contracts::table& declared, std::uint64_t since,
+    std::uint64_t through,
+    const std::function<result<void>(const std::vector<json::value>& page)>& visit);
 
 /// The last change of a row.
 struct last_change {

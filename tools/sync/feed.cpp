@@ -115,6 +115,31 @@ result<void> change_feed::find_erased_changes(chain_event& erasure) {
   return {};
 }
 
+/// Empty for a row that has not changed since genesis.
+static result<std::string> last_change_height(chain_view& chain, std::string_view table,
+                                              const client::row_key& key) {
+  const auto row = chain.node.row_details(table, key);
+  if (!row && !is_absent_or_forbidden(row.error())) return row.error();
+  return row && row->last_change ? std::to_string(row->last_change->height) : "";
+}
+
+/// The heights also reveal a right that was taken away and given back between two calls.
+result<std::string> rules_version(chain_view& chain, const std::vector<std::string>& tables) {
+  TALLYMESH_CHECK(chain.refresh());
+  std::vector parts{account_identity(chain.self), std::to_string(chain.self.recoveries.size())};
+  TALLYMESH_TRY(parts.emplace_back(),
+                last_change_height(chain, "mesh.accounts", {chain.self.home, chain.self.name}));
+  std::set<std::string> seen;
+  for (const auto& table : tables) {
+    TALLYMESH_TRY(const auto contract, chain.contract_of(table));
+    if (!contract || !seen.insert(contract->name).second) continue;
+    parts.push_back(contract->source.hex());
+    TALLYMESH_TRY(parts.emplace_back(),
+                  last_change_height(chain, "mesh.contracts", {contract->name}));
+  }
+  return joined(parts);
+}
+
 /// The id of a place after the beginning of a recovery's block ends with its fingerprint.
 std::string id_after(const client::session& session, std::uint64_t height) {
   std::string suffix;

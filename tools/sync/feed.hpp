@@ -35,6 +35,9 @@ private:
   std::vector<chain_event> unfinished_;
 };
 
+/// F4: changes with the account, and with the contracts of these tables. It refreshes `chain`.
+result<std::string> rules_version(chain_view& chain, const std::vector<std::string>& tables);
+
 /// The id from which change_feed::read goes on with the next block.
 std::string id_after(const client::session& session, std::uint64_t height);
 

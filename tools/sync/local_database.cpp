@@ -19,14 +19,22 @@ static result<void> check_format(std::uint64_t format) {
 }
 
 result<local_database> local_database::open(const settings& file) {
-  if (file.files)
-    return make_error(errc::bad_config,
-                      file.path
-                          + " names no database; for files, use check, run, status or remove");
+  if (file.files || file.writes_kafka())
+    return make_error(
+        errc::bad_config,
+        file.path
+            + " names no database; for files and topics, use check, run, status or remove");
   TALLYMESH_TRY(const auto password, database::password_in(file.password_file));
-  TALLYMESH_TRY(auto session, database::open_session(file.connection, password));
+  TALLYMESH_TRY(
+      auto session,
+      database::open_session(file.kafka ? "sqlite3://:memory:" : file.connection, password));
   TALLYMESH_TRY(auto opened, open(std::move(session)));
   if (file.has_state_file()) TALLYMESH_CHECK(opened.keep_state_apart(file, false));
+  if (!file.kafka) return opened;
+  TALLYMESH_TRY(auto topics, kafka::topic_catalog::open(file));
+  TALLYMESH_TRY(const auto state, opened.state());
+  opened.topics_ = std::make_unique<kafka::topic_catalog>(std::move(topics));
+  opened.topics_->start_survey(state.topic_schemas);
   return opened;
 }
 

@@ -2,6 +2,7 @@
 // synchronisation. Errors are those of database::session. One thread.
 #pragma once
 
+#include "tools/sync/kafka/topic_catalog.hpp"
 #include "tools/sync/machines/entry.hpp"
 #include "tools/sync/machines/inbox.hpp"
 #include "tools/sync/planning/plan.hpp"
@@ -24,8 +25,15 @@ public:
   database::session& session() { return *session_; }
   /// A table of the application.
   result<local_table> describe(const std::string& table) {
+    if (topics_) return topics_->describe(table);
     return sql().describe(*session_, table, dialect::lookup::search_path);
   }
+  result<std::vector<std::string>> table_names() {
+    return topics_ ? topics_->tables() : sql().tables(*session_);
+  }
+  /// Only if the file reads Kafka. The session then has an empty database.
+  kafka::topic_catalog& topics() { return *topics_; }
+  bool has_topics() const { return topics_ != nullptr; }
   /// A table that we create.
   result<local_table> describe_ours(const std::string& table) {
     return sql().describe(*session_, table, dialect::lookup::own_schema);
@@ -91,6 +99,7 @@ private:
   std::unique_ptr<database::session> session_;
   std::unique_ptr<dialect> dialect_;
   std::unique_ptr<local_database> state_file_;
+  std::unique_ptr<kafka::topic_catalog> topics_;
   bool has_state_ = false;
 };
 

@@ -45,14 +45,17 @@ result<local_table> survey_table(local_database& local, const std::string& name,
 
 result<input_version> survey_version(local_database& local, chain_view& chain) {
   TALLYMESH_CHECK(chain.refresh());
-  const auto query = local.sql().fill("catalog_version");
-  TALLYMESH_TRY(const auto catalog, query.empty() ? std::vector<std::string>()
-                                                  : first_column_of(local.session(), query));
+  const auto query = local.has_topics() ? "" : local.sql().fill("catalog_version");
+  TALLYMESH_TRY(auto catalog, query.empty() ? std::vector<std::string>()
+                                            : first_column_of(local.session(), query));
+  if (local.has_topics()) {
+    TALLYMESH_TRY(catalog.emplace_back(), local.topics().refresh());
+  }
   return input_version{derived_name(joined(catalog) + account_identity(chain.self)
                                     + std::to_string(chain.self.recoveries.size())
                                     + std::to_string(chain.self.mesh_version)
                                     + chain.contract_digests()),
-                       !query.empty()};
+                       local.has_topics() ? local.topics().is_followed() : !query.empty()};
 }
 
 std::string new_instance(const settings& file, const client::session& self) {
@@ -67,10 +70,11 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
                                         const sync_state& state) {
   const auto& sql = local.sql();
   catalog_snapshot catalog;
+  if (local.has_topics()) local.topics().start_survey(state.topic_schemas);
   TALLYMESH_TRY(catalog.rights, sql.rights(local.session()));
   TALLYMESH_TRY(catalog.foreign_keys, sql.foreign_keys(local.session()));
   if (!file.adopted.empty()) {
-    TALLYMESH_TRY(catalog.table_names, sql.tables(local.session()));
+    TALLYMESH_TRY(catalog.table_names, local.table_names());
   }
   std::set<std::string> sending, receiving, ours;
   for (const auto& table : file.tables) {
@@ -88,7 +92,7 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
   for (const auto& name : ours) {
     TALLYMESH_TRY(catalog.own_tables[name], local.ours().describe_ours(name));
   }
-  if (!file.reads_log()) return catalog;
+  if (!file.reads_log() || file.kafka) return catalog;
   std::vector<std::string> sql_names;
   for (const auto& [name, table] : catalog.application_tables)
     sql_names.push_back(table.sql_name);
@@ -110,7 +114,7 @@ result<plan> survey_and_plan(const settings& file, local_database& local, chain_
 }
 
 result<std::vector<std::string>> unlisted_tables(const settings& file, local_database& local) {
-  TALLYMESH_TRY(auto names, local.sql().tables(local.session()));
+  TALLYMESH_TRY(auto names, local.table_names());
   return unlisted_tables(file, std::move(names));
 }
 

@@ -83,15 +83,18 @@ comparison compare(const options& parameters, const workload& workload, const st
 }
 
 comparison compare_sync(const options& parameters) {
-  comparison out{"sync", "", {{"tallymesh"}, {"postgres"}}};
+  const bool is_debezium = parameters.against == "debezium";
+  comparison out{"sync", "", {{"tallymesh"}, {is_debezium ? "debezium" : "postgres"}}};
   for (std::uint64_t run = 0; run < parameters.runs; ++run) {
-    auto [own, theirs] = measure_sync(parameters, parameters.sync);
+    auto [own, theirs] =
+        (is_debezium ? measure_against_debezium : measure_sync)(parameters, parameters.sync);
     settings load = parameters;
     load.operations = parameters.table_rows > 0 ? parameters.table_rows : sync_rows;
     load.table_rows = 0;
     const auto& bulk = *std::ranges::find(workloads, "bulk", &workload::name);
-    own["bulk_load_s"] =
-        load.operations / measure("tallymesh", bulk, load, 0)["operations_per_s"];
+    if (!is_debezium)
+      own["bulk_load_s"] =
+          load.operations / measure("tallymesh", bulk, load, 0)["operations_per_s"];
     out.systems[0].runs.push_back(std::move(own));
     out.systems[1].runs.push_back(std::move(theirs));
   }
@@ -132,7 +135,10 @@ void print(const comparison& measured) {
       {"capture_load_s", "first load to the chain, or first copy, s"},
       {"bulk_load_s", "  as many rows by `bulk`, s"},
       {"load_s", "first load of the target, or COPY, s"},
-      {"load_memory_mib", "  peak memory, MiB"}};
+      {"load_memory_mib", "  peak memory, MiB"},
+      {"whole_load_s", "from the start until all rows have arrived, s"},
+      {"memory_sum_mib", "peak memory of all processes, MiB"},
+      {"sync_memory_mib", "  without nodes or broker"}};
   std::vector<column> columns{
       {measured.workload + (measured.rate.empty() ? "" : ", rate " + measured.rate)}};
   std::set<std::string> known;
@@ -198,6 +204,14 @@ const workload& workload_named(const std::string& name) {
   return *found;
 }
 
+void check_debezium_options(const options& parameters) {
+  if (parameters.workloads != std::vector<std::string>{"sync"} || parameters.sync.uses_triggers)
+    fail("--against debezium applies only to the workload sync, with the log");
+  if (!fs::exists(fs::path(parameters.sync.kafka_home) / "plugins"))
+    fail("--against debezium needs --kafka-home DIRECTORY; tests/end_to_end/kafka/install "
+         "DIRECTORY fills it");
+}
+
 void check_options(const options& parameters) {
   for (const auto& name : parameters.workloads)
     if ((name == "network" || (name != "sync" && workload_named(name).is_mesh_only))
@@ -207,6 +221,7 @@ void check_options(const options& parameters) {
       && (!std::ranges::all_of(split(parameters.against), is_mesh)
           || std::ranges::count(parameters.workloads, "sync") > 0))
     fail("--delay-ms does not apply to postgres, etcd, lmdb and sync");
+  if (parameters.against == "debezium") return check_debezium_options(parameters);
   for (const auto& system : split(parameters.against))
     if (is_mesh(system) && !fs::exists(fs::path(system) / "tallyd"))
       fail("--against " + system
@@ -485,8 +500,11 @@ void tallymesh::tally::add_bench(command& program) {
       "latest, signed, encrypted, observer, upload, catch-up, catch-up-erased, leader-kill, "
       "sync, "
       "large, network, years, join");
-  added.option("--against", parameters->against,
-               "List of postgres, etcd, lmdb, and directories of other builds");
+  added.option(
+      "--against", parameters->against,
+      "List of postgres, etcd, lmdb, and directories of other builds; for sync, debezium");
+  added.option("--kafka-home", parameters->sync.kafka_home,
+               "For debezium: the directory with Kafka and the connectors");
   added.option("--programs", parameters->programs,
                "Directory of tally and tallyd (default: this build)");
   added.option("--nodes", parameters->nodes, "Number of nodes", 1, 128);

@@ -241,8 +241,9 @@ usage workspace::used() const {
     };
     if (!is_child("\nPid:") && !is_child("\nPPid:")) continue;
     add_process(sum, process.path());
-    sum.peak_memory_bytes =
-        std::max(sum.peak_memory_bytes, 1024 * number_after(status, "VmHWM:"));
+    const auto peak_bytes = 1024 * number_after(status, "VmHWM:");
+    sum.peak_memory_bytes = std::max(sum.peak_memory_bytes, peak_bytes);
+    sum.peak_memory_sum_bytes += peak_bytes;
   }
   for (const auto& file : fs::recursive_directory_iterator(directory_))
     if (struct stat found;

@@ -56,7 +56,8 @@ struct usage {
   double upload_bytes = 0;                ///< the same, of the first node
   double blocks = 0;
 
-  double peak_memory_bytes = 0; ///< of the largest process
+  double peak_memory_bytes = 0;     ///< of the largest process
+  double peak_memory_sum_bytes = 0; ///< of all
   double steal_s = 0; ///< for which a hypervisor ran other machines, on average for each core
 };
 

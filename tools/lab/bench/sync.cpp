@@ -1,5 +1,6 @@
 // `tally bench sync`: from a table in one PostgreSQL server to a table in another one, through
 // the mesh and through logical replication. Both have the same rows, key and index.
+#include "tools/lab/bench/debezium.hpp"
 #include "tools/lab/bench/postgres.hpp"
 #include "tools/lab/bench/workloads.hpp"
 
@@ -255,6 +256,25 @@ private:
   std::vector<pg_connection> sessions_;
 };
 
+/// Returns their addresses.
+std::pair<std::string, std::string> start_source_and_target(workspace& servers) {
+  create_cluster(servers, "source", "wal_level = logical\nmax_slot_wal_keep_size = 100GB\n");
+  create_cluster(servers, "target", "");
+  return {start_server(servers, "source"), start_server(servers, "target")};
+}
+
+/// `words`: the options of `init` that name the table.
+pid_t start_sync(const settings& parameters, mesh_database& mesh, workspace& space,
+                 const std::string& address, std::uint64_t node,
+                 std::vector<std::string> words) {
+  const auto tally = fs::path(parameters.programs) / "tally";
+  words.insert(words.begin(),
+               {tally, "sync", "init", "sync.toml", "--db", "postgresql://" + address, "--mesh",
+                mesh.directory(), "--node", "n" + std::to_string(node)});
+  space.run(words);
+  return space.start({tally, "sync", "run", "sync.toml"});
+}
+
 /// The first node adopts, all vote, and the last one joins. `adoption`: further options.
 std::vector<pid_t> share_bank(workspace& space, const bank& sides, const std::string& name,
                               const fs::path& tally, const fs::path& mesh, std::uint64_t nodes,
@@ -279,24 +299,67 @@ std::vector<pid_t> share_bank(workspace& space, const bank& sides, const std::st
 
 } // namespace
 
+std::pair<figures, figures> measure_against_debezium(const settings& parameters,
+                                                     const sync_options& options) {
+  constexpr double mib = 1 << 20;
+  const auto rows = parameters.table_rows > 0 ? parameters.table_rows : sync_rows / 10;
+  workspace servers(SIGQUIT, true);
+  std::string from, to;
+  std::tie(from, to) = start_source_and_target(servers);
+  const auto source = connect_postgres(from), target = connect_postgres(to);
+  const auto measure_route = [&](const std::string& table,
+                                 const std::function<void()>& start_route) {
+    figures measured;
+    for (auto* server : {source.get(), target.get()})
+      create_calls(server, table);
+    route way(source.get(), target.get(), table);
+    way.insert(rows);
+    const auto start = now_s();
+    start_route();
+    way.wait_for_all();
+    measured["whole_load_s"] = now_s() - start;
+    for (auto* server : {source.get(), target.get()})
+      first_value(server, "vacuum analyze");
+    way.measure(parameters, measured);
+    return measured;
+  };
+  figures ours;
+  {
+    const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
+    workspace capturing, receiving;
+    pid_t sender = 0;
+    ours = measure_route("through_mesh", [&] {
+      sender = start_sync(
+          parameters, *mesh, capturing, from, 0,
+          {"--capture", "through_mesh=bench.calls", "--log", "--on-conflict", "local"});
+      start_sync(parameters, *mesh, receiving, to, parameters.nodes - 1,
+                 {"--receive", "through_mesh=bench.calls"});
+    });
+    ours["sync_memory_mib"] =
+        (capturing.used().peak_memory_bytes + receiving.used().peak_memory_bytes) / mib;
+    ours["memory_sum_mib"] = ours["sync_memory_mib"] + mesh->used().peak_memory_sum_bytes / mib;
+    capturing.stop(sender);
+    capturing.run(
+        {fs::path(parameters.programs) / "tally", "sync", "remove", "sync.toml", "--force"});
+  }
+  debezium_pipeline pipeline(options.kafka_home);
+  auto theirs =
+      measure_route("through_kafka", [&] { pipeline.connect(from, to, "through_kafka"); });
+  theirs["sync_memory_mib"] = pipeline.worker.used().peak_memory_bytes / mib;
+  theirs["memory_sum_mib"] =
+      theirs["sync_memory_mib"] + pipeline.broker.used().peak_memory_bytes / mib;
+  return {ours, theirs};
+}
+
 std::pair<figures, figures> measure_sync(const settings& parameters,
                                          const sync_options& options) {
   const auto rows = parameters.table_rows > 0 ? parameters.table_rows : sync_rows;
   const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
   workspace servers(SIGQUIT, true), capturing, mirroring;
-  create_cluster(servers, "source", "wal_level = logical\nmax_slot_wal_keep_size = 100GB\n");
-  create_cluster(servers, "target", "");
-  const auto from = start_server(servers, "source"), to = start_server(servers, "target");
+  std::string from, to;
+  std::tie(from, to) = start_source_and_target(servers);
   const auto source = connect_postgres(from), target = connect_postgres(to);
   const auto tally = fs::path(parameters.programs) / "tally";
-  const auto start_sync = [&](workspace& space, const std::string& address, std::uint64_t node,
-                              std::vector<std::string> words) {
-    words.insert(words.begin(),
-                 {tally, "sync", "init", "sync.toml", "--db", "postgresql://" + address,
-                  "--mesh", mesh->directory(), "--node", "n" + std::to_string(node)});
-    space.run(words);
-    return space.start({tally, "sync", "run", "sync.toml"});
-  };
   figures ours, theirs;
   route synced(source.get(), target.get(), "through_mesh"),
       replicated(source.get(), target.get(), "replicated");
@@ -308,7 +371,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   std::vector<std::string> capture{"--capture", "through_mesh=bench.calls"};
   if (!options.uses_triggers)
     capture.insert(capture.end(), {"--log", "--on-conflict", "local"});
-  const auto sender = start_sync(capturing, from, 0, capture);
+  const auto sender = start_sync(parameters, *mesh, capturing, from, 0, capture);
   wait_until(
       "the first load",
       [&] {
@@ -323,7 +386,7 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   if (options.has_own_table) create_calls(target.get(), "through_mesh");
   start = now_s();
   const auto mirror = start_sync(
-      mirroring, to, parameters.nodes - 1,
+      parameters, *mesh, mirroring, to, parameters.nodes - 1,
       options.has_own_table ? std::vector<std::string>{"--receive", "through_mesh=bench.calls"}
                             : std::vector<std::string>{"--mirror", "bench.calls=through_mesh"});
   wait_until(

@@ -47,11 +47,17 @@ figures measure_network(const std::string& system, const network_case& tested,
 constexpr std::uint64_t sync_rows = 1'000'000; ///< by default
 struct sync_options {
   bool skips_pgbench = false, uses_triggers = false, has_own_table = false;
+  std::string kafka_home; ///< has the folders kafka and plugins
 };
 
 /// `tally sync` between two PostgreSQL servers. Returns its figures, and those of PostgreSQL's
 /// own means: logical replication, COPY, and a table without triggers.
 std::pair<figures, figures> measure_sync(const settings& parameters,
                                          const sync_options& options);
+
+/// The same way into a table of the application, and beside it through Debezium, Kafka and
+/// Debezium's JDBC sink.
+std::pair<figures, figures> measure_against_debezium(const settings& parameters,
+                                                     const sync_options& options);
 
 } // namespace tallymesh::tally::bench

@@ -302,6 +302,10 @@ result<std::optional<contracts::field>> chosen_type(const std::string& table,
                                                     const local_column& column,
                                                     const column_choices& choices) {
   const auto name = table + "." + column.name, why = why_type_is_open(column);
+  if (!column.failed_precondition.empty())
+    return make_error(errc::unsupported, "its column " + column.name + " "
+                                             + column.failed_precondition
+                                             + ". To leave it out, add --except " + name);
   std::optional<contracts::field> type;
   for (const auto& subject : {name, why.empty() ? name : column.base_type}) {
     if (!type && choices.as_text.has(subject)) type = field_for({}, {});

@@ -24,6 +24,7 @@ struct findings {
 
 void print_findings(const plan& planned, findings found, const invocation& args) {
   append(found.notes, planned.notes);
+  append(found.notes, planned.doubts);
   auto remedies = planned.missing_columns;
   append(remedies, found.widening);
   const std::vector<std::string> grants(planned.grants.begin(), planned.grants.end());
@@ -131,9 +132,9 @@ struct first_options : file_options {
   std::string capture;        ///< empty: the log where it can be read
   std::string why_triggers{}; ///< what a first attempt with the log has found
 
-  void declare(command& to) {
+  void declare(command& to, bool takes_kafka) {
     file.path = "sync.toml";
-    file_options::declare(to);
+    takes_kafka ? declare_with_kafka(to) : file_options::declare(to);
     to.option("--file", file.path, "The file to write, or to add the tables to");
     to.option("--tables", tables.given, "Only these tables");
     allowed.declare(to);
@@ -149,7 +150,11 @@ struct first_options : file_options {
     const bool has_file = std::filesystem::exists(file.path);
     if (has_file) {
       TALLYMESH_TRY(auto earlier, load_settings(file.path));
-      if (earlier.connection != file.connection)
+      if (earlier.connection != file.connection
+          || earlier.kafka.has_value() != file.kafka.has_value()
+          || (file.kafka
+              && (earlier.kafka->brokers != kafka.brokers
+                  || earlier.kafka->topics != kafka.topics)))
         return make_error(errc::conflict,
                           file.path + " is for another database; name a new file with --file");
       if (std::ranges::count(earlier.adopted, contract)
@@ -249,7 +254,7 @@ result<void> choose_capture(first_options& options, std::string why_not, bool is
 
 /// Whether the log was only tried, and would not work at once. Then `retry` gets the reason.
 bool needs_triggers(const first_options& tried, const plan& planned, first_options& retry) {
-  if (!tried.file.reads_log() || !tried.capture.empty()) return false;
+  if (!tried.file.reads_log() || tried.file.kafka || !tried.capture.empty()) return false;
   const auto unusable =
       std::ranges::find(planned.problems, problem::kind::log_unusable, &problem::type);
   if (unusable == planned.problems.end() && !planned.log.needs_grants) return false;
@@ -266,10 +271,17 @@ bool needs_triggers(const first_options& tried, const plan& planned, first_optio
 struct adopt_options : first_options {
   std::string contract;
   name_option writers, readers;
-  bool allows_refused_rows = false;
+  bool allows_refused_rows = false, trusts_producer = false;
 };
 
 std::string contract_name_for(local_database& local) {
+  if (local.has_topics()) { // "erp.shop.*" gives shop, and "erp.public.*" erp
+    auto prefix = local.topics().kafka().topic_of("");
+    while (prefix.ends_with('.') || prefix.ends_with(".public"))
+      prefix.resize(prefix.rfind('.'));
+    const auto name = lower_name_for(prefix.substr(prefix.rfind('.') + 1));
+    return name.empty() ? "shared" : name;
+  }
   const auto identity = local.sql().identity(local.session());
   const auto name =
       identity ? lower_name_for(std::filesystem::path(identity->name).stem()) : "";
@@ -365,6 +377,7 @@ private:
     const auto name = table + "." + column.name;
     if (column.is_generated)
       lists_["generated columns are left to each database"].push_back(name);
+
     if (column.is_generated || choices_.except.has(name) || choices_.encrypted.has(name)
         || choices_.counters.has(name))
       return;
@@ -458,6 +471,11 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
     if (choices.except.has(name) || !(options.tables.given.empty() || options.tables.has(name)))
       continue;
     TALLYMESH_TRY(const auto present, local.describe(name));
+    if (file.kafka && present.columns.empty()) {
+      found.notes.push_back(name + " has no event yet; with the first one, `draft` can add it");
+      file.local_tables.pop_back();
+      continue;
+    }
     auto table = draft_table(present, taken, catalog, choices, choices.owner);
     if (!table) {
       found.decisions.push_back(name + ": " + table.error().context
@@ -480,7 +498,11 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   TALLYMESH_CHECK(found.decisions.empty() ? choices.check_used() : result<void>());
   if (tables.empty() && !found.decisions.empty()) return std::string();
   if (tables.empty())
-    return make_error(errc::bad_config, "the database has no table that could be shared");
+    return make_error(
+        errc::bad_config,
+        file.kafka ? "no topic " + file.kafka->topics
+                         + " has events of a table; let the connector take its snapshot first"
+                   : "the database has no table that could be shared");
   if (!choices.owner.empty() && found.decisions.empty()
       && std::ranges::none_of(tables, &table_draft::has_owner))
     return make_error(errc::bad_config,
@@ -491,6 +513,9 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
       + "; only " + (rights.only_account.empty() ? joined(rights.writers) : rights.only_account)
       + " may write");
   notes.append_to(found.notes);
+
+  if (file.kafka && file.kafka->transaction_topic.empty())
+    file.kafka->transaction_topic = local.topics().usual_transaction_topic();
   contracts::serial_ranges ranges;
   if (rights.writers.size() > 1 && std::ranges::any_of(tables, [](const auto& table) {
         return !table.sql.serial.empty();
@@ -514,6 +539,15 @@ std::string why_writers_need_triggers(const adopt_options& options,
   return joined(rights.unlimited) + " may write all rows; give each of --writers a value";
 }
 
+/// Only one database writes the topics.
+result<void> check_kafka_options(const adopt_options& options) {
+  if (options.writers.given.empty() && options.choices.owner.empty()
+      && options.choices.counters.given.empty() && options.capture.empty())
+    return {};
+  return make_error(errc::bad_config, "through Kafka, a table has one writer, so --writers, "
+                                      "--owner, --counters and --capture do not apply");
+}
+
 outcome adopt(adopt_options options, const invocation& args) {
   auto with_triggers = options;
   auto& file = options.file;
@@ -528,12 +562,14 @@ outcome adopt(adopt_options options, const invocation& args) {
     return make_error(
         errc::conflict,
         "the mesh has a contract " + options.contract
-            + " already; choose another name with --contract, or run `tally sync join "
-            + options.contract + "`");
+            + " already; choose another name with --contract, or run `tally sync "
+            + (file.kafka ? "init` with --capture" : "join " + options.contract + "`"));
   findings found;
   const auto rights = rights_of(options, both.chain.self.home);
-  TALLYMESH_CHECK(choose_capture(options, why_writers_need_triggers(options, rights),
-                                 file.tables.empty(), rights.writers.size() > 1, both, found));
+  TALLYMESH_CHECK(
+      file.kafka ? check_kafka_options(options)
+                 : choose_capture(options, why_writers_need_triggers(options, rights),
+                                  file.tables.empty(), rights.writers.size() > 1, both, found));
   TALLYMESH_TRY(const auto source, draft_adoption(options, both, found));
   if (source.empty()) {
     print_findings({}, found, args);
@@ -553,9 +589,17 @@ outcome adopt(adopt_options options, const invocation& args) {
     return adopt(std::move(with_triggers), args);
   std::vector<std::string> misfits;
   for (const auto& binding : both.planned.tables)
-    if (binding.contract->name == options.contract && binding.table.read_grant.empty()) {
+    if (!file.kafka && binding.contract->name == options.contract
+        && binding.table.read_grant.empty()) {
       TALLYMESH_CHECK(check_rows(binding, both.local, misfits, found));
     }
+  if (file.kafka) append(found.notes, both.local.topics().notes());
+  if (!options.trusts_producer && !both.planned.doubts.empty()) {
+    append(found.decisions, std::exchange(both.planned.doubts, {}));
+    found.decisions.emplace_back(
+        "no event shows whether this has happened. If you have ruled it out, or accept it, add "
+        "--trust-producer; `verify` finds such values");
+  }
   if (!misfits.empty())
     misfits.emplace_back(options.allows_refused_rows
                              ? "these rows will be refused"
@@ -940,8 +984,9 @@ void add_adoption(command& parent) {
        "tally sync adopt --db postgresql://tally@db/shop --owner province --writers "
        "hq=0,sd=37,js=32",
        "tally sync adopt --db postgresql://tally@db/bank --writers sd --counters "
-       "accounts.balance"});
-  adopting->declare(adopt_command);
+       "accounts.balance",
+       "tally sync adopt --kafka broker:9092 --topics 'erp.shop.*'"});
+  adopting->declare(adopt_command, true);
   adopt_command.option("--contract", adopting->contract,
                        "Its name (default: that of the database)");
   adopt_command.option("--readers", adopting->readers.given,
@@ -952,6 +997,8 @@ void add_adoption(command& parent) {
   declare_columns(adopt_command, adopting->choices);
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");
+  adopt_command.flag("--trust-producer", adopting->trusts_producer,
+                     "With --kafka: go on although the events may not have the exact values");
   adopt_command.on_run(
       [adopting](const invocation& args) { return exit_code_of(adopt(*adopting, args)); });
 
@@ -964,7 +1011,7 @@ void add_adoption(command& parent) {
        "tally sync join shop --db \"mysql://host=db db=shop user=tally\" --allow-triggers "
        "--on-conflict chain"});
   join_command.argument("CONTRACT", joining->contract, "A contract in force");
-  joining->declare(join_command);
+  joining->declare(join_command, false);
   join_command.option("--except", joining->choices.except.given,
                       "TABLE or TABLE.COLUMN: keep it local");
   join_command.option("--column-zone", joining->column_zone,

@@ -5,6 +5,7 @@
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/topic_target.hpp"
 #include "tools/sync/commands/writers.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/log/slot.hpp"
@@ -50,7 +51,10 @@ outcome check(const settings& file, const invocation& args, bool as_sql) {
   if (file.files && as_sql)
     return make_error(errc::bad_config, "--sql is for a database; `run` writes the SQL for "
                                         "files into the folder of each table");
+  if (file.kafka && as_sql)
+    return make_error(errc::bad_config, "--sql is for a database; Kafka needs none");
   if (file.files) return check_files(file, args);
+  if (file.writes_kafka()) return check_topics(file, args);
   TALLYMESH_TRY(auto both, examined::open(file));
   const auto& planned = both.planned;
   if (!as_sql) {
@@ -127,6 +131,7 @@ outcome init(init_options options, const invocation& args) {
   file.has_state_in_database =
       options.reads_log && std::ranges::any_of(file.tables, &table_settings::receives);
   TALLYMESH_CHECK(options.complete());
+  if (file.writes_kafka()) return init_topics(options, args);
   TALLYMESH_TRY(auto both,
                 examined::connect(file)); // before a password could get into the file
   TALLYMESH_CHECK(both.chain.refresh());
@@ -134,6 +139,7 @@ outcome init(init_options options, const invocation& args) {
   for (auto& table : file.tables) {
     TALLYMESH_CHECK(propose_columns(table, both.local, both.chain));
   }
+  if (file.kafka) file.kafka->transaction_topic = both.local.topics().usual_transaction_topic();
   TALLYMESH_TRY(const auto note, options.account.establish(file, both.chain));
   if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   TALLYMESH_TRY(const auto written, write_file(file));
@@ -159,11 +165,13 @@ void add_init(command& parent) {
        "tally sync init sync.toml --db \"mysql://host=db db=erp user=tally\" --capture "
        "orders=trade.orders",
        "tally sync init sync.toml --db postgresql://tally@db/erp --both-ways "
-       "orders=trade.orders --on-conflict chain"});
+       "orders=trade.orders --on-conflict chain",
+       "tally sync init topics.toml --kafka broker:9092 --topics 'mesh.*' --mirror "
+       "trade.orders"});
   added.argument("FILE", options->file.path, "The file to write");
-  options->declare(added);
+  options->declare_with_kafka(added);
   added.option("--mirror", options->mirrors,
-               "CONTRACT.TABLE[=LOCAL]: create a table that follows the chain");
+               "CONTRACT.TABLE[=LOCAL]: create a table or topic that follows the chain");
   added.option("--capture", options->captures,
                "LOCAL=CONTRACT.TABLE: send the changes of an existing table");
   added.option("--both-ways", options->both_ways,
@@ -224,11 +232,12 @@ process_view view_from_gateway(const settings& file, client::connection& node) {
 /// Looks at the catalog itself, so it is right also while no process runs. `now`: what a
 /// process that has just finished has found.
 outcome show_status(const settings& file, std::optional<status> now, const invocation& args) {
-  if (file.files) {
+  if (file.files || file.writes_kafka()) {
     TALLYMESH_TRY(auto node, connect_gateway(file));
     auto view = view_from_gateway(file, node);
     if (now) view = {process_state::finished, {}, view.head};
-    return show_files_status(file, chain_view(std::move(node)), view, args);
+    return (file.files ? show_files_status
+                       : show_topics_status)(file, chain_view(std::move(node)), view, args);
   }
   TALLYMESH_TRY(auto both, examined::connect(file));
   auto view = view_from_gateway(file, both.chain.node);
@@ -325,6 +334,7 @@ outcome discard_lost(const settings& file, const decision_options& options,
   if (options.all || options.deletes || !options.numbers.empty())
     return make_error(errc::bad_config, "use --lost by itself");
   if (file.files) return discard_lost_files(file, options.is_confirmed, args);
+  if (file.writes_kafka()) return discard_lost_events(file, options.is_confirmed, args);
   TALLYMESH_TRY(auto local, local_database::open(file));
   TALLYMESH_TRY(const auto state, local.state());
   if (state.keeps_lost_rows) {
@@ -390,8 +400,9 @@ void add_decision(command& parent, decision choice, std::string description,
   added.flag("--only", options->only,
              "Only the named entries; the rest of their transactions is sent again as it is");
   if (choice == decision::discard)
-    added.flag("--lost", options->lost,
-               "What mirrors or files have kept of the blocks that a recovery has lost");
+    added.flag(
+        "--lost", options->lost,
+        "What mirrors, files or topics have kept of the blocks that a recovery has lost");
   if (choice == decision::retry) {
     added.flag("--overwrite", options->overwrites,
                "Send the whole rows, whatever the chain has now");
@@ -453,6 +464,22 @@ struct verify_options {
   bool accepts = false, is_confirmed = false;
 };
 
+/// For Kafka without a reading connection.
+outcome accept_unverified(const settings& file, const invocation& args) {
+  TALLYMESH_TRY(auto local, local_database::open(file));
+  TALLYMESH_TRY(const auto state, local.state());
+  for (const auto& table : state.tables_with(table_role::application)) {
+    TALLYMESH_CHECK(local.change_table(table, table_events::comparison_began{}));
+    TALLYMESH_CHECK(local.change_table(table, table_events::comparison_ended{}));
+  }
+  if (args.json())
+    print_json(json::array());
+  else
+    std::cout
+        << "nothing was compared; `tally sync status` no longer reports the present doubts\n";
+  return exit_code::ok;
+}
+
 outcome verify(const settings& file, const verify_options& options, const invocation& args) {
   const auto mode = options.accepts          ? verify_mode::accept
                     : options.source.empty() ? verify_mode::compare
@@ -462,6 +489,11 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   TALLYMESH_TRY(const auto source, mode == verify_mode::repair
                                        ? choice_in<side>("--repair-from", options.source)
                                        : side::chain);
+  if (file.reads_kafka() && file.connection.empty() && options.accepts)
+    return accept_unverified(file, args);
+  if (file.reads_kafka() && mode == verify_mode::repair && source == side::chain)
+    return make_error(errc::bad_config,
+                      "the database behind Kafka is only read; use --repair-from local");
   TALLYMESH_TRY(auto both, examined::open_ready(file));
   auto& [local, chain, planned] = both;
   TALLYMESH_CHECK(note_fingerprints(local, planned));
@@ -612,6 +644,7 @@ result<void> check_log_is_sent(const settings& file) {
 
 outcome remove(const settings& file, const remove_options& options, const invocation& args) {
   if (file.files) return remove_files(file, options.is_confirmed || options.is_forced, args);
+  if (file.writes_kafka()) return remove_topics(file, args);
   TALLYMESH_TRY(auto local, local_database::open(file));
   TALLYMESH_CHECK(lock_database(file, local));
   TALLYMESH_CHECK(confirm_removal(file, local.ours(), options, args));
@@ -626,9 +659,14 @@ outcome remove(const settings& file, const remove_options& options, const invoca
     TALLYMESH_TRY(const auto self, node ? node->whoami() : node.error());
     state.instance = new_instance(file, self);
   }
-  TALLYMESH_TRY(const auto catalog, survey_catalog(file, local, state));
-  auto steps = file.reads_log() ? plan_log_removal(local.sql(), state, catalog.log)
-                                : std::vector<set_up_step>();
+  TALLYMESH_TRY(const auto catalog,
+                file.kafka ? catalog_snapshot() : survey_catalog(file, local, state));
+  auto steps =
+      file.kafka
+          ? std::vector<set_up_step>{{.description = "remove " + file.state_path().string()
+                                                     + "; the offsets stay on the chain"}}
+      : file.reads_log() ? plan_log_removal(local.sql(), state, catalog.log)
+                         : std::vector<set_up_step>();
   if (!file.has_state_file())
     append(steps, plan_removal(file, local.sql(), state, catalog, options.with_mirrors));
   if (steps.empty() && !args.json())
@@ -641,7 +679,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
     if (!args.json()) std::cout << printable(step.description) << '\n';
   }
   std::error_code absent;
-  for (const auto* suffix : {"", "-wal", "-shm"})
+  for (const auto* suffix : {"", "-wal", "-shm", "-tally"})
     if (file.has_state_file()) std::filesystem::remove(file.state_path() += suffix, absent);
   if (has_report) {
     std::ignore = node->remove_sync(file.name);
@@ -678,7 +716,7 @@ void tallymesh::tally::add_sync(command& program) {
   auto& parent = program.add(
       "sync",
       "Keep a database of your own in step with the chain.\nFor PostgreSQL, "
-      "MariaDB, MySQL and SQLite. "
+      "MariaDB, MySQL and SQLite, and for others through Kafka and Debezium. "
       "Applications need only SQL. It also writes files for Spark, Trino and DuckDB.",
       {"tally sync adopt --db postgresql://tally@db/shop",
        "tally sync join shop --db mysql://tally@db/shop", "tally sync run sync.toml"});

@@ -48,7 +48,8 @@ result<void> examined::make_plan(const settings& file) {
   TALLYMESH_TRY(planned, survey_and_plan(file, local, chain));
   TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
   auto is_original = check.look();
-  if (is_original && planned.reads_log() && planned.can_send && planned.grants.empty())
+  if (is_original && planned.reads_log() && !file.kafka && planned.can_send
+      && planned.grants.empty())
     if (const auto start = examine_log(file, planned, local, chain); !start)
       is_original = start.error();
   if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
@@ -90,6 +91,20 @@ void file_options::declare(command& to) {
   declare_mesh(to);
 }
 
+void file_options::declare_with_kafka(command& to) {
+  to.option("--db", file.connection,
+            "The database: postgresql://..., mysql://... or sqlite3://FILE. With --kafka it is "
+            "optional, only read by `verify`, and can be odbc://...");
+  to.option("--db-password-file", password_file,
+            "File with its password (default: TALLY_DB_PASSWORD)");
+  to.option("--kafka", kafka.brokers, "HOST:PORT of Kafka's brokers, instead of a database");
+  to.option("--topics", kafka.topics,
+            "With --kafka: such as 'erp.shop.*'; the star is a table");
+  to.option("--kafka-properties", kafka_properties,
+            "File with properties of librdkafka, for TLS and SASL");
+  declare_mesh(to);
+}
+
 void file_options::declare_mesh(command& to) {
   file.mesh.declare(to, true);
   to.flag("--keep-account", keeps_account,
@@ -105,6 +120,17 @@ result<void> file_options::prepare_account(const std::string& subject, chain_vie
 result<void> file_options::complete() {
   const auto stem = to_lower(std::filesystem::path(file.path).stem().string());
   file.name = is_name(stem, true) ? stem : "sync";
+  if (!kafka.brokers.empty()) {
+    if (const auto why = why_topics_are_invalid(kafka.topics); !why.empty())
+      return make_error(errc::bad_config, "--topics: " + why);
+    kafka.properties_file = absolute_or_empty(kafka_properties);
+    file.kafka = kafka;
+    if (std::ranges::none_of(file.tables, &table_settings::is_mirror))
+      file.capture = capture_method::log;
+  } else if (!file.files && (file.connection.empty() || !kafka.topics.empty())) {
+    return make_error(errc::bad_config,
+                      "name a database with --db, or Kafka with --kafka and --topics");
+  }
   file.password_file = password_file;
   file.connection = absolute_connection(file.connection);
   TALLYMESH_TRY(const auto gateway, find_gateway(file.mesh));
@@ -122,6 +148,7 @@ result<settings> write_file(settings file) {
     table.map = absolute_or_empty(table.map);
   if (!file.mesh.token.empty())
     file.token_file = std::filesystem::path(file.path).filename().replace_extension(".token");
+  if (file.kafka) file.kafka->properties_file = absolute_or_empty(file.kafka->properties_file);
   const auto text = to_toml(file);
   TALLYMESH_TRY(auto written, parse_settings(text, file.path));
   if (!file.mesh.token.empty()) {

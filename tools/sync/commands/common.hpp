@@ -31,12 +31,16 @@ struct examined {
 struct file_options {
   settings file;
   std::string password_file;
+  kafka_settings kafka;
+  std::string kafka_properties;
   bool keeps_account = false;
   own_account account{};
 
   void declare(command& to);
+  /// `--db` is then optional.
+  void declare_with_kafka(command& to);
   void declare_mesh(command& to);
-  /// Errors: those of find_gateway.
+  /// Errors: bad_config, and those of find_gateway.
   result<void> complete();
   /// For a new file. `subject`: what it shares, for the name of its account.
   result<void> prepare_account(const std::string& subject, chain_view& chain);

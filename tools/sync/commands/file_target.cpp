@@ -167,12 +167,7 @@ outcome show_files_status(const settings& file, chain_view chain, process_view p
                             {"tables", tables},
                             {"lost_files", json_list(lost)}});
   } else {
-    std::cout << file.name << ": " << name_of(process.state)
-              << (process.head ? "; the chain is at height " + std::to_string(*process.head)
-                               : "")
-              << '\n';
-    if (!process.problem.empty())
-      std::cout << painted(colour::red, printable(process.problem)) << '\n';
+    print_process(file, process);
     if (!rows.empty())
       print_table(std::cout, {{"table"}, {"height", true}, {"changes", true}, {"files", true}},
                   rows);

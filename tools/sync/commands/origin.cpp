@@ -3,7 +3,6 @@
 #include "tools/sync/commands/status.hpp"
 
 #include <thread>
-#include <unistd.h>
 
 namespace tallymesh::tally::sync {
 
@@ -15,22 +14,18 @@ constexpr std::int64_t max_report_age_ms = 15'000;
 /// its report is too old.
 constexpr std::chrono::milliseconds report_poll_interval{200};
 
-std::string host_name() {
-  std::array<char, 256> name{};
-  ::gethostname(name.data(), name.size() - 1);
-  return name.data();
-}
-
 } // namespace
 
 result<origin_check> origin_check::open(const settings& file, local_database& local,
                                         client::connection& node) {
   origin_check check(file, local, node);
   TALLYMESH_TRY(const auto state, local.state());
-  TALLYMESH_TRY(check.here_, local.sql().identity(local.session()));
+  // The position on the chain names the cluster of Kafka.
+  TALLYMESH_TRY(check.here_, file.kafka ? database_identity{"Kafka", "Kafka", {}}
+                                        : local.sql().identity(local.session()));
   // "localhost" is another server on each host.
-  check.here_.location =
-      derived_name(check.here_.location + " " + file.connection + " " + host_name());
+  check.here_.location = derived_name(
+      check.here_.location + " " + (file.kafka ? "" : file.connection) + " " + host_name());
   if (state.is_set_up()) check.instance_ = "i" + state.instance;
   check.is_known_copy_ = state.is_copy;
   check.recorded_ = state.identity;

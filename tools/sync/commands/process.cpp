@@ -13,6 +13,8 @@
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/outbox/outbox_source.hpp"
+#include "tools/sync/publishing/publisher.hpp"
+#include "tools/sync/topics/topic_source.hpp"
 
 #include <atomic>
 #include <csignal>
@@ -107,8 +109,9 @@ public:
 
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
-    TALLYMESH_TRY(source_, file_.reads_log() ? open_log(file_, plan_, local_, chain_)
-                                             : open_outbox(file_, plan_, local_, chain_));
+    TALLYMESH_TRY(source_, file_.kafka         ? open_topics(file_, plan_, local_, chain_)
+                           : file_.reads_log() ? open_log(file_, plan_, local_, chain_)
+                                               : open_outbox(file_, plan_, local_, chain_));
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
@@ -540,8 +543,11 @@ result<void> with_synchronisation(const settings& file,
   return done;
 }
 
-result<void> write_files(const settings& file, bool is_once, std::function<void()> on_started) {
-  return files::export_changes(
+bool has_database(const settings& file) { return !file.files && !file.writes_kafka(); }
+
+/// To files or topics.
+result<void> export_to(const settings& file, bool is_once, std::function<void()> on_started) {
+  return (file.files ? files::export_changes : publishing::publish_changes)(
       file, {.is_once = is_once,
              .is_stopping = [] { return is_stopping.load(); },
              .has_file_changed = [&] { return changed_file(file).has_value(); },
@@ -553,11 +559,13 @@ result<void> write_files(const settings& file, bool is_once, std::function<void(
 
 /// The lock of a process that has just ended can last a moment longer.
 result<void> lock_database(const settings& file, local_database& local) {
+  if (file.kafka) TALLYMESH_CHECK(local.keep_state_apart(file, true));
   const auto scope =
       file.has_state_file() ? "log " + file.name : local.sql().table("tally_state");
   result<bool> has_lock = false;
   poll_until(2s, 50ms, [&] {
-    return !(has_lock = local.session().try_lock(scope)) || *has_lock || is_stopping;
+    return !(has_lock = (file.kafka ? local.ours() : local).session().try_lock(scope))
+           || *has_lock || is_stopping;
   });
   if (!has_lock) return has_lock.error();
   if (*has_lock) return {};
@@ -580,8 +588,8 @@ result<void> run_continuously(settings file) {
       on_started();
       return running.run();
     };
-    const auto done =
-        file.files ? write_files(file, false, on_started) : with_synchronisation(file, work);
+    const auto done = has_database(file) ? with_synchronisation(file, work)
+                                         : export_to(file, false, on_started);
     if (done || is_stopping) break;
     const auto& [code, text, reason] = done.error();
     if (!has_started && (code == errc::bad_config || code == errc::not_found)) return done;
@@ -608,12 +616,12 @@ result<status> run_once(settings file) {
       return {};
     };
     const auto done =
-        file.files ? write_files(file, true, [] {}) : with_synchronisation(file, work);
+        has_database(file) ? with_synchronisation(file, work) : export_to(file, true, [] {});
     if (done) return last;
     const bool passes =
         done.error().code == errc::expired || done.error().code == errc::overloaded;
     if (!passes || is_stopping || attempt == max_attempts) return done.error();
-    if (file.files) log_line(done.error().context);
+    if (!has_database(file)) log_line(done.error().context);
   }
 }
 

@@ -83,6 +83,7 @@ json::object status_json(const settings& file, const status& now, const process_
   for (const auto& [account, problem] : now.idle_writers)
     writers[account] = problem;
   out["statements"] = json_list(now.missing_columns);
+  out["notes"] = json_list(now.notes);
   return out;
 }
 
@@ -192,6 +193,14 @@ std::string counted(std::uint64_t count, const std::string& one, const std::stri
   return grouped(count) + " " + (count == 1 ? one : many);
 }
 
+void print_process(const settings& file, const process_view& process) {
+  std::cout << file.name << ": " << name_of(process.state)
+            << (process.head ? "; the chain is at height " + std::to_string(*process.head) : "")
+            << '\n';
+  if (!process.problem.empty())
+    std::cout << painted(colour::red, printable(process.problem)) << '\n';
+}
+
 void print_plan(const settings& file, const plan& planned, const invocation& args) {
   std::vector<std::string> descriptions;
   for (const auto* steps : {&planned.set_up, &planned.with_load, &planned.after_load})
@@ -201,6 +210,7 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
   std::ranges::transform(planned.problems, std::back_inserter(failed_preconditions),
                          &problem::text);
   append(notes, planned.notes);
+  append(notes, planned.doubts);
   for (const auto& grant : planned.grants)
     failed_preconditions.push_back(
         "an administrator must run this, or all of `tally sync check " + file.path
@@ -231,6 +241,7 @@ void print_status(const settings& file, const status& now, const process_view& p
                   const invocation& args) {
   if (args.json()) return print_json(status_json(file, now, process));
   print_summary(file, now, process);
+  print_lines("notes:", now.notes);
   for (const auto& stuck : now.stuck) {
     std::cout << "\nentry " << stuck.number << ", " << printable(stuck.target) << ": "
               << painted(colour::red, printable(stuck.reason)) << ": "
@@ -272,9 +283,18 @@ void print_status(const settings& file, const status& now, const process_view& p
         "they get only erasures until you have saved what you need:",
         {{"verify", "", "lists the rows that differ from the chain"},
          {"discard", " --lost", "loads the mirrors from the chain"}});
-  for (const auto& [table, why] : now.unverified)
-    print_commands(file, printable(table + " may differ from the chain: " + why),
-                   {{"verify", "", "lists the differences"}});
+  for (const auto& [table, why] : now.unverified) {
+    const auto title = printable(table + " may differ from the chain: " + why);
+    if (!file.connection.empty())
+      print_commands(file, title, {{"verify", "", "lists the differences"}});
+    else
+      print_commands(file,
+                     title
+                         + ". Let the connector take a blocking snapshot of it, or give "
+                           "[database] a connection and compare:",
+                     {{"verify", "", "lists the differences"},
+                      {"verify", " --accept", "stops this report"}});
+  }
   if (now.schema_changes.empty()) return;
   std::vector<std::string> changes;
   for (const auto& [table, text] : now.schema_changes)
@@ -356,15 +376,21 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
   } else if (mode == verify_mode::repair) {
     std::cout << "\n`tally sync run` will repair " << grouped(repairs) << " of "
               << counted(differences, "row", "rows")
-              << (repairs < differences ? ". A repair removes no row that the other side never "
-                                          "had, and none of another account. With the log, it "
-                                          "changes none of your own rows in the database\n"
-                                        : "\n");
+              << (repairs < differences && file.kafka
+                      ? ". Only a blocking snapshot of the connector can send the rows of a "
+                        "table without a key\n"
+                  : repairs < differences
+                      ? ". A repair removes no row that the other side never "
+                        "had, and none of another account. With the log, it "
+                        "changes none of your own rows in the database\n"
+                      : "\n");
   } else {
-    print_commands(file, "name the side that is right:",
-                   {{"verify", " --repair-from chain", "change the database"},
-                    {"verify", " --repair-from local", "change the chain"},
-                    {"verify", " --accept", "leave both as they are"}});
+    std::vector<std::array<std::string, 3>> commands{
+        {"verify", " --repair-from chain", "change the database"},
+        {"verify", " --repair-from local", "change the chain"},
+        {"verify", " --accept", "leave both as they are"}};
+    if (file.kafka) commands.erase(commands.begin());
+    print_commands(file, "name the side that is right:", commands);
   }
 }
 

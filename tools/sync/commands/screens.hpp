@@ -28,6 +28,8 @@ void print_lines(std::string_view title, const std::vector<std::string>& lines);
 json::array json_list(const std::vector<std::string>& texts);
 void print_statements(statements missing_columns);
 
+/// The first lines of the status of a target that is no database.
+void print_process(const settings& file, const process_view& process);
 void print_plan(const settings& file, const plan& planned, const invocation& args);
 void print_status(const settings& file, const status& now, const process_view& process,
                   const invocation& args);

@@ -4,6 +4,7 @@
 #include "tools/sync/log/backlog.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/topics/positions.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -97,7 +98,8 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   TALLYMESH_CHECK(read_outbox(local.ours(), with_finished, now));
   TALLYMESH_CHECK(read_inbox(local.ours(), now));
   TALLYMESH_TRY(now.copies, with_finished ? local.ours().number("count_copies") : 0);
-  if (planned == nullptr || !planned->reads_log()) return now;
+  if (local.has_topics()) now.notes = local.topics().notes();
+  if (planned == nullptr || !planned->reads_log() || planned->log.is_kafka) return now;
   TALLYMESH_TRY(const auto slot, read_slot(local, planned->log.slot));
   now.retained_log_bytes = slot.retained_bytes;
   return now;
@@ -106,6 +108,7 @@ result<status> read_status(local_database& local, const plan* planned, bool with
 result<source::backlog> read_log_backlog(const plan& planned, local_database& local,
                                          chain_view& chain) {
   constexpr std::uint64_t max_messages = 300'000;
+  if (planned.log.is_kafka) return read_topic_backlog(planned, local, chain);
   const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
   log_backlog log(planned, local);
   TALLYMESH_CHECK(log.open());

@@ -47,11 +47,13 @@ struct local_column {
   std::string base_type{};     ///< `type`, or that of its domain
   std::vector<std::string> choices{}; ///< of an enum
   std::string default_sql{};
-  bool is_serial = false;          ///< the database numbers new rows
-  std::string sequence{};          ///< in PostgreSQL: the SQL name of the one that does it
-  std::string identity{};          ///< in PostgreSQL: it stays when the column is renamed
-  bool is_always_numbered = false; ///< in PostgreSQL: an UPDATE cannot set it
-  key_generator generator{};       ///< only read for a plan
+  bool is_serial = false;            ///< the database numbers new rows
+  std::string sequence{};            ///< in PostgreSQL: the SQL name of the one that does it
+  std::string identity{};            ///< in PostgreSQL: it stays when the column is renamed
+  bool is_always_numbered = false;   ///< in PostgreSQL: an UPDATE cannot set it
+  key_generator generator{};         ///< only read for a plan
+  std::string failed_precondition{}; ///< why it cannot be shared; continues "its column x"
+  std::string doubt{}; ///< why the events of its producer may have other values than the table
 
   bool can_be_long() const {
     if (kind == column_kind::dynamic) return type.find("int") == type.npos;
@@ -116,6 +118,7 @@ struct local_table {
   bool has_mark =
       false; ///< a constraint named derived_name(name) shows that we have created it
   bool is_partitioned = false;
+  bool is_postgresql = false;        ///< only known of a table in Kafka
   std::string failed_precondition{}; ///< why its triggers would miss changes
   std::string fingerprint{};         ///< changes when rows could have changed without a trigger
   bool hides_truncate = false;       ///< it fires no trigger, and does not change `fingerprint`

@@ -72,7 +72,7 @@ private:
     }
     TALLYMESH_TRY(head_, head_height(chain_.node, true));
     first_head_ = head_;
-    TALLYMESH_TRY(rules_, rules_version());
+    TALLYMESH_TRY(rules_, rules_version(chain_, file_.files->tables));
     TALLYMESH_TRY(const auto names, store_.reader().list(""));
     TALLYMESH_CHECK(check_target(file_, chain_, store_.reader(), names));
     for (const auto& table : file_.files->tables) {
@@ -115,34 +115,9 @@ private:
     return is_urgent ? std::min(usual, max_erasure_delay) : usual;
   }
 
-  /// Empty for a row that has not changed since genesis.
-  result<std::string> last_change_height(std::string_view table, const client::row_key& key) {
-    const auto row = chain_.node.row_details(table, key);
-    if (!row && !is_absent_or_forbidden(row.error())) return row.error();
-    return row && row->last_change ? std::to_string(row->last_change->height) : "";
-  }
-
-  /// The heights also reveal a right that was taken away and given back between two calls.
-  result<std::string> rules_version() {
-    TALLYMESH_CHECK(chain_.refresh());
-    std::vector parts{account_identity(chain_.self),
-                      std::to_string(chain_.self.recoveries.size())};
-    TALLYMESH_TRY(parts.emplace_back(),
-                  last_change_height("mesh.accounts", {chain_.self.home, chain_.self.name}));
-    std::set<std::string> seen;
-    for (const auto& table : file_.files->tables) {
-      TALLYMESH_TRY(const auto contract, chain_.contract_of(table));
-      if (!contract || !seen.insert(contract->name).second) continue;
-      parts.push_back(contract->source.hex());
-      TALLYMESH_TRY(parts.emplace_back(),
-                    last_change_height("mesh.contracts", {contract->name}));
-    }
-    return joined(parts);
-  }
-
   /// F4. The node filters events by the rules that are in force when they are read.
   result<void> check_rules() {
-    TALLYMESH_TRY(const auto rules, rules_version());
+    TALLYMESH_TRY(const auto rules, rules_version(chain_, file_.files->tables));
     if (rules == rules_) return {};
     return make_error(errc::expired, "a contract or the account has changed");
   }

@@ -276,26 +276,16 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
                                                std::uint64_t since, std::uint64_t at,
                                                const progress_report& count) {
   const auto& declared = *binding.declared;
-  if (!may_retire(declared)) return {};
-  std::optional<std::string> before;
-  do {
-    TALLYMESH_TRY(const auto page, chain_.node.changes(declared.full_name,
-                                                       {{"limit", 1000}, {"before", before}}));
-    before = page.next;
+  const auto write_page = [&](const std::vector<json::value>& page) -> result<void> {
     std::vector<mirrored_row> rows;
-    for (const auto& change : page.changes)
-      if (change.height <= since)
-        before.reset();
-      else if (change.height <= at && change.action == "retire"
-               && change.before.json.is_object())
-        rows.push_back({fitting_values(declared, change.before.json)});
-    std::erase_if(rows,
-                  [&](const mirrored_row& row) { return !row_key_of(declared, row.values); });
+    for (const auto& row : page)
+      if (auto values = fitting_values(declared, row); row_key_of(declared, values))
+        rows.push_back({std::move(values)});
     TALLYMESH_CHECK(write_mirror(local_, binding, rows, true));
     TALLYMESH_CHECK(local_.execute("keep_alive"));
-    if (!count(rows.size())) return load_stopped();
-  } while (before);
-  return {};
+    return count(rows.size()) ? result<void>() : load_stopped();
+  };
+  return each_retired_row(chain_.node, declared, since, at, write_page);
 }
 
 /// Readers see all mirrors at one height, so those that are kept get the changes up to it.

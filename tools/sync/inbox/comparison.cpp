@@ -7,6 +7,7 @@
 #include "tools/sync/log/held_rows.hpp"
 #include "tools/sync/outbox/entries.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/topics/positions.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <unordered_map>
@@ -24,11 +25,14 @@ public:
 
   result<comparison> run() {
     const bool with_logged = binding_.sends_by_log && options_.with_logged;
-    if (with_logged) TALLYMESH_CHECK(backlog_.emplace(plan_, local_).open());
+    if (with_logged && !plan_.log.is_kafka)
+      TALLYMESH_CHECK(backlog_.emplace(plan_, local_).open());
     TALLYMESH_TRY(head_, head_height(chain_.node, true));
     out_.height = head_;
     if (binding_.rules.is_keyless) return count_rows();
-    TALLYMESH_CHECK(local_.transaction([&] { return read_local(); }, "begin_snapshot"));
+    TALLYMESH_CHECK(plan_.log.is_kafka
+                        ? read_through_connection()
+                        : local_.transaction([&] { return read_local(); }, "begin_snapshot"));
     if (backlog_) TALLYMESH_CHECK(skip_backlog());
     // L9: the rows that are sent can be ahead of those that are applied.
     if (with_logged) TALLYMESH_CHECK(read_chain(head_, true));
@@ -40,6 +44,7 @@ public:
       out_.differences.push_back(
           {difference::kind::only_local, key, key_text(*binding_.declared, key)});
     }
+    if (plan_.log.is_kafka) TALLYMESH_CHECK(skip_unsent_events());
     std::ranges::stable_sort(out_.differences, {}, &difference::key);
     std::erase_if(skipped_,
                   [&](const row_key& key) { return key.table != binding_.settings.chain; });
@@ -112,6 +117,45 @@ private:
     return {};
   }
 
+  // --- Through Kafka, the database is only seen by a reading connection.
+
+  result<void> each_connected_row(const std::function<void(row_image)>& visit) {
+    return local_.topics().each_row(binding_, [&](const value_map& columns) {
+      visit(kafka::image_of(binding_, columns));
+      return report_progress(1);
+    });
+  }
+
+  result<void> read_through_connection() {
+    return each_connected_row([&](row_image row) { add_local(std::move(row)); });
+  }
+
+  result<void> skip_unsent_events() {
+    std::set<row_key> differing;
+    for (const auto& found : out_.differences)
+      differing.insert(found.key);
+    const auto skip = [&](const row_key& key) {
+      if (!key.empty() && differing.erase(key) > 0) skipped_.insert(key);
+      return !differing.empty();
+    };
+    TALLYMESH_TRY(const auto held, read_held_rows(local_));
+    for (const auto& [key, row] : held)
+      skip(key);
+    if (!differing.empty())
+      TALLYMESH_CHECK(each_unsent_row(binding_, plan_, local_, chain_, head_,
+                                      [&](const row_image& row) { return skip(row.key); }));
+    std::erase_if(out_.differences,
+                  [&](const difference& found) { return skipped_.contains(found.key); });
+    return {};
+  }
+
+  result<sent_rows> read_connected_rows() {
+    sent_rows rows{row_counts(binding_), {}, out_.height};
+    TALLYMESH_CHECK(
+        each_connected_row([&](const row_image& row) { rows.counts.add(row.values); }));
+    return rows;
+  }
+
   result<sent_rows> read_logged_rows() {
     sent_rows rows{row_counts(binding_), {}, out_.height};
     transaction_snapshot snapshot;
@@ -133,8 +177,9 @@ private:
   }
 
   result<comparison> count_rows() {
-    TALLYMESH_TRY(auto local, backlog_ ? read_logged_rows()
-                                       : read_sent_rows(binding_, local_, out_.height));
+    TALLYMESH_TRY(auto local, plan_.log.is_kafka ? read_connected_rows()
+                              : backlog_         ? read_logged_rows()
+                                         : read_sent_rows(binding_, local_, out_.height));
     out_.height = local.height;
     const auto count_page = [&](const table_page& page) -> result<void> {
       TALLYMESH_CHECK(report_progress(page.rows.size()));
@@ -155,6 +200,12 @@ private:
     };
     TALLYMESH_CHECK(
         read_snapshot(chain_.node, binding_.settings.chain, out_.height, count_page, true));
+    const auto take_unsent = [&](const row_image& row) {
+      local.counts.take(row.values);
+      return !local.counts.empty();
+    };
+    if (plan_.log.is_kafka && !local.counts.empty())
+      TALLYMESH_CHECK(each_unsent_row(binding_, plan_, local_, chain_, head_, take_unsent));
     out_.differences.insert(out_.differences.end(), local.counts.size(),
                             {difference::kind::only_local,
                              {},
@@ -321,8 +372,8 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
       marks_of(compared, is_suspected || before.differences > 0), ended.accepted);
   const auto record = [&]() -> result<void> {
     // L5: with one writer, the database is right.
-    if (binding.sends_by_log && !binding.rules.is_keyless && ended.differences > 0
-        && before.comparing == bypass_cause)
+    if (binding.sends_by_log && !planned.log.is_kafka && !binding.rules.is_keyless
+        && ended.differences > 0 && before.comparing == bypass_cause)
       TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
     return local.change_table(name, ended);
   };
@@ -336,6 +387,7 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
   constexpr std::uint64_t hour_ms = 3'600'000;
   const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
   std::vector<const table_binding*> due;
+  if (file.connection.empty()) return due;
   for (const auto& binding : planned.tables) {
     if (binding.sends_by_log
         && state.table(binding.settings.local).sending != sending_phase::live)

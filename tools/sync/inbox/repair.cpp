@@ -70,11 +70,14 @@ result<repair> plan_repair(const comparison& compared, side source, const plan& 
   const auto& binding = *compared.binding;
   repair out;
   if (source == side::chain ? !binding.receives : !binding.settings.sends()) return out;
+  if (planned.log.is_kafka && binding.rules.is_keyless) return out; // only a snapshot can
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
   for (const auto& found : compared.differences) {
     const bool is_logged = binding.is_logged(found.key); // L9
     if (is_logged && source == side::local) {
-      out.logged[{binding.settings.chain, binding.rules.is_keyless ? "" : found.key.hex}] = {};
+      out.logged[{binding.settings.chain, binding.rules.is_keyless ? "" : found.key.hex}] = {
+          .reason = planned.log.is_kafka ? streaming::compared_reason : "",
+          .is_blocking = planned.log.is_kafka};
       out.deletes +=
           found.type == difference::kind::only_chain && !binding.rules.is_keyless ? 1 : 0;
     }

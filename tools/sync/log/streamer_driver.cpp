@@ -6,16 +6,25 @@
 
 namespace tallymesh::tally::sync {
 
+step move_position(const std::string& stream, const std::string& from, const std::string& to) {
+  value_map positions{{"stream", stream}, {"to", to}};
+  if (!from.empty()) put(positions, "from", from);
+  return {entry_action::call, "distribution.move_position", std::move(positions)};
+}
+
 /// L1
 std::string streamer_driver::text_of(const streaming::operation& operation) const {
-  value_map positions{{"stream", plan_.log.slot}, {"to", operation.to.to_text()}};
-  if (operation.from.operations > 0) put(positions, "from", operation.from.to_text());
-  const step move{entry_action::call, "distribution.move_position", std::move(positions)},
-      end{entry_action::call, "distribution.end_transaction",
-          value_map{{"id", operation.part_of}}};
+  const auto further = further_steps_ ? further_steps_(operation) : std::vector<step>();
+  const step move = move_position(plan_.log.slot,
+                                  operation.from.operations > 0 ? operation.from.to_text() : "",
+                                  operation.to.to_text()),
+             end{entry_action::call, "distribution.end_transaction",
+                 value_map{{"id", operation.part_of}}};
   auto transactions = operation.transactions;
   if (transactions.empty()) transactions.emplace_back();
   transactions.front().insert(transactions.front().begin(), &move);
+  for (const auto& last : further)
+    transactions.back().push_back(&last);
   if (operation.ends_part_of) transactions.back().push_back(&end);
   return ordered_text(client::new_operation_id(), transactions, operation.part_of);
 }
@@ -35,6 +44,7 @@ result<bool> streamer_driver::begin_round(bool moves_position) {
   if (lines_.empty()) {
     std::set<const captured_table*> empty_tables;
     for (const auto* table : machine_.tables_that_may_be_empty()) {
+      if (plan_.log.is_kafka) break; // it cannot tell
       const auto& binding = *plan_.sender_of(table->chain);
       TALLYMESH_TRY(const bool has_rows,
                     local_.exists("has_matching_rows",

@@ -10,12 +10,19 @@
 
 namespace tallymesh::tally::sync {
 
+/// L1. `from`: empty if the stream has no position yet.
+step move_position(const std::string& stream, const std::string& from, const std::string& to);
+
 class streamer_driver {
 public:
+  /// They follow the rows of the operation.
+  using further_steps = std::function<std::vector<step>(const streaming::operation&)>;
+
   /// The references must outlive it.
   streamer_driver(const plan& planned, local_database& local, client::connection node,
-                  streaming::streamer machine)
-      : plan_(planned), local_(local), node_(std::move(node)), machine_(std::move(machine)) {}
+                  streaming::streamer machine, further_steps more = {})
+      : plan_(planned), local_(local), node_(std::move(node)), machine_(std::move(machine)),
+        further_steps_(std::move(more)) {}
 
   streaming::streamer& machine() { return machine_; }
   const streaming::streamer& machine() const { return machine_; }
@@ -26,14 +33,17 @@ public:
   /// Waits for its receipts. Returns why nothing can be sent now; empty if it can.
   result<std::string> end_round();
 
+  /// Writes the rows that the streamer has held since the last call. Each round does.
+  result<void> store_notes();
+
 private:
   std::string text_of(const streaming::operation& operation) const;
-  result<void> store_notes();
 
   const plan& plan_;
   local_database& local_;
   client::connection node_;
   streaming::streamer machine_;
+  further_steps further_steps_;
 
   std::string lines_; ///< of the round that has not ended
   std::size_t operations_ = 0;

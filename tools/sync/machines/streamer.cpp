@@ -137,14 +137,29 @@ void streamer::hold(const row_key& key, held_row row) {
   unsaved_.rows[key] = held_[key] = std::move(row);
 }
 
+/// K7. After a crash, a rekey can be read again although its old key has no values any more.
+value_map streamer::columns_after(const logged_change& change) const {
+  auto columns = change.columns;
+  for (auto& [name, content] : columns)
+    for (const auto* key : {&change.old_key, &change.key}) {
+      const auto earlier = content == unavailable_value ? held_.find(*key) : held_.end();
+      if (earlier == held_.end() || change.is_insert
+          || (key == &change.key && !change.old_key.empty() && earlier->second.origin.empty()))
+        continue;
+      if (const auto* known = find(earlier->second.columns, name)) content = *known;
+    }
+  return columns;
+}
+
 /// L4: a change is left out only here, so its keys are noted before the position passes it.
 void streamer::drop(const transaction& whole, logged_change& change, held_row row) {
   change.is_dropped = true;
   row.lsn = whole.commit.lsn;
   // The rest of its transaction goes on. Unless the status has named a cause, partners wait.
-  expects_repair_ =
-      expects_repair_
-      || (row.status == entry_status::pending && row.reason.empty() && !whole.repair);
+  expects_repair_ = expects_repair_
+                    || (row.status == entry_status::pending && row.reason.empty()
+                        && !whole.repair && !options_.keeps_values);
+  row.is_blocking |= options_.keeps_values && !change.key.hex.empty();
   const auto note = [&](const row_key& key, held_row next) {
     if (const auto known = held_.find(key); known != held_.end()) {
       const auto& earlier = known->second;
@@ -160,6 +175,7 @@ void streamer::drop(const transaction& whole, logged_change& change, held_row ro
     hold(key, std::move(next));
   };
   auto moved = row;
+  moved.columns = columns_after(change);
   moved.is_inserted = change.is_insert;
   // A store without a condition is of a row that the chain lacks.
   moved.is_blocking |=
@@ -182,7 +198,7 @@ void streamer::drop(const transaction& whole, logged_change& change, held_row ro
 
 /// The rest of its transaction waits with it, unless that has begun to go in parts.
 void streamer::hold_transaction(transaction& whole, logged_change& cause, const held_row& row) {
-  const bool holds_all = !whole.repair && !whole.is_split;
+  const bool holds_all = !whole.repair && !whole.is_split && !options_.keeps_values;
   for (auto& change : holds_all ? std::span(whole.changes) : std::span(&cause, 1))
     if (!change.is_dropped)
       drop(whole, change, &change == &cause ? row : held_row{entry_status::waiting});
@@ -211,8 +227,12 @@ void streamer::follow_held_row(const transaction& whole, logged_change& change) 
   // Each update of an erased row would otherwise cause a repair.
   const bool is_plain_update =
       !change.is_delete() && !change.is_insert && change.old_key.empty();
-  if ((cause->reason == erased_reason || cause->status == entry_status::discarded)
-      && is_plain_update && !cause->is_inserted)
+  const bool stays_held =
+      (cause->reason == erased_reason || cause->status == entry_status::discarded)
+      && is_plain_update && !cause->is_inserted;
+  if (stays_held && options_.keeps_values)
+    drop(whole, change, *cause);
+  else if (stays_held)
     change.is_dropped = true;
   else
     drop(whole, change,
@@ -235,28 +255,27 @@ void streamer::follow_held_parent(transaction& whole, logged_change& change) {
 }
 
 /// R4.3: all unconfirmed deletes of the transaction pause together.
-void streamer::pause_deletes(const transaction& whole, std::span<logged_change> changes,
-                             std::uint64_t now_ms,
-                             const std::set<const captured_table*>& empty_tables) {
-  std::vector<logged_change*> deletes;
+std::set<logged_change*>
+streamer::deletes_to_pause(std::span<logged_change> changes, std::uint64_t now_ms,
+                           const std::set<const captured_table*>& empty_tables) {
+  std::set<logged_change*> deletes;
   bool pauses = false;
   for (auto& change : changes)
     if (change.is_delete() && !change.is_dropped && !change.is_confirmed
         && !change.table->is_cleaned) {
-      deletes.push_back(&change);
+      deletes.insert(&change);
       pauses = pauses || empty_tables.contains(change.table)
                || paused_tables_.contains(change.key.table);
     }
-  if (deletes.empty()) return;
+  if (deletes.empty()) return {};
   if (!pauses && deletes_.recent(now_ms) + deletes.size() <= options_.max_deletes) {
     deletes_.add(now_ms, deletes.size());
     unsaved_.deletes = deletes_;
-    return;
+    return {};
   }
-  for (auto* change : deletes) {
+  for (const auto* change : deletes)
     paused_tables_.insert(change->key.table);
-    drop(whole, *change, {entry_status::paused});
-  }
+  return deletes;
 }
 
 /// Each change is judged once, before it is first sent.
@@ -265,8 +284,12 @@ void streamer::screen(transaction& whole, std::span<logged_change> changes,
                       const std::set<const captured_table*>& empty_tables) {
   while (!changes.empty() && changes.front().is_screened)
     changes = changes.subspan(1);
+  // K7: the values of a held row need its changes in their order.
+  const auto paused = options_.keeps_values ? deletes_to_pause(changes, now_ms, empty_tables)
+                                            : std::set<logged_change*>();
   for (auto& change : changes) {
     change.is_screened = true;
+    if (paused.contains(&change)) drop(whole, change, {entry_status::paused});
     if (!change.is_dropped && !held_.empty()) follow_held_row(whole, change);
     if (!change.is_dropped && change.awaits_repair && !change.old_key.empty())
       drop(whole, change, {entry_status::pending});
@@ -277,7 +300,9 @@ void streamer::screen(transaction& whole, std::span<logged_change> changes,
                         change.problem->context});
     follow_held_parent(whole, change);
   }
-  pause_deletes(whole, changes, now_ms, empty_tables);
+  if (options_.keeps_values) return;
+  for (auto* change : deletes_to_pause(changes, now_ms, empty_tables))
+    drop(whole, *change, {entry_status::paused});
 }
 
 std::set<const captured_table*> streamer::tables_that_may_be_empty() const {
@@ -492,13 +517,26 @@ result<std::string> streamer::judge(const extent& sent, const sending::receipt& 
   const auto [whole, cause] = rows[names_row ? receipt.step - 2 : 0];
   explain(*whole, *cause, receipt);
   // Later changes of its rows were judged without knowing this.
+  // K7: also those that are held already, so that the last values stay.
+  std::set<row_key> changed;
+  const auto note_keys = [&](const logged_change& change) {
+    changed.insert({change.key, change.old_key.empty() ? change.key : change.old_key});
+  };
+  note_keys(*cause);
   for (auto& later : queue_)
-    for (auto& change : later.changes)
-      if (change.is_screened && !change.is_dropped && later.commit.lsn >= whole->commit.lsn
-          && (&later != whole || &change > cause)) {
-        follow_held_row(later, change);
-        follow_held_parent(later, change);
-      }
+    for (auto& change : later.changes) {
+      if (!change.is_screened || later.commit.lsn < whole->commit.lsn
+          || (&later == whole && &change <= cause))
+        continue;
+      const bool has_newer_values =
+          options_.keeps_values
+          && (changed.contains(change.key) || changed.contains(change.old_key));
+      if (change.is_dropped && !has_newer_values) continue;
+
+      follow_held_row(later, change);
+      follow_held_parent(later, change);
+      if (change.is_dropped) note_keys(change);
+    }
   return std::string();
 }
 

@@ -12,6 +12,9 @@
 
 namespace tallymesh::tally::sync::streaming {
 
+/// K7: in `columns`, a large value that has not changed, and that the source has left out.
+inline const value unavailable_value = false;
+
 struct logged_change {
   const captured_table* table = nullptr;
   row_key key{};     ///< without `hex` if the table has no key, or it cannot be read
@@ -25,6 +28,7 @@ struct logged_change {
   bool awaits_repair = false;     ///< its table does, so only changes of keys are noted
   bool is_confirmed = false;      ///< a delete that a person has agreed to
   std::optional<error> problem{}; ///< why it cannot be sent
+  value_map columns{};            ///< with options::keeps_values: the row as the source has it
 
   // Set by the streamer:
   std::uint64_t number = 0; ///< in its transaction, from 1
@@ -33,7 +37,7 @@ struct logged_change {
   bool is_delete() const { return request.action == entry_action::remove; }
 };
 
-/// L4: a row whose changes the chain may lack. It has no values, because a repair reads them.
+/// L4: a row whose changes the chain may lack.
 struct held_row {
   /// Refused, waiting (with a refused row), paused, pending (for the next repair) or discarded.
   entry_status status = entry_status::pending;
@@ -42,11 +46,14 @@ struct held_row {
   bool is_blocking = false; ///< later changes of this key would be wrong without the held ones
   bool is_inserted = false; ///< so it may take the key of an erased row; it is also blocking
   std::uint64_t lsn = 0;    ///< of the transaction that has caused it
+  value_map columns{};      ///< K7: those of its last change; none after a delete
 
   bool operator==(const held_row&) const = default;
 };
 using held_rows = std::map<row_key, held_row>;
 inline const std::string erased_reason = "erased";
+/// K7: its values are to be read from the database.
+inline const std::string compared_reason = "compared";
 /// L7. `origin`: the key under which it was erased, if that is another one.
 held_row erased_row(row_key origin = {});
 
@@ -67,6 +74,8 @@ struct notes {
 struct options {
   log_identity source;
   std::uint64_t max_deletes = 0;
+  /// K7: no repair can read a row again. So a held row keeps its values, and waits alone.
+  bool keeps_values = false;
   /// An operation has room for them beside its position and an end mark.
   std::size_t max_changes = 998, max_bytes = 200 * 1024, max_operations = 16;
   /// R7.2. Both or none; they are only asked while rows are held.
@@ -150,11 +159,13 @@ private:
 
   void screen(transaction& whole, std::span<logged_change> changes, std::uint64_t now_ms,
               const std::set<const captured_table*>& empty_tables);
-  void pause_deletes(const transaction& whole, std::span<logged_change> changes,
-                     std::uint64_t now_ms, const std::set<const captured_table*>& empty_tables);
+  std::set<logged_change*>
+  deletes_to_pause(std::span<logged_change> changes, std::uint64_t now_ms,
+                   const std::set<const captured_table*>& empty_tables);
   void follow_held_row(const transaction& whole, logged_change& change);
   void follow_held_parent(transaction& whole, logged_change& change);
   void note_links(const row_key& key, const held_row& row);
+  value_map columns_after(const logged_change& change) const;
   void drop(const transaction& whole, logged_change& change, held_row row);
   void hold_transaction(transaction& whole, logged_change& cause, const held_row& row);
   result<std::string> judge(const extent& sent, const sending::receipt& receipt);

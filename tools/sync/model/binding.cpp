@@ -319,6 +319,16 @@ table_binding::read_columns(const std::function<column_text(std::size_t)>& text_
   });
 }
 
+row_image table_binding::read_cells(
+    const std::function<std::optional<database::cell>(const field_binding&)>& cell_of) const {
+  return image_of(*this, [&](std::size_t field) -> std::optional<result<value>> {
+    const auto& binding = fields[field];
+    const auto cell = binding.column.name.empty() ? database::cell() : cell_of(binding);
+    if (!cell) return std::nullopt;
+    return read_field(binding, *cell);
+  });
+}
+
 std::string row_id_from(const std::string& operation_id) {
   auto id = operation_id.substr(0, 12) + "7" + operation_id.substr(12, 3) + "8"
             + operation_id.substr(15, 15);

@@ -65,6 +65,9 @@ struct table_binding {
   using column_text = std::optional<std::optional<std::string_view>>;
   /// The same from the texts that PostgreSQL writes. `text_of` gets places in `fields`.
   row_image read_columns(const std::function<column_text(std::size_t)>& text_of) const;
+  /// The same from typed cells. `cell_of` returns nothing if the column is not there.
+  row_image read_cells(
+      const std::function<std::optional<database::cell>(const field_binding&)>& cell_of) const;
   /// The values of a row of the chain that have a column, with null for missing ones. Those
   /// that the account cannot read are left out.
   value_map project(const value_map& row) const;

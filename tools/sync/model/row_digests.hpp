@@ -22,6 +22,7 @@ public:
   /// Returns whether there was one left.
   bool take(const value_map& row);
   std::uint64_t size() const;
+  bool empty() const { return counts_.empty(); }
 
 private:
   std::string name_of(const value_map& row) const;

@@ -84,7 +84,7 @@ table_settings read_table(section& entries, const settings& file) {
 }
 
 files_settings read_files(const section& root) {
-  for (const auto* key : {"database", "table", "adopted", "joined"})
+  for (const auto* key : {"database", "kafka", "table", "adopted", "joined"})
     if (root.has(key)) root.fail(key, "is for a database; give [files] a file of its own");
   auto entries = root.table("files", {"url", "endpoint", "region", "credentials_file",
                                       "ca_file", "tables", "flush_seconds", "file_bytes"});
@@ -112,6 +112,29 @@ files_settings read_files(const section& root) {
       entries.fail("tables", table + " is listed twice");
   }
   return out;
+}
+
+/// Its tables say in which direction it is used.
+void read_kafka(const section& root, settings& out) {
+  auto entries =
+      root.table("kafka", {"brokers", "properties_file", "topics", "transaction_topic"});
+  auto& kafka = out.kafka.emplace();
+  entries.text("brokers", kafka.brokers, presence::required, 4096);
+  entries.path("properties_file", kafka.properties_file, presence::optional);
+  entries.text("topics", kafka.topics, presence::required);
+  entries.text("transaction_topic", kafka.transaction_topic, presence::optional);
+  if (const auto why = why_topics_are_invalid(kafka.topics); !why.empty())
+    entries.fail("topics", why);
+}
+
+void check_topic(section& entries, const table_settings& table, const settings& file) {
+  const auto first = file.tables.empty() ? table.way : file.tables.front().way;
+  if (table.way != first || (first != direction::capture && first != direction::mirror))
+    entries.fail("direction",
+                 "with [kafka], all tables have \"capture\", or all have \"mirror\"");
+  if (table.keeps_history) entries.fail("history", "a topic is a history already");
+  if (!why_topics_are_invalid(table.local + "*").empty())
+    entries.fail("local", "the name of a topic has only letters, digits, dots, - and _");
 }
 
 /// Nothing for an empty text.
@@ -142,13 +165,49 @@ std::string files_section(const files_settings& target) {
          + "file_bytes = " + std::to_string(target.file_bytes) + " # before compression\n";
 }
 
+std::string kafka_section(const kafka_settings& kafka) {
+  return "\n[kafka]\n" + toml_line("brokers", kafka.brokers)
+         + toml_line("properties_file", kafka.properties_file.string(), "of librdkafka")
+         + toml_line("topics", kafka.topics, "the star stands for `local` of a table")
+         + toml_line("transaction_topic", kafka.transaction_topic,
+                     "it keeps transactions whole");
+}
+
+std::string database_section(const settings& file) {
+  const auto days = "keep_days = " + std::to_string(file.keep_days)
+                    + " # finished entries of the outbox, and copies for undo\n";
+  return std::string("\n[database]\n")
+         + (file.kafka && file.connection.empty()
+                ? "# connection = \"odbc://DSN=erp\" # only read, to verify the tables\n"
+                : "")
+         + toml_line("connection", file.connection)
+         + toml_line("password_file", file.password_file.string())
+         + toml_line("capture", file.reads_log() && !file.kafka ? name_of(file.capture) : "",
+                     "or triggers")
+         + toml_line("state_file", file.state_file.string())
+         + (file.has_state_in_database ? "state_in_database = true # since it also receives\n"
+                                       : "")
+         + (file.allows_unlimited_log ? "unlimited_log = true\n" : "")
+         + "max_deletes = " + std::to_string(file.max_deletes)
+         + " # more within ten minutes wait for a person\n" + (file.kafka ? "" : days);
+}
+
 } // namespace
+
+std::string why_topics_are_invalid(const std::string& pattern) {
+  const auto is_in_name = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '.' || c == '-' || c == '_';
+  };
+  if (pattern.ends_with('*') && std::all_of(pattern.begin(), pattern.end() - 1, is_in_name))
+    return {};
+  return "expected the common beginning of the topics and then a star, such as 'erp.shop.*'";
+}
 
 result<settings> parse_settings(std::string_view text, const std::string& path) {
   TALLYMESH_TRY(const auto document, configs::parse_toml(text, path));
   configs::reading state{path, {}};
   section root(state, document, "", 1,
-               {"name", "adopted", "joined", "mesh", "database", "table", "files"});
+               {"name", "adopted", "joined", "mesh", "database", "table", "files", "kafka"});
   settings out{path};
   out.text = text;
   root.name("name", out.name, true);
@@ -166,7 +225,11 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
                                           "state_file", "state_in_database", "unlimited_log",
                                           "atomic", "max_deletes", "keep_days", "verify_hours",
                                           "serial_step", "serial_offset", "local_tables"});
-  database.text("connection", out.connection, presence::required, 4096);
+  if (root.has("kafka")) read_kafka(root, out);
+  for (const auto* key : {"capture", "state_in_database", "unlimited_log", "atomic"})
+    if (out.kafka && database.has(key)) database.fail(key, "does not apply to Kafka");
+  database.text("connection", out.connection,
+                out.kafka ? presence::optional : presence::required, 4096);
   database.path("password_file", out.password_file, presence::optional);
   database.choice("capture", out.capture, presence::optional, choices<capture_method>());
   database.path("state_file", out.state_file, presence::optional);
@@ -182,8 +245,13 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
   for (auto& table :
        root.tables("table", max_synced_tables,
                    {"chain", "local", "direction", "on_conflict", "history", "map", "zone",
-                    "columns", "local_columns", "triggers", "functions"}))
-    out.tables.push_back(read_table(table, out));
+                    "columns", "local_columns", "triggers", "functions"})) {
+    auto listed = read_table(table, out);
+    if (out.kafka) check_topic(table, listed, out);
+    out.tables.push_back(std::move(listed));
+  }
+  if (out.kafka && std::ranges::none_of(out.tables, &table_settings::is_mirror))
+    out.capture = capture_method::log;
   if (state.failure) return *state.failure;
   if (out.connection.starts_with("sqlite")) { // like other paths, from the folder of the file
     const auto start = std::min(out.connection.find("://"), out.connection.size() - 3) + 3;
@@ -210,7 +278,10 @@ std::filesystem::path settings::state_path() const {
 
 std::string to_toml(const settings& file) {
   const auto& mesh = file.mesh;
-  auto text = std::string("# Keeps ") + (file.files ? "files" : "a database")
+  auto text = std::string("# Keeps ")
+              + (file.files   ? "files"
+                 : file.kafka ? "topics of Kafka"
+                              : "a database")
               + " in step with the chain. See `tally sync --help`.\n"
               + toml_line("name", file.name, "in metrics and in `why`");
   if (!file.adopted.empty())
@@ -226,17 +297,8 @@ std::string to_toml(const settings& file) {
   text += toml_line("url", mesh.url) + toml_line("token_file", file.token_file.string())
           + toml_line("ca_file", mesh.ca) + toml_line("key_file", mesh.key_file);
   if (file.files) return text + files_section(*file.files);
-  text += "\n[database]\n" + toml_line("connection", file.connection)
-          + toml_line("password_file", file.password_file.string())
-          + toml_line("capture", file.reads_log() ? name_of(file.capture) : "", "or triggers")
-          + toml_line("state_file", file.state_file.string())
-          + (file.has_state_in_database ? "state_in_database = true # since it also receives\n"
-                                        : "")
-          + (file.allows_unlimited_log ? "unlimited_log = true\n" : "")
-          + "max_deletes = " + std::to_string(file.max_deletes)
-          + " # more within ten minutes wait for a person\nkeep_days = "
-          + std::to_string(file.keep_days)
-          + " # finished entries of the outbox, and copies for undo\n";
+  if (file.kafka) text += kafka_section(*file.kafka);
+  if (!file.writes_kafka()) text += database_section(file);
   if (!file.is_atomic) text += "atomic = false\n";
   if (file.verify_hours != settings().verify_hours)
     text += "verify_hours = " + std::to_string(file.verify_hours) + "\n";

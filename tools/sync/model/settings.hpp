@@ -46,6 +46,21 @@ struct files_settings {
   std::size_t file_bytes = 32 << 20; ///< before compression; then the next file begins
 };
 
+/// Kafka instead of a database: as a source of Debezium's events, or as a target for mirrors.
+struct kafka_settings {
+  std::string brokers;                     ///< "host:port", with commas
+  std::filesystem::path properties_file{}; ///< of librdkafka, for TLS and SASL
+  std::string topics{}; ///< ends with a star, which stands for the name of a table
+  std::string transaction_topic{};
+
+  std::string topic_of(const std::string& table) const {
+    return topics.substr(0, topics.size() - 1) + table;
+  }
+  bool operator==(const kafka_settings&) const = default;
+};
+/// Why it is no value of `topics`; empty if it is one.
+std::string why_topics_are_invalid(const std::string& pattern);
+
 struct settings {
   std::string path; ///< for messages
   std::string name; ///< in reports to the gateway
@@ -66,9 +81,13 @@ struct settings {
   std::vector<std::string> local_tables; ///< they are not shared, so no status names them
   std::vector<table_settings> tables;
   std::optional<files_settings> files; ///< instead of a database and its tables
+  std::optional<kafka_settings> kafka; ///< then `connection` is optional, and only read
   std::string text;                    ///< as it was read
 
+  /// Also through Kafka.
   bool reads_log() const { return capture == capture_method::log; }
+  bool reads_kafka() const { return kafka && reads_log(); }
+  bool writes_kafka() const { return kafka && !reads_log(); }
   bool has_state_file() const { return reads_log() && !has_state_in_database; }
   /// Beside the file. The service of the Debian package cannot write there.
   std::filesystem::path state_path() const;

@@ -139,6 +139,7 @@ sync_state state_in(const std::vector<text_row>& rows) {
                    .format = number_in(values[format]),
                    .is_copy = values.contains(is_copy),
                    .has_read_log = values.contains(has_read_log),
+                   .topic_schemas = values[topic_schemas],
                    .applier_mark = values[applier_mark],
                    .diverged_at = values[diverged_at],
                    .promoted_at = values[promoted_at],

@@ -16,7 +16,8 @@ struct sync_state {
   bool is_copy = false;                        ///< it has been seen beside its original
 
   bool has_read_log = false;
-  std::string applier_mark{}; ///< a secret (L9)
+  std::string topic_schemas{}; ///< see kafka::topic_catalog::to_text
+  std::string applier_mark{};  ///< a secret (L9)
   /// L3: positions on the chain at which the log was found to be another one, and at which a
   /// person has promoted it.
   std::string diverged_at{}, promoted_at{};
@@ -66,6 +67,7 @@ enum class state_key {
   local_height,
   deletes_sent,
   deletes_applied,
+  topic_schemas,
 };
 constexpr auto names_of(state_key) {
   return std::array{"chain",           "instance",         "format",
@@ -74,7 +76,8 @@ constexpr auto names_of(state_key) {
                     "diverged_at",     "promoted_at",      "recoveries",
                     "keeps_lost_rows", "erased_through",   "loaded_for",
                     "history_for",     "position",         "height",
-                    "local_height",    "deletes_sent",     "deletes_applied"};
+                    "local_height",    "deletes_sent",     "deletes_applied",
+                    "topic_schemas"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

@@ -64,6 +64,7 @@ struct log_plan {
   std::string version;                         ///< changes when one of them is created
   std::map<std::uint32_t, std::string> tables; ///< by oid, the name in the file
   bool has_state_file = false;
+  bool is_kafka = false;     ///< then `slot` only names the positions on the chain
   std::string applier_mark;  ///< L9; empty with a file of the state
   bool needs_grants = false; ///< some of `grants` are only for the log
 };
@@ -75,6 +76,7 @@ struct plan {
   log_plan log;
   std::vector<std::string> inventory; ///< what each table shares
   std::vector<std::string> notes;
+  std::vector<std::string> doubts; ///< see local_column::doubt
   /// By table, how file, catalog and contract have grown apart. A person must decide about it.
   std::map<std::string, std::string> schema_changes;
   statements missing_columns; ///< they add the columns for new fields

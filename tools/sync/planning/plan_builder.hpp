@@ -58,6 +58,8 @@ void plan_table(plan_builder& builder, const table_settings& table);
 first_problem check_for_log(plan_builder& builder, const table_binding& binding);
 /// Instead of triggers and loads, after all tables are planned.
 void plan_log(plan_builder& builder);
+/// The same for a log that comes through Kafka.
+void plan_topics(plan_builder& builder);
 
 /// Sets the fields of a table of the application (R3.1, R3.2, R6.4). `is_in_catalog`: false if
 /// this plan creates it.

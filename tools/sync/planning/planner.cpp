@@ -439,7 +439,9 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_table(builder, table);
   if (planned.receivers.empty() && !state.position.empty()) plan_end_of_receiving(builder);
   link_tables(planned);
-  if (file.reads_log()) {
+  if (file.reads_kafka()) {
+    plan_topics(builder);
+  } else if (file.reads_log()) {
     plan_log(builder);
   } else {
     plan_all_triggers(builder);

@@ -124,7 +124,12 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
   using enum problem::kind;
   const auto& log = builder.input.catalog.log;
   if (auto found = check_writers(binding)) return found;
-  if (!log.tables.contains(binding.table.sql_name)) return {}; // it is still to be created
+  for (const auto* shared : binding.columns())
+    if (const auto& why = shared->column.failed_precondition; !why.empty())
+      return problem{type,
+                     "its column " + shared->column.name + " " + why + ". Or do not share it"};
+  if (!log.tables.contains(binding.table.sql_name))
+    return {}; // it is in Kafka, or still to be created
   const auto& table = log.tables.at(binding.table.sql_name);
   if (!binding.table.all_triggers.empty())
     return problem{log_unusable, "it still has triggers of `tally sync`; run `tally sync "
@@ -154,6 +159,29 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
   return problem{log_unusable,
                  "its replica identity lacks the key (" + joined(columns)
                      + "); give it that primary key, or use REPLICA IDENTITY USING INDEX"};
+}
+
+/// The producer sends the first rows, and only a new snapshot has old values of a new column.
+void plan_topics(plan_builder& builder) {
+  builder.out.log.is_kafka = true;
+  builder.out.log.slot = slot_name(builder.state.instance);
+  std::map<std::string, std::vector<std::string>> doubts;
+  for (const auto& binding : builder.out.tables) {
+    const auto& name = binding.settings.local;
+    for (const auto* shared : binding.columns())
+      if (!shared->column.doubt.empty())
+        doubts[shared->column.doubt].push_back(name + "." + shared->column.name);
+    if (!builder.is_loaded(binding))
+      builder.record(name, table_events::load_queued{binding.settings.chain});
+    for (const auto& [column, state] : table_state(builder.state_of(binding)).columns)
+      if (state.backfill == backfill_phase::pending) { // R3.3
+        builder.record(name,
+                       table_events::suspected{"older rows can lack its new column " + column});
+        builder.record(name, table_events::backfill_queued{column});
+      }
+  }
+  for (const auto& [text, columns] : doubts)
+    builder.out.doubts.push_back(text + ". This concerns " + joined(columns));
 }
 
 void plan_log(plan_builder& builder) {

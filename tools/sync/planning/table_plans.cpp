@@ -277,7 +277,10 @@ private:
     if (binding_.declared == nullptr) return unreadable();
     if (auto found = check_rights()) return found;
     if (!exists && (!binding_.receives || binding_.settings.columns.empty() || was_loaded()))
-      return problem{missing_table, "there is no such table"};
+      return problem{missing_table,
+                     builder_.file.kafka
+                         ? "Kafka has no event in " + builder_.file.kafka->topic_of(name_)
+                         : "there is no such table"};
     if (auto found = check_table()) return found;
     if (auto found = !exists || state().is_created ? plan_created_table() : std::nullopt)
       return found;

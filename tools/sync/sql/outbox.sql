@@ -317,11 +317,11 @@ select {age_ms} from {tally_outbox} where {oldest_with_status}
 select number, status, reason, detail, target, request, chain_row, attempts, operation_id from {tally_outbox}
 where {is_failed} and reason <> 'transaction' order by status, number limit 20
 
--- The rows that are held back from a log (L4). These entries have keys, and no values. `height` is a position in the log,
--- and `is_in_doubt` says that later changes of the row are held too.
+-- The rows that are held back from a log (L4). Only those from Kafka have values, in `arguments` (K7). `height` is a position
+-- in the log, and `is_in_doubt` says that later changes of the row are held too.
 
 -- name: held_rows
-select number, row_key, old_key, status, reason, detail, decision, height, action, is_in_doubt from {tally_outbox} order by number
+select number, row_key, old_key, status, reason, detail, decision, height, action, is_in_doubt, arguments from {tally_outbox} order by number
 
 -- name: has_rows_to_repair
 select 1 from {tally_outbox} where status = 'pending'

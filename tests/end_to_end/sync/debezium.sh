@@ -1,0 +1,219 @@
+# shellcheck shell=bash disable=SC2154,SC2034 # shares variables with `applications` and kafka/servers.sh
+# Databases that take part through a real broker and Debezium's connectors. Topics have three partitions, also that of
+# the transactions, and Kafka Connect repeats events after each kill. Instead of MariaDB, these scenarios start MySQL.
+
+start_kafka_and_database() {
+  create_broker
+  mysql_port=$(free_ports 1)
+  export PGPORT=$mysql_port
+  if is mariadb; then
+    conda_package mysql-server 9.6
+    TALLYMESH_MYSQLD=$conda_bin/mysqld
+  fi
+  start_database
+  is postgresql || as_administrator mariadb_client -e "create user debezium identified by 'secret'; grant all on *.* to debezium"
+}
+
+# capture_with_debezium SETTING...: the settings are those of the guide. Sets topics.
+capture_with_debezium() {
+  local settings=("topic.prefix=$shared" database.hostname=127.0.0.1 "database.port=$mysql_port" database.password=secret
+    provide.transaction.metadata=true 'column.propagate.source.type=.*' skipped.operations=none
+    value.converter=org.apache.kafka.connect.json.JsonConverter value.converter.replace.null.with.default=false)
+  rm -f "$scratch"/kafka/*.connector
+  if is postgresql; then
+    add_connector "$shared" postgresql.PostgresConnector "${settings[@]}" database.user=tally "database.dbname=${shared}_hq" \
+      plugin.name=pgoutput "slot.name=$shared" interval.handling.mode=string "$@"
+    topics="$shared.public.*"
+  else
+    add_connector "$shared" mysql.MySqlConnector "${settings[@]}" database.user=debezium database.server.id=77 \
+      "database.include.list=${shared}_hq" database.connectionTimeZone=UTC \
+      "schema.history.internal.kafka.bootstrap.servers=$brokers" "schema.history.internal.kafka.topic=$shared-history" "$@"
+    topics="$shared.${shared}_hq.*"
+  fi
+  start_connect
+}
+has_snapshot_of() { kcat -b "$brokers" -C -t "${topics%\*}$1" -eq 2> /dev/null | grep -a '"snapshot":"last' > /dev/null; }
+# adopt_topics CODE OPTION...
+adopt_topics() {
+  expect "$1" "$tally" sync adopt --file hq.toml --kafka "$brokers" --topics "$topics" --node hq --contract "$shared" \
+    --db "$(at hq "${database}_target")" "${@:2}"
+}
+share_topics() {
+  adopt_topics 0 "$@"
+  vote "$shared.lua"
+  at hq once
+  join 0 --allow-triggers
+  at coop once
+  are_equal
+}
+
+# survive_faults COMMAND...: it prints a number that grows with the partner's transactions.
+survive_faults() {
+  local round=0 began=$SECONDS faults=() side
+  while [ ${#faults[@]} -gt 0 ] || ((round == 0 || SECONDS < began + seconds)); do
+    [ ${#faults[@]} -gt 0 ] || mapfile -t faults < <(shuf -e connect connect stop_connect broker hq hq coop node_hq node_coop)
+    soon has_grown_from "$("$@")" "$@"
+    case ${faults[0]} in
+      connect) kill_process "$connect_pid" && start_connect ;;
+      stop_connect) kill "$connect_pid" && soon is_gone "$connect_pid" && start_connect ;;
+      broker) kill_process "$broker_pid" && start_broker ;;
+      node_*) side=${faults[0]#node_} && signal_node KILL "$side" && soon is_gone "$(pid_of "$side")" && up "$side" ;;
+      *) kill_process "${sync_pids[${faults[0]}]}" && run_sync "${faults[0]}" ;;
+    esac
+    faults=("${faults[@]:1}") round=$((round + 1))
+  done
+  touch stop
+  wait_for_all "${loops[@]}"
+  soon dumps_agree
+  become_equal
+  at hq on 0 verify
+  stop_syncs
+  echo "$round faults, $(kcat -b "$brokers" -C -t "$shared.transaction" -eq | grep -c '"END"') ends of transactions in Kafka"
+}
+has_grown_from() { (($("${@:2}") > $1 + 100)); }
+changes_in() { on_chain "select count(*) from history($shared.$1)"; }
+
+debezium_pgbench() {
+  local side loops=() connection=(-h "$scratch/pg" -U erp)
+  expect 0 "$postgres_bin/pgbench" "${connection[@]}" -i -I dtp "${shared}_coop"
+  expect 0 "$postgres_bin/pgbench" "${connection[@]}" -i -I dtgp "${shared}_hq"
+  at hq db 'delete from pgbench_accounts where aid > 10000'
+  "$postgres_bin/pgbench" --show-script tpcb-like 2>&1 | sed 's/100000/10000/' > load.sql
+  expect 0 "$postgres_bin/pgbench" "${connection[@]}" -n -f load.sql -t 3 "${shared}_hq"
+  capture_with_debezium topic.creation.default.partitions=3 topic.creation.default.replication.factor=1 \
+    topic.creation.groups=keyless 'topic.creation.keyless.include=.*history' topic.creation.keyless.partitions=1
+  for side in accounts branches history tellers; do soon has_snapshot_of "pgbench_$side"; done
+  share_topics
+  for side in "${sides[@]}"; do run_sync "$side"; done
+  until_stopped "$postgres_bin/pgbench" "${connection[@]}" -n -f load.sql -c 3 -R 100 -T 2 "${shared}_hq" >> load.log
+  until_stopped watch_partner
+  survive_faults at coop db 'select count(*) from pgbench_history'
+  ! grep -v '^1|\|^$' seen || fail 'the partner has seen a part of a transaction'
+  # The snapshot, and one change for each later transaction that has changed the balance.
+  at hq db_gives 'select count(*) - 3 + 1 from pgbench_history where delta <> 0' "$(changes_in pgbench_branches)"
+  echo "$(at coop db 'select count(*) from pgbench_history') transactions, $(sort -u seen | wc -l) states seen"
+}
+
+debezium_sysbench() {
+  local side loops=() options=(oltp_write_only --tables=2 --table-size=2000 --db-driver=mysql --mysql-user=tally
+    --mysql-socket="$scratch/maria/socket" --mysql-db="${shared}_hq")
+  expect 0 command sysbench "${options[@]}" prepare
+  expect 0 command sysbench "${options[@]}" --mysql-db="${shared}_coop" --table-size=0 prepare
+  capture_with_debezium
+  for side in 1 2; do soon has_snapshot_of "sbtest$side"; done
+  share_topics --cleaned sbtest1,sbtest2
+  for side in "${sides[@]}"; do run_sync "$side"; done
+  until_stopped command sysbench "${options[@]}" --threads=3 --rate=100 --time=2 run >> load.log
+  # Each transaction deletes a row, and inserts it again.
+  until_stopped eval "at coop db 'select (select count(*) from sbtest1) + (select count(*) from sbtest2), sleep(0.05)' >> seen"
+  survive_faults height_at coop
+  ! grep -v '^4000|' seen || fail 'the partner has seen a part of a transaction'
+}
+
+debezium_columns() {
+  local types values refused=() names
+  if is postgresql; then
+    types="a timestamptz, b timestamp, c real, d double precision, e numeric(38,10), f uuid, g jsonb, h json, i text[], j bigint[], k interval,
+      l inet, m bytea, n numeric, o time, p char(4), q varchar(5) default 'none', r date, s smallint, t bit(5), u mood, v boolean, w xml, x text,
+      y timestamp(3), z bigint"
+    values="'2026-01-02 03:04:05.678901+08', '1066-03-29 02:30:00.000001', 0.1, 1e-310, -1234567890123456789012345678.0123456789,
+      'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '{\"b\": [1, 2.50], \"a\": \"中\"}', '{ \"b\":1,  \"b\":2 }', '{a,\"b \\\"c\",NULL,\"null\",\"\"}', '{1,-9007199254740993}',
+      '1 mon -2 days 00:00:00.5', '10.0.0.1/8', repeat('z', 9000)::bytea, 1.5, '23:59:59.999999', 'ab', null, '0001-01-01', -32768, '00101', '好', true, '<a/>',
+      repeat('x', 9000), '1969-12-31 23:59:59.999', 9007199254740993"
+    each_side db "create type mood as enum ('bad', '好'); create table samples (id int primary key, $types, place point, zoned timetz)"
+    at hq db 'alter table samples alter m set storage external, alter x set storage external'
+    refused=(--except 'samples.place,samples.zoned' --type samples.n=decimal:1)
+  else
+    types="a timestamp(6) null, b datetime(6), c float, d double, e decimal(38,10), f json, g set('x','y'), h enum('p','q'), i year, j time(6), k bit(9),
+      l blob, m bigint unsigned, n tinyint, o int unsigned, p char(4), q varchar(5) default 'none', r date, s datetime, t binary(4), u text, v mediumint,
+      w bit(1), x time, y bigint"
+    values="'2026-01-02 03:04:05.678901', '1066-03-29 02:30:00.000001', 0.1, 1e-300, -1234567890123456789012345678.0123456789, '{\"b\":  1, \"a\":[1.5,\"x, y\"]}',
+      'x,y', 'q', 2026, '-838:59:58.000100', 257, x'00ff', 18446744073709551615, -2, 4000000000, 'ab', null, '1000-01-01', '2026-01-01 01:01:01', x'01', '中𠮷', -5,
+      1, '01:02:03', -9007199254740993"
+    each_side db "create table samples (id int primary key, $types, place geometry)"
+    refused=(--except samples.place)
+  fi
+  # shellcheck disable=SC2001
+  names=$(tr -d '\n' <<< "$types" | sed 's/([^)]*)//g; s/\([a-z]\) [^,]*/\1/g')
+  at hq db "insert into samples (id, $names) values (1, $values); insert into samples (id) values (2)"
+  capture_with_debezium
+  soon has_snapshot_of samples
+  adopt_topics 1
+  out_has '--except samples.place'
+  adopt_topics 1 "${refused[@]}"
+  out_has replace.null.with.default samples.q --trust-producer
+  share_topics "${refused[@]}" --trust-producer
+  run_sync hq && run_sync coop
+  # The large values are unavailable in both updates.
+  at hq db "insert into samples (id, $names) values (3, $values); update samples set q = 'new' where id = 1; update samples set id = 4 where id = 1"
+  is mariadb || at hq as_administrator db "insert into samples (id, c, d) values (5, 'NaN', '-Infinity'); copy samples (id) from program 'seq 10 30'"
+  soon dumps_agree
+  become_equal
+  at hq on 0 verify
+  stop_syncs
+  kill_process "$connect_pid"
+}
+
+# Debezium's JDBC sink rebuilds the tables from our topics, while both sides are killed.
+debezium_sink() {
+  local round before
+  at hq db "create table samples (id int primary key, a timestamptz, b timestamp, c real, d double precision, e numeric(38,10), f uuid,
+      g json, h bytea, i numeric(9,2), j date, k boolean, l text, m bigint);
+    create table counts (id int, part text, n bigint, primary key (id, part));
+    insert into samples values (1, '2026-01-02 03:04:05.678901+08', '1969-03-29 02:30:00.000001', 0.1, 1e-310,
+      -1234567890123456789012345678.0123456789, gen_random_uuid(), '{\"b\": [1, 2.50]}', '\\x00ff', -1.28, '1969-12-31', true, E'中\\n\"', 9007199254740993);
+    insert into samples (id) values (2), (3); insert into counts select i, 'p', 0 from generate_series(1, 3000) i"
+  $postgres_bin/pg_dump -h "$scratch/pg" -U erp --schema-only "${shared}_hq" | at coop postgresql_script > /dev/null
+  adopt 0 --cleaned counts
+  vote "$shared.lua"
+  at hq once
+  expect 0 "$tally" sync init coop.toml --node coop --kafka "$brokers" --topics 'mesh.*' --mirror "$shared.samples=samples" --mirror "$shared.counts=counts"
+  rm -f "$scratch"/kafka/*.connector
+  # shellcheck disable=SC2016 # a group of the regular expression
+  add_connector sink jdbc.JdbcSinkConnector topics=mesh.samples,mesh.counts "connection.url=jdbc:postgresql://127.0.0.1:$PGPORT/${shared}_coop" \
+    connection.username=erp connection.password=secret insert.mode=upsert delete.enabled=true primary.key.mode=record_key \
+    transforms=table transforms.table.type=org.apache.kafka.connect.transforms.RegexRouter \
+    'transforms.table.regex=mesh.(.*)' 'transforms.table.replacement=$1'
+  at coop once
+  start_connect
+  run_sync hq && run_sync coop
+  local loops=()
+  until_stopped at hq db "update counts set n = n + 1 where id = 1; delete from counts where id = (select max(id) from counts where id > 100);
+    select pg_sleep(0.02)" > /dev/null # the rate of the load
+  for round in 1 2 3 4 5 6; do
+    before=$(height_at coop)
+    soon status_satisfies coop ".height > $before + 50"
+    if ((round == 3)); then kill_process "$broker_pid" && start_broker; else kill_process "${sync_pids[coop]}" && run_sync coop; fi
+  done
+  touch stop
+  wait_for_all "${loops[@]}"
+  at hq db "update samples set id = 4 where id = 1; delete from samples where id = 3"
+  soon dumps_agree
+  # Each change once: the counter has every value, in order.
+  kcat -b "$brokers" -C -t mesh.counts -eq | gojq 'select(.payload.after.id == 1).payload.after.n' > counted
+  seq 0 "$(at hq db 'select n from counts where id = 1')" | cmp - counted || fail "not each change once: $(uniq -d counted | head)"
+
+  expect 0 "$tally" erase "$shared.samples" 4 --reason asked --node hq
+  soon at coop db_is 'select id from samples' 2
+  stop_syncs
+  kill_process "$connect_pid"
+}
+
+debezium_logins() {
+  local init=("$tally" sync init out.toml --node hq --kafka "$tls_brokers" --topics 'secure.*' --mirror trade.items --kafka-properties kafka.properties)
+  log_in() { lines security.protocol=SASL_SSL "ssl.ca.location=$scratch/kafka/ca.pem" "sasl.mechanism=$1" sasl.username=erp "sasl.password=$2" > kafka.properties; }
+  log_in PLAIN wrong
+  expect 2 "${init[@]}"
+  err_has 'Authentication failed'
+  log_in SCRAM-SHA-256 secret
+  if ! pkg-config --atleast-version 2.6.1 rdkafka; then
+    expect 2 "${init[@]}"
+    err_has 'librdkafka 2.6.1 or later'
+  fi
+  log_in PLAIN secret
+  expect 0 "${init[@]}"
+  put items '{"id":1,"name":"one","quantity":1}'
+  file=out.toml once
+  expect 0 kcat -b "$brokers" -C -t secure.trade_items -eq
+  out_satisfies '.payload.after.name == "one"'
+}

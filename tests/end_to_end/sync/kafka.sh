@@ -1,0 +1,271 @@
+# shellcheck shell=bash disable=SC2154 # shares variables with `run`
+# K1 to K10, against the mock cluster of librdkafka. The events look like those of Debezium's connector for MySQL. The
+# database is only there to be read by `verify`. debezium.sh has the real programs.
+
+# start_mock TOPIC:PARTITIONS...
+start_mock() {
+  : > brokers
+  "${tally%/*}/mock_kafka" "$@" > brokers &
+  background+=($!)
+  within "$deadline_s" test -s brokers
+  brokers=$(< brokers)
+}
+
+# The position of the next event; and its block of transaction metadata.
+binlog_position=100 transaction=null
+id_column='{"type":"int32","optional":false,"field":"id"}'
+# text_column NAME LENGTH
+text_column() {
+  echo "{\"type\":\"string\",\"optional\":true,\"field\":\"$1\",\"parameters\":{\"__debezium.source.column.type\":\"VARCHAR\",\"__debezium.source.column.length\":\"$2\"}}"
+}
+item_columns="$id_column,$(text_column name 8),$(text_column note 40)"
+
+# produce TOPIC PARTITION [OPTION...]: lines of a key, a tab and a value. An empty one is null.
+produce() { kcat -b "$brokers" -P -t "$1" -p "$2" -K $'\t' -Z "${@:3}"; }
+key_of() { [ "$table" = notes ] || printf '{"schema":{"type":"struct","fields":[%s]},"payload":{"id":%s}}' "$id_column" "$1"; }
+# event OPERATION ID [MEMBERS]: prints its line. With `snapshot`, that is its mark.
+table=items snapshot=false snapshot_ms=1
+event() {
+  local row="{\"id\":$2${3:+,$3}}" time_ms=$binlog_position
+  [[ $1 == [cur] ]] || row=null
+  [ "$1" != r ] || time_ms=$snapshot_ms
+  [ "$1" = t ] || key_of "$2"
+  printf '\t{"schema":{"type":"struct","fields":[{"type":"struct","field":"after","fields":[%s]}]},"payload":{"after":%s,' "$item_columns" "$row"
+  printf '"source":{"connector":"mysql","name":"erp","db":"main","table":"%s","snapshot":"%s","ts_ms":%d,"file":"binlog.000001","pos":%d,"row":0},' \
+    "$table" "$snapshot" "$time_ms" "$binlog_position"
+  printf '"transaction":%s,"op":"%s"}}\n' "$transaction" "$1"
+}
+named() { echo "\"name\":\"$1\",\"note\":\"${2:-n}\""; }
+tombstone() { printf '%s\t\n' "$(key_of "$1")"; }
+# emit OPERATION ID [MEMBERS]: at the next position. Even keys are in the first partition.
+emit() {
+  binlog_position=$((binlog_position + 10))
+  event "$@" | produce "erp.main.$table" $(($2 % partitions))
+}
+# emit_snapshot ID...: in ascending order.
+emit_snapshot() {
+  local id partition
+  snapshot_ms=$((snapshot_ms + 1))
+  for ((partition = 0; partition < partitions; ++partition)); do
+    for id in "$@"; do
+      if ((id % partitions == partition)); then snapshot=$([ "$id" = "${*: -1}" ] && echo last || echo true) event r "$id" "$(named "row$id")"; fi
+    done | produce "erp.main.$table" $partition
+  done
+}
+# end_transaction ID EVENTS
+end_transaction() {
+  printf '\t{"schema":{},"payload":{"status":"END","id":"%s","ts_ms":%d,"data_collections":[{"data_collection":"main.items","event_count":%d},%s]}}\n' \
+    "$1" "$binlog_position" "$2" '{"data_collection":"main.unshared","event_count":5}' | produce erp.transaction 0
+}
+
+adopt_topics() { expect "$1" "$tally" sync adopt --kafka "$brokers" --topics 'erp.main.*' --contract shop "${@:2}"; }
+# share_topic ROWS [OPTION...]: of adopt. more_topics can name further ones.
+share_topic() {
+  # shellcheck disable=SC2086
+  start_mock erp.main.items:2 ${more_topics:-}
+  partitions=2
+  # shellcheck disable=SC2046
+  emit_snapshot $(seq "$1")
+  adopt_topics 0 "${@:2}"
+  change_contract propose shop.lua
+  once
+}
+items_are() { chain_gives 'select id, name from shop.items order by id' "$@"; }
+
+scenario repeats_of_a_producer_change_nothing sqlite
+repeats_of_a_producer_change_nothing() {
+  share_topic 3
+  out_satisfies '.notes | any(contains("no transaction metadata")) and any(contains("not verified"))'
+  changes() {
+    binlog_position=100
+    emit u 1 "$(named first)"
+    emit d 2 && tombstone 2 | produce erp.main.items 0
+    [ "$1" = some ] || { emit c 2 "$(named again)" && emit u 1 "$(named second)"; }
+  }
+  changes all
+  once
+  changes some
+  on 0 status -o json
+  out_satisfies '.pending == 3'
+  once
+  items_are '1|second' '2|again' '3|row3'
+  chain_gives 'select count(*) from history(shop.items)' 7
+  tombstone 3 | produce erp.main.items 1 # as after a compaction
+  once
+  items_are '1|second' '2|again'
+}
+
+scenario a_changed_key_keeps_an_unavailable_value sqlite
+a_changed_key_keeps_an_unavailable_value() {
+  share_topic 1
+  emit u 1 "$(named new __debezium_unavailable_value)"
+  binlog_position=200
+  event c 2 "$(named moved __debezium_unavailable_value)" | produce erp.main.items 0 -H '__debezium.oldkey={"id":1}'
+  { event d 1 && tombstone 1; } | produce erp.main.items 1 -H '__debezium.newkey={"id":2}'
+  once
+  chain_gives 'select * from shop.items' '2|moved|n'
+}
+
+scenario a_transaction_waits_for_its_events sqlite
+a_transaction_waits_for_its_events() {
+  more_topics=erp.transaction:1 share_topic 2
+  transaction='{"id":"a:1","total_order":1}' emit u 1 "$(named whole)"
+  end_transaction a:1 1
+  transaction='{"id":"a:2","total_order":1}' emit u 1 "$(named half)"
+  end_transaction a:2 2
+  start
+  soon state_is '.problem | contains("the rest of the transaction a:2")'
+  items_are '1|whole' '2|row2'
+  transaction='{"id":"a:2","total_order":2}' emit u 2 "$(named half)"
+  stop
+  once
+  chain_gives "select count(*), count(distinct _operation) from history(shop.items) where name = 'half'" '2|1'
+}
+
+scenario a_bad_event_holds_only_its_row sqlite
+a_bad_event_holds_only_its_row() {
+  share_topic 4
+  emit u 7 "$(named absent __debezium_unavailable_value)"
+  emit u 1 "$(named short newer)"
+  emit u 1 "$(named much_too_long newest)"
+  emit u 2 "$(named much_too_long)"
+  printf '%s\tno json\n' "$(key_of 3)" | produce erp.main.items 1
+  emit u 4 "$(named fine)"
+  once 1
+  out_satisfies '.refused == 4'
+  chain_gives 'select name from shop.items where id = 4' fine
+  emit u 2 "$(named healed)"
+  emit u 3 "$(named healed)"
+  emit d 7
+  # The column gets longer, and the table a new one.
+  item_columns="$id_column,$(text_column name 20),$(text_column note 40),$(text_column extra 4)"
+  emit u 1 "$(named much_too_long __debezium_unavailable_value),\"extra\":\"x\""
+  once 1
+  out_satisfies '.refused == 1 and (.unverified.items | contains("extra"))'
+  on 0 draft
+  change_contract propose shop-2.lua
+  on 0 accept --yes
+  on 0 retry --all
+  once 1
+  out_satisfies '.refused == 0 and (.unverified | has("items"))' # the other rows can lack their value
+  chain_gives 'select * from shop.items order by id' '1|much_too_long|newest|x' '2|healed|n' '3|healed|n' '4|fine|n'
+  on 2 verify
+  err_has connection
+  on 0 verify --accept
+  once
+}
+
+scenario removed_rows_wait_for_a_person sqlite
+removed_rows_wait_for_a_person() {
+  share_topic 12
+  emit t 0
+  emit c 5 "$(named after)"
+  once 1
+  out_satisfies '.paused == 11'
+  on 0 retry --deletes --yes
+  once
+  items_are '5|after'
+
+  # A later snapshot lacks a row.
+  emit_snapshot 6 7
+  once 1
+  out_satisfies '.paused == 1 and .unverified == {}'
+  on 0 retry --deletes --yes
+  once
+  items_are '6|row6' '7|row7'
+
+  # A delete that pauses is over when its row returns.
+  limit_deletes 0
+  emit d 6
+  emit c 6 "$(named back)"
+  once
+  items_are '6|back' '7|row7'
+}
+
+scenario deleted_offsets_are_reported_and_repaired sqlite
+deleted_offsets_are_reported_and_repaired() {
+  db "create table items (id int primary key, name text, note text); insert into items values (1, 'row1', 'n'), (2, 'row2', 'n'), (3, 'row3', 'n')"
+  share_topic 3 --db "$(sqlite_target)"
+  on 0 verify
+  db "update items set name = 'missed' where id = 1; delete from items where id = 3"
+  emit u 1 "$(named missed)"
+  emit d 3
+  # Messages that change no row push these out.
+  for _ in {1..7}; do printf '\t{"schema":{},"payload":{"op":"m","source":{},"text":"%900000s"}}\n' ''; done | produce erp.main.items 1
+  once 1
+  out_satisfies '.unverified.items | contains("2 of its rows")'
+  on 1 verify --repair-from local --yes
+  once
+  items_are '1|missed' '2|row2'
+}
+
+scenario rows_without_a_key_arrive_once sqlite
+rows_without_a_key_arrive_once() {
+  start_mock erp.main.notes:1
+  table=notes partitions=1
+  emit_snapshot 1 1
+  adopt_topics 0
+  change_contract propose shop.lua
+  emit c 2 "$(named two)"
+  binlog_position=100
+  emit c 2 "$(named two)"
+  once
+  emit_snapshot 1 1 3
+  once 1 # the snapshot lacks the row 2
+  chain_gives 'select id from shop.notes order by id' 1 1 2 3
+}
+
+scenario other_encodings_are_refused_by_name sqlite
+other_encodings_are_refused_by_name() {
+  start_mock erp.main.{avro,plain,flat}:1 erp.main.notes:2
+  printf '\t\0\0\0\0\1data\n' | produce erp.main.avro 0
+  printf '\t{"after":{"id":1},"op":"c"}\n' | produce erp.main.plain 0
+  printf '\t{"schema":{"type":"struct"},"payload":{"id":1}}\n' | produce erp.main.flat 0
+  table=notes partitions=2 emit_snapshot 1
+  adopt_topics 1
+  out_has Avro 'JSON without schemas' ExtractNewRecordState 'one partition'
+  [ ! -e sync.toml ] || fail 'a file was written'
+}
+
+scenario another_cluster_needs_a_promotion sqlite
+another_cluster_needs_a_promotion() {
+  share_topic 1
+  start_mock erp.main.items:2
+  set_in_file brokers "\"$brokers\""
+  emit u 1 "$(named test)"
+  on 2 run --once
+  err_has promote
+  items_are '1|row1'
+  on 0 promote --yes
+  once 1
+  items_are '1|test'
+}
+
+scenario topics_follow_the_chain sqlite
+topics_follow_the_chain() {
+  start_mock mesh.{trade_orders,tally_sync,taken}:1
+  put orders "$(new_order a 1.28)" "$(new_order b 2)"
+  expect 0 "$tally" sync init sync.toml --kafka "$brokers" --topics 'mesh.*' --mirror trade.orders
+  out_has 'until it compacts'
+  once
+  put orders "$(new_order a -1.28)" "$(new_order c 3)"
+  delete orders b
+  once
+  erase orders c
+  once
+  once
+  expect 0 kcat -b "$brokers" -C -t mesh.trade_orders -eqJ
+  cp "$scratch/out" records
+  expect 0 gojq --slurp 'map((.payload // "{}" | fromjson.payload) + {key: (.key | fromjson.payload.id)})' records
+  out_satisfies 'map([.key, .op]) == [["a", "r"], ["b", "r"], ["a", "u"], ["c", "c"], ["b", "d"], ["b", null], ["c", "d"], ["c", null]]' \
+    '.[2] | .before.amount == "AIA=" and .after.amount == "gA==" and .source.author == "admin@hq" and .source.height > 0' \
+    '.[6] | .source.erased and .before.amount == null'
+
+  # Nothing goes back to the chain, and the topic of another producer is left alone.
+  expect 1 "$tally" sync adopt --file back.toml --kafka "$brokers" --topics 'mesh.trade_*' --contract back
+  out_has 'not sent back'
+  printf 'key\tvalue\n' | produce mesh.taken 0
+  printf '[[table]]\nchain = "trade.items"\nlocal = "taken"\ndirection = "mirror"\n' >> sync.toml
+  on 2 run --once
+  err_has 'another producer'
+}

@@ -1,0 +1,277 @@
+// K2 to K5 against a model: a producer that crashes, loses records on their way and repeats
+// others, partitions that are fetched at their own pace, and a reader that starts again.
+#include "tests/long_tests.hpp"
+#include "tools/sync/debezium/merger.hpp"
+
+#include <boost/test/unit_test.hpp>
+#include <random>
+
+namespace sync_debezium_merger_tests {
+
+using namespace tallymesh;
+using namespace tallymesh::tally::sync::debezium;
+using tallymesh::tally::sync::debezium::event;
+using kind = event::kind;
+
+/// Two for each of two tables, and then two of markers.
+constexpr std::size_t partitions = 6, first_of_markers = 4;
+
+struct stored_record {
+  record envelope;
+  event content;
+};
+
+/// The log of a database, as the records that a producer makes of it.
+class database_log {
+public:
+  explicit database_log(std::mt19937& random) : random_(random) {
+    for (int number = 1; number <= 40; ++number)
+      add_transaction(number);
+  }
+
+  std::vector<std::vector<std::pair<std::size_t, event>>> transactions; ///< with partitions
+  std::map<std::string, std::size_t> changes;                           ///< by transaction
+
+private:
+  void add_transaction(int number) {
+    const auto id = std::to_string(number);
+    auto& records = transactions.emplace_back();
+    records.emplace_back(first_of_markers + random_() % 2,
+                         event{.type = kind::begin, .transaction = id});
+    event end{.type = kind::end, .transaction = id};
+    end.position.time_ms = static_cast<std::uint64_t>(number) / 3;
+    end.counts["db.other"] = 1;
+    std::uint64_t order = 0;
+    changes[id] = random_() % 4;
+    for (std::size_t i = 0; i < changes[id]; ++i) {
+      const std::size_t table = random_() % 2;
+      // Transactions overlap, so the second number does not always grow.
+      const source_position position{static_cast<std::uint64_t>(number),
+                                     1000 - 10ul * number + i, 0, 0, end.position.time_ms};
+      const auto add = [&](kind type, std::int64_t key, bool changes_key) {
+        event change{.type = type,
+                     .table = table_,
+                     .key = {{"id", key}},
+                     .changes_key = changes_key,
+                     .position = position,
+                     .transaction = id};
+        change.position.row = type == kind::create;
+        change.position.order = ++order;
+        ++end.counts["db." + std::to_string(table)];
+        records.emplace_back(2 * table + key % 2, change);
+        if (type == kind::remove)
+          records.emplace_back(2 * table + key % 2,
+                               event{.type = kind::tombstone, .key = change.key});
+      };
+      const auto key = static_cast<std::int64_t>(random_() % 4);
+      const auto choice = random_() % 4;
+      add(choice < 2 ? kind::update : kind::remove, key, choice == 3);
+      if (choice == 3) add(kind::create, key + 1 + static_cast<int>(random_() % 2), true);
+    }
+    records.emplace_back(first_of_markers + random_() % 2, end);
+  }
+
+  std::mt19937& random_;
+  std::shared_ptr<const table_description> table_ = std::make_shared<table_description>(
+      table_description{database_family::postgresql, {}, {}, {}});
+};
+
+class model {
+public:
+  explicit model(unsigned seed) : random_(seed), log_(random_) { restart_reader(); }
+
+  /// Returns the first violation; empty if there is none.
+  std::string run() {
+    while (violation_.empty()
+           && (next_ < log_.transactions.size() || has_records_on_their_way())) {
+      now_ms_ += random_() % 20;
+      const auto choice = random_() % 100;
+      if (choice < 15)
+        produce();
+      else if (choice < 55)
+        deliver(random_() % partitions);
+      else if (choice < 57)
+        crash_producer();
+      else if (choice < 59)
+        restart_reader();
+      else
+        read(random_() % partitions);
+    }
+    for (int round = 0; round < 600; ++round, now_ms_ += 10) {
+      note_ends();
+      read(round % partitions);
+    }
+    for (const auto& [id, count] : log_.changes)
+      if (count > 0 && !committed_.contains(id))
+        violate("the transaction " + id + " is missing");
+    return violation_;
+  }
+
+private:
+  void violate(const std::string& text) { violation_ = violation_.empty() ? text : violation_; }
+  bool has_records_on_their_way() const {
+    return !std::ranges::all_of(on_their_way_, &std::deque<stored_record>::empty);
+  }
+
+  void produce() {
+    if (next_ == log_.transactions.size()) return;
+    if (!has_records_on_their_way() && random_() % 2 == 0) stored_offset_ = next_;
+    for (const auto& [partition, content] : log_.transactions[next_++])
+      on_their_way_[partition].push_back({{.written_ms = now_ms_}, content});
+  }
+  void deliver(std::size_t partition) {
+    for (auto& queue = on_their_way_[partition]; !queue.empty() && random_() % 8 > 0;
+         queue.pop_front()) {
+      queue.front().envelope.offset = std::ssize(kafka_[partition]);
+      kafka_[partition].push_back(queue.front());
+    }
+  }
+  void crash_producer() {
+    if (++crashes_ > 5) return;
+    on_their_way_ = {};
+    next_ = stored_offset_;
+    now_ms_ += 60'000;
+  }
+
+  void note_ends() {
+    std::vector<std::int64_t> ends;
+    for (const auto& partition : kafka_)
+      ends.push_back(std::ssize(partition));
+    merger_->note_ends(ends, now_ms_);
+  }
+
+  void restart_reader() {
+    std::vector<merger::partition_start> starts;
+    for (std::size_t i = 0; i < partitions; ++i) {
+      starts.push_back({i < first_of_markers ? i / 2 : merger::markers, on_chain_[i]});
+      fetched_[i] = on_chain_[i].next_offset;
+    }
+    merger_.emplace(std::vector<std::string>{"db.0", "db.1"}, starts, false);
+    uncommitted_.clear();
+  }
+
+  void read(std::size_t partition) {
+    auto& offset = fetched_[partition];
+    for (; merger_->wants(partition) && offset < std::ssize(kafka_[partition]); ++offset)
+      merger_->add(partition, kafka_[partition][offset].envelope,
+                   kafka_[partition][offset].content);
+    if (merger_->wants(partition)) merger_->reach_end(partition, offset);
+    while (auto merged = merger_->next()) {
+      if (merged->type == merged_event::kind::doubt) violate(merged->content.problem);
+      const bool is_commit = merged->type == merged_event::kind::commit;
+      uncommitted_.push_back(std::move(*merged));
+      if (is_commit) commit();
+    }
+  }
+
+  void commit() {
+    std::map<std::string, std::size_t> counts;
+    for (const auto& merged : std::exchange(uncommitted_, {})) {
+      for (const auto& [partition, progress] : merged.progress)
+        on_chain_[partition] = progress;
+      const auto& change = merged.content;
+      if (merged.type != merged_event::kind::change) continue;
+      if (change.type == kind::tombstone) violate("a tombstone has deleted a row again");
+      if (change.changes_key && change.old_key.empty()) violate("a key change was split");
+      ++counts[change.transaction];
+      for (const auto* key : {&change.key, &change.old_key}) {
+        if (key->empty()) continue;
+        auto& last = last_changes_[{merged.table, key->front().second.to_text()}];
+        if (std::exchange(last, change.position.place()) >= change.position.place())
+          violate("a row was set back by the transaction " + change.transaction);
+      }
+    }
+    for (const auto& [id, count] : counts)
+      if (count != log_.changes[id] || !committed_.insert(id).second)
+        violate("the transaction " + id + " is not whole");
+  }
+
+  std::mt19937 random_;
+  database_log log_;
+  std::uint64_t now_ms_ = 1;
+  std::size_t next_ = 0, stored_offset_ = 0, crashes_ = 0;
+  std::array<std::deque<stored_record>, partitions> on_their_way_;
+  std::array<std::vector<stored_record>, partitions> kafka_;
+
+  std::optional<merger> merger_;
+  std::array<std::int64_t, partitions> fetched_{};
+  std::vector<merged_event> uncommitted_;
+
+  std::array<partition_progress, partitions> on_chain_{};
+  std::map<std::pair<std::size_t, std::string>, std::pair<std::uint64_t, std::uint64_t>>
+      last_changes_;
+  std::set<std::string> committed_;
+  std::string violation_;
+};
+
+BOOST_AUTO_TEST_CASE(each_transaction_arrives_once_and_whole) {
+  for (unsigned seed = 1; seed <= long_test_size(10'000); ++seed) {
+    const auto violation = model(seed).run();
+    BOOST_TEST_REQUIRE(violation.empty(), "seed " << seed << ": " << violation);
+  }
+}
+
+/// One partition of a table, and one of markers.
+struct two_partitions {
+  merger merging{
+      {"db.t"}, std::array<merger::partition_start, 2>{{{0}, {merger::markers}}}, false};
+  std::vector<std::int64_t> ends{0, 0};
+  std::string merged; ///< a letter for each output: its kind
+
+  void add(std::size_t partition, std::uint64_t written_ms, event content) {
+    merging.add(partition, {ends[partition]++, written_ms}, std::move(content));
+    wait_until(written_ms);
+  }
+  void update(std::uint64_t lsn, std::uint64_t time_ms, const std::string& transaction = {}) {
+    add(0, time_ms,
+        {.type = kind::update,
+         .position = {lsn, 0, 0, 0, time_ms},
+         .transaction = transaction});
+  }
+  void end(const std::string& id, std::uint64_t events, std::uint64_t time_ms) {
+    add(1, time_ms,
+        {.type = kind::end,
+         .position = {.time_ms = time_ms},
+         .transaction = id,
+         .counts = {{"db.t", events}}});
+  }
+  void wait_until(std::uint64_t now_ms) {
+    merging.reach_end(0, ends[0]);
+    merging.note_ends(ends, now_ms);
+    while (const auto next = merging.next())
+      if (next->type == merged_event::kind::change || next->type == merged_event::kind::doubt)
+        merged += next->type == merged_event::kind::change ? "c" : "d";
+      else if (merged.ends_with('c') || merged.ends_with('d'))
+        merged += ';';
+  }
+};
+
+BOOST_FIXTURE_TEST_CASE(a_lost_event_is_awaited_until_the_producer_has_gone_on,
+                        two_partitions) {
+  update(1, 1000, "1");
+  end("1", 2, 1000);
+  wait_until(3'600'000);
+  BOOST_TEST(merged == "c");
+  end("2", 0, 3'600'000);
+  wait_until(3'630'000);
+  BOOST_TEST(merged == "cd;");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_log_that_begins_again_is_no_repeat, two_partitions) {
+  update(9, 1000);
+  update(1, 2000);
+  BOOST_TEST(merged == "c;dc;");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_resumed_transaction_does_not_end_with_its_lower_count,
+                        two_partitions) {
+  add(1, 1000, {.type = kind::begin, .transaction = "1"});
+  update(1, 1000, "1");
+  add(1, 2000, {.type = kind::begin, .transaction = "1"});
+  end("1", 1, 2000);
+  update(2, 2000, "1");
+  wait_until(4000);
+  BOOST_TEST(merged == "cc;");
+}
+
+} // namespace sync_debezium_merger_tests

@@ -1,0 +1,130 @@
+#include "tools/sync/commands/topic_target.hpp"
+
+#include "tools/sync/publishing/publisher.hpp"
+
+#include <iostream>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// Changes nothing.
+result<publishing::cursors> examine_topics(const settings& file, chain_view& chain) {
+  TALLYMESH_CHECK(chain.refresh());
+  for (const auto& table : file.tables) {
+    TALLYMESH_TRY(const auto contract, chain.contract_of(table.chain));
+    if (files::schema_of(contract, table.chain, chain.self).declared == nullptr)
+      return make_error(errc::bad_config, files::unreadable_problem(table.chain, chain.self));
+  }
+  TALLYMESH_TRY(auto brokers, kafka::cluster::open(*file.kafka));
+  return publishing::read_cursors(file, chain.self, brokers);
+}
+
+std::vector<std::string> topics_of(const settings& file) {
+  std::vector<std::string> names;
+  for (const auto& table : file.tables)
+    names.push_back(file.kafka->topic_of(table.local));
+  return names;
+}
+
+void print_topics(const settings& file, const invocation& args) {
+  if (args.json()) return print_json(json::object{{"topics", json_list(topics_of(file))}});
+  std::vector<std::vector<cell>> lines;
+  for (const auto& table : file.tables)
+    lines.push_back({table.chain, "->", file.kafka->topic_of(table.local)});
+  print_table(std::cout, {{"chain"}, {""}, {"topic"}}, lines);
+  print_lines(
+      "notes:",
+      {"a consumer gets each change once if it has isolation.level=read_committed",
+       "an erasure writes a tombstone. Kafka keeps the earlier values until it compacts "
+       "the topic: in those that `run` creates, after about seven days",
+       publishing::cursor_topic(file) + " has the position; do not delete it"});
+  print_lines("next:", {"tally sync run " + file.path});
+}
+
+} // namespace
+
+outcome init_topics(file_options& options, const invocation& args) {
+  auto& file = options.file;
+  TALLYMESH_CHECK(parse_settings(to_toml(file), file.path));
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  chain_view chain(std::move(node));
+  TALLYMESH_CHECK(chain.refresh());
+  TALLYMESH_CHECK(options.prepare_account(file.name, chain));
+  TALLYMESH_CHECK(examine_topics(file, chain));
+  TALLYMESH_TRY(const auto note, options.account.establish(file, chain));
+  if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
+  TALLYMESH_TRY(const auto written, write_file(file));
+  if (!args.json()) std::cout << "wrote " << printable(file.path) << "\n\n";
+  print_topics(written, args);
+  return exit_code::ok;
+}
+
+outcome check_topics(const settings& file, const invocation& args) {
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  chain_view chain(std::move(node));
+  if (const auto checked = examine_topics(file, chain); !checked) {
+    const auto code = report(checked.error());
+    return checked.error().code == errc::bad_config ? exit_code::differs : code;
+  }
+  print_topics(file, args);
+  return exit_code::ok;
+}
+
+outcome show_topics_status(const settings& file, chain_view chain, process_view process,
+                           const invocation& args) {
+  auto stored = examine_topics(file, chain);
+  if (!stored) process = {process_state::failing, stored.error().context, process.head};
+  json::array topics;
+  std::vector<std::vector<cell>> rows;
+  for (const auto& topic : stored ? topics_of(file) : std::vector<std::string>()) {
+    const auto& cursor = stored->topics[topic];
+    const bool has_snapshot = !cursor.event_id.empty();
+    topics.push_back(
+        json::object{{"topic", topic},
+                     {"height", has_snapshot ? json::value(cursor.height) : nullptr},
+                     {"events", cursor.events}});
+    rows.push_back({topic, has_snapshot ? std::to_string(cursor.height) : "in its snapshot",
+                    grouped(cursor.events)});
+  }
+  if (args.json()) {
+    print_json(json::object{{"name", file.name},
+                            {"state", name_of(process.state)},
+                            {"problem", process.problem},
+                            {"head", process.head ? json::value(*process.head) : json::value()},
+                            {"topics", topics}});
+  } else {
+    print_process(file, process);
+    if (!rows.empty())
+      print_table(std::cout, {{"topic"}, {"height", true}, {"events", true}}, rows);
+  }
+  return process.state == process_state::failing ? exit_code::differs : exit_code::ok;
+}
+
+outcome discard_lost_events(const settings& file, bool is_confirmed, const invocation& args) {
+  TALLYMESH_CHECK(require_confirmation(
+      "this replaces the rows of topics that have lost blocks by those of the chain",
+      is_confirmed, args));
+  TALLYMESH_TRY(const auto count, publishing::give_up_lost_blocks(file));
+  if (args.json())
+    print_json(json::object{{"topics", count}});
+  else
+    std::cout << "`tally sync run` will send a new snapshot to "
+              << counted(count, "topic", "topics") << '\n';
+  return exit_code::ok;
+}
+
+/// Others consume the topics, so only an administrator of Kafka deletes them.
+outcome remove_topics(const settings& file, const invocation& args) {
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  std::ignore = node.remove_sync(file.name);
+  auto topics = topics_of(file);
+  topics.push_back(publishing::cursor_topic(file));
+  if (args.json())
+    print_json(json::object{{"topics", json_list(topics)}});
+  else
+    print_lines("no erasure reaches these topics any more; delete them in Kafka:", topics);
+  return exit_code::ok;
+}
+
+} // namespace tallymesh::tally::sync

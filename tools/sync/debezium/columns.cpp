@@ -1,0 +1,421 @@
+#include "tools/sync/debezium/columns.hpp"
+
+#include "contracts/rows/canonical.hpp"
+#include "contracts/rows/row.hpp"
+#include "messages/base/ascii.hpp"
+#include "tools/tables/database/cells.hpp"
+
+#include <spdlog/fmt/fmt.h>
+
+namespace tallymesh::tally::sync::debezium {
+
+namespace {
+
+using database::cell, database::cell_type;
+using encoding = event_column::encoding;
+
+constexpr std::string_view placeholder = "__debezium_unavailable_value";
+
+// --- Types
+
+/// What the schema says about one field.
+class column_reader {
+public:
+  column_reader(const json::value& field, database_family family)
+      : field_(field), family_(family), type_(text_at(field, "type")),
+        semantic_type_(text_at(field, "name")),
+        source_type_(to_lower(parameter("__debezium.source.column.type"))),
+        length_(number_in(parameter("__debezium.source.column.length"))) {}
+
+  event_column run() {
+    auto& described = out_.described;
+    described.name = text_at(field_, "field");
+    described.is_nullable = flag_at(field_, "optional");
+    if (type_ == "string")
+      read_string();
+    else if (semantic_type_.empty())
+      read_plain_type();
+    else
+      read_semantic_type();
+    if (out_.format == encoding::unsupported && described.failed_precondition.empty())
+      refuse("has the type " + (semantic_type_.empty() ? type_ : semantic_type_)
+             + ", which cannot be shared exactly");
+    if (family_ == database_family::mysql && described.kind >= column_kind::date
+        && described.kind <= column_kind::datetime)
+      described.doubt = "Debezium writes MySQL's 0000-00-00 as NULL, or as 1970-01-01";
+    if (source_type_.empty()
+        && (type_ == "double"
+            || semantic_type_.starts_with("org.apache.kafka.connect.data.Time")))
+      described.doubt = "the connector may have rounded decimals or times; with "
+                        "column.propagate.source.type=.* the events show that";
+    if (described.is_nullable && member(field_, "default") != nullptr)
+      described.doubt =
+          "Kafka Connect writes the default instead of NULL, unless the connector "
+          "has value.converter.replace.null.with.default=false";
+    if (family_ == database_family::mysql && described.kind == column_kind::float4)
+      described.doubt = "Debezium's snapshot of MySQL rounds a FLOAT to six digits";
+    return std::move(out_);
+  }
+
+private:
+  std::string parameter(std::string_view name) const {
+    const auto* all = member(field_, "parameters");
+    return all ? text_at(*all, name) : "";
+  }
+  bool source_is(std::initializer_list<std::string_view> words) const {
+    return std::ranges::any_of(
+        words, [&](auto word) { return source_type_.find(word) != std::string::npos; });
+  }
+  void take(encoding format, column_kind kind, const std::string& type, int digits = 0) {
+    out_.format = format;
+    out_.digits = digits;
+    out_.described.kind = kind;
+    out_.described.type = out_.described.base_type = type;
+  }
+  void refuse(std::string why) {
+    out_.format = encoding::unsupported;
+    out_.described.failed_precondition = std::move(why);
+  }
+
+  void read_string() {
+    const auto is = [&](const char* name) { return semantic_type_.ends_with(name); };
+    const bool is_mysql = family_ == database_family::mysql;
+    if (is(".ZonedTimestamp"))
+      return take(encoding::zoned_timestamp, column_kind::datetime, "timestamptz");
+    if (is(".ZonedTime")) return refuse("has times whose zones the producer has replaced");
+    if (is(".Uuid")) return take(encoding::text, column_kind::text, "uuid");
+    if (is(".Json"))
+      return take(is_mysql && source_type_ != "longtext" ? encoding::compact_json
+                                                         : encoding::text,
+                  column_kind::text, "json");
+    if (is(".Interval")) return take(encoding::interval, column_kind::other, "interval");
+    if (semantic_type_.empty()
+        && (source_type_ == "bytea" || source_type_ == "raw" || source_is({"blob", "varbinary"})
+            || source_type_ == "binary"))
+      return refuse("has bytes as a text; set binary.handling.mode=bytes in the connector");
+    if (source_type_ == "numeric" || source_type_.starts_with("decimal"))
+      return take(encoding::text, column_kind::number,
+                  fmt::format("numeric({},{})", length_,
+                              number_in(parameter("__debezium.source.column.scale"))));
+    const bool has_length = source_is({"char"}) && length_ > 0 && length_ < INT32_MAX;
+    take(source_type_ == "bpchar" || source_type_ == "char" ? encoding::padded_text
+                                                            : encoding::text,
+         column_kind::text, has_length ? fmt::format("varchar({})", length_) : "longtext");
+    if (const auto allowed = parameter("allowed");
+        is(".Enum") && allowed.find('\\') == allowed.npos) // it escapes a comma
+      out_.described.choices = contracts::key_parts(allowed);
+  }
+
+  void read_plain_type() {
+    static constexpr std::pair<std::string_view, const char*> integers[] = {
+        {"int8", "tinyint"}, {"int16", "smallint"}, {"int32", "integer"}, {"int64", "bigint"}};
+    const bool is_mysql_bigint = family_ == database_family::mysql && type_ == "int64";
+    if (is_mysql_bigint && source_is({"bigint unsigned", "serial"}))
+      return take(encoding::unsigned_integer, column_kind::number, "bigint unsigned");
+    for (const auto& [name, sql_type] : integers)
+      if (type_ == name)
+        return take(is_mysql_bigint && source_type_.empty() ? encoding::untyped_integer
+                                                            : encoding::integer,
+                    column_kind::number, sql_type);
+    if (type_ == "boolean") return take(encoding::boolean, column_kind::boolean, "boolean");
+    if (type_ == "bytes") return take(encoding::bytes, column_kind::bytes, "longblob");
+    if (type_ == "double" && source_is({"numeric", "decimal", "number", "money"}))
+      return refuse("has rounded decimals; set decimal.handling.mode=precise in the connector");
+    if (type_ == "float") return take(encoding::floating, column_kind::float4, "real");
+    if (type_ == "double") return take(encoding::floating, column_kind::float8, "double");
+    const auto* items = member(field_, "items");
+    if (type_ != "array" || items == nullptr || member(*items, "name") != nullptr) return;
+    if (const auto item = text_at(*items, "type"); item == "string" || item.starts_with("int"))
+      take(encoding::array, column_kind::other, item == "string" ? "text[]" : "bigint[]");
+  }
+
+  void read_semantic_type() {
+    const auto name = semantic_type_.substr(semantic_type_.rfind('.') + 1);
+    const int digits = name.starts_with("Nano") ? 9 : name.starts_with("Micro") ? 6 : 3;
+    const bool is_mysql = family_ == database_family::mysql;
+    const auto source_digits =
+        is_mysql ? length_ : number_in(parameter("__debezium.source.column.scale"));
+    if (name == "Decimal") return read_decimal();
+    if (name == "VariableScaleDecimal")
+      return take(encoding::variable_decimal, column_kind::number, "numeric");
+    if (name == "Year") return take(encoding::integer, column_kind::number, "year");
+    if (name == "Date") return take(encoding::date, column_kind::date, "date");
+    if (name == "MicroDuration")
+      return refuse("has intervals whose months and days are lost; set "
+                    "interval.handling.mode=string in the connector");
+    if (const auto bits = number_in(parameter("length"));
+        name == "Bits" && bits <= 64 && source_type_ != "varbit")
+      return take(is_mysql ? encoding::bit_number : encoding::bit_text,
+                  is_mysql ? column_kind::number : column_kind::other,
+                  fmt::format("bit({})", bits), static_cast<int>(bits));
+    if (!name.ends_with("Time") && !name.ends_with("Timestamp")) return;
+    if (std::cmp_greater(source_digits, digits))
+      return refuse("has times with fewer digits than the database; remove "
+                    "time.precision.mode from the connector");
+    if (name.ends_with("Timestamp"))
+      return take(encoding::timestamp, column_kind::local_datetime, "timestamp", digits);
+    take(encoding::time, column_kind::other, "time", digits);
+    out_.min_shown_digits = is_mysql ? static_cast<int>(source_digits) : 0;
+  }
+
+  void read_decimal() {
+    const auto* parameters = member(field_, "parameters");
+    const auto scale = parameters ? number_at(*parameters, "scale", INT64_MAX) : INT64_MAX;
+    if (scale < -1000 || scale > 1000) return;
+    take(encoding::decimal, column_kind::number,
+         fmt::format(
+             "numeric({},{})",
+             number_at(*parameters, "connect.decimal.precision", contracts::max_long_digits),
+             scale),
+         static_cast<int>(scale));
+  }
+
+  const json::value& field_;
+  const database_family family_;
+  const std::string type_, semantic_type_;
+  const std::string source_type_; ///< empty without column.propagate.source.type
+  const std::uint64_t length_;
+  event_column out_;
+};
+
+// --- Values
+
+cell unreadable(std::string why) { return {cell_type::unreadable, std::move(why)}; }
+
+/// `raw`: the units in two's complement, big-endian.
+cell decimal_in(bytes raw, std::int64_t scale) {
+  constexpr std::size_t max_bytes = 512;
+  if (raw.empty() || raw.size() > max_bytes || scale < -1000 || scale > 1000)
+    return unreadable("it is no decimal of up to 1,000 digits");
+  const bool is_negative = raw.front() >= 0x80;
+  unsigned carry = 1;
+  for (auto byte = raw.rbegin(); is_negative && byte != raw.rend(); ++byte, carry >>= 8)
+    *byte = static_cast<std::uint8_t>(carry += *byte ^ 0xFFu);
+  std::string text; // backwards
+  while (std::ranges::any_of(raw, std::identity()) || std::ssize(text) <= scale) {
+    unsigned rest = 0;
+    for (auto& byte : raw) {
+      rest = rest << 8 | byte;
+      byte = static_cast<std::uint8_t>(rest / 10);
+      rest %= 10;
+    }
+    text += static_cast<char>('0' + rest);
+  }
+  if (scale > 0) text.insert(static_cast<std::size_t>(scale), ".");
+  if (scale < 0) text.insert(0, text.empty() ? 1 : static_cast<std::size_t>(-scale), '0');
+  if (is_negative) text += '-';
+  return {cell_type::number, {text.rbegin(), text.rend()}};
+}
+
+std::int64_t per_second(int digits) {
+  return digits == 3 ? 1'000 : digits == 6 ? 1'000'000 : 1'000'000'000;
+}
+
+/// "08:30:00.5", or with more than 24 hours.
+std::string clock_text(std::uint64_t units, int digits, int min_digits) {
+  const auto seconds = units / per_second(digits);
+  auto text = fmt::format("{:02}:{:02}:{:02}.{:0{}}", seconds / 3600, seconds / 60 % 60,
+                          seconds % 60, units % per_second(digits), digits);
+  for (; digits > min_digits && text.back() == '0'; --digits)
+    text.pop_back();
+  if (digits == 0) text.pop_back();
+  return text;
+}
+
+/// `clock`: empty for a date.
+cell time_in(std::int64_t days, const std::string& clock) {
+  constexpr std::int64_t first_day = -719'162, last_day = 2'932'896;
+  if (days < first_day || days > last_day)
+    return unreadable("it is not in the years 1 to 9999");
+  const std::chrono::year_month_day day{std::chrono::sys_days(std::chrono::days(days))};
+  const auto date = fmt::format("{:04}-{:02}-{:02}", int(day.year()), unsigned(day.month()),
+                                unsigned(day.day()));
+  return clock.empty() ? cell{cell_type::date, date}
+                       : cell{cell_type::local_datetime, date + "T" + clock};
+}
+
+std::optional<cell> integer_in(const event_column& column, std::int64_t number) {
+  const auto magnitude = static_cast<std::uint64_t>(number);
+  switch (column.format) {
+  case encoding::untyped_integer:
+    if (number < 0)
+      return unreadable("it is negative, or a large BIGINT UNSIGNED; set "
+                        "column.propagate.source.type=.* in the connector");
+    [[fallthrough]];
+  case encoding::integer:
+  case encoding::decimal:
+    return cell{cell_type::number, std::to_string(number)};
+  case encoding::unsigned_integer:
+    return cell{cell_type::number, std::to_string(magnitude)};
+  case encoding::floating:
+    return cell{cell_type::text, std::to_string(number)};
+  case encoding::date:
+    return time_in(number, "");
+  case encoding::time:
+    return cell{cell_type::text, (number < 0 ? "-" : "")
+                                     + clock_text(number < 0 ? -magnitude : magnitude,
+                                                  column.digits, column.min_shown_digits)};
+  case encoding::timestamp: {
+    const auto per_day = 86'400 * per_second(column.digits), rest = number % per_day;
+    return time_in(number / per_day - (rest < 0),
+                   clock_text(rest < 0 ? rest + per_day : rest, column.digits, 0));
+  }
+  default:
+    return std::nullopt;
+  }
+}
+
+/// As MySQL writes it.
+std::string spaced_json(std::string_view text) {
+  std::string spaced;
+  bool is_in_string = false, is_escaped = false;
+  for (const char c : text) {
+    if (is_in_string || c != ' ') spaced += c;
+    if (!is_in_string && (c == ',' || c == ':')) spaced += ' ';
+    is_in_string = is_in_string != (c == '"' && !is_escaped);
+    is_escaped = c == '\\' && !is_escaped;
+  }
+  return spaced;
+}
+
+/// `raw`: little-endian.
+cell bits_in(const event_column& column, const bytes& raw) {
+  std::uint64_t number = 0;
+  for (auto byte = raw.rbegin(); byte != raw.rend(); ++byte)
+    number = number << 8 | *byte;
+  if (raw.size() > sizeof number) return unreadable("it has more than 64 bits");
+  return column.format == encoding::bit_number
+             ? cell{cell_type::number, std::to_string(number)}
+             : cell{cell_type::text, fmt::format("{:0{}b}", number, column.digits)};
+}
+
+std::optional<cell> string_in(const event_column& column, std::string_view text) {
+  switch (column.format) {
+  case encoding::floating: // NaN and Infinity
+  case encoding::text:
+    return database::text_cell(text);
+  case encoding::padded_text:
+    return database::text_cell(text.substr(0, text.find_last_not_of(' ') + 1));
+  case encoding::compact_json:
+    return database::text_cell(spaced_json(text));
+  case encoding::interval:
+    return database::text_cell(interval_text(text));
+  case encoding::zoned_timestamp:
+    return text.ends_with('Z')
+               ? database::time_cell(cell_type::datetime, text.substr(0, text.size() - 1))
+               : database::text_cell(text);
+  default:
+    break;
+  }
+  auto raw = from_base64(text);
+  if (!raw) return std::nullopt;
+  if (column.format == encoding::bytes) return database::bytes_cell(as_text(*raw));
+  if (column.format == encoding::decimal) return decimal_in(std::move(*raw), column.digits);
+  if (column.format == encoding::bit_number || column.format == encoding::bit_text)
+    return bits_in(column, *raw);
+  return std::nullopt;
+}
+
+/// As PostgreSQL writes it.
+std::string array_element(const json::value& element) {
+  if (!element.is_string()) return element.is_null() ? "NULL" : json::serialize(element);
+  const auto text = shown(element);
+  if (!text.empty() && to_lower(text) != "null"
+      && text.find_first_of("{}\",\\ \t\n\r\v\f") == text.npos)
+    return text;
+  std::string quoted = "\"";
+  for (const char c : text)
+    (quoted += c == '"' || c == '\\' ? "\\" : "") += c;
+  return quoted + '"';
+}
+
+bool is_placeholder(const event_column& column, const json::value& content) {
+  static const auto as_base64 = to_base64(as_bytes(placeholder));
+  static const json::array as_numbers(as_bytes(placeholder).begin(),
+                                      as_bytes(placeholder).end()),
+      as_texts(1, json::value(placeholder));
+  if (const auto* text = content.if_string())
+    return *text == (column.format == encoding::bytes ? as_base64 : placeholder);
+  const auto* elements = content.if_array();
+  return elements != nullptr && (*elements == as_numbers || *elements == as_texts);
+}
+
+} // namespace
+
+event_column column_of(const json::value& field, database_family family) {
+  return column_reader(field, family).run();
+}
+
+std::optional<cell> cell_of(const event_column& column, const json::value& content,
+                            std::string_view digits) {
+  if (content.is_null()) return cell();
+  if (is_placeholder(column, content)) return std::nullopt;
+  const auto format = column.format;
+  if (format == encoding::unsupported)
+    return unreadable("it " + column.described.failed_precondition);
+  std::optional<cell> found;
+  if (content.is_int64()) {
+    found = integer_in(column, content.get_int64());
+  } else if (content.is_string()) {
+    found = string_in(column, content.get_string());
+  } else if (content.is_bool() && format == encoding::boolean) {
+    found = {cell_type::boolean, content.get_bool() ? "true" : "false"};
+  } else if (content.is_number() && format == encoding::floating) {
+    found = database::text_cell(digits);
+  } else if (content.is_number()
+             && (format == encoding::decimal || format == encoding::unsigned_integer)) {
+    found = database::decimal_cell(digits);
+  } else if (content.is_array() && format == encoding::array) {
+    found = database::text_cell("{" + join(content.get_array(), array_element, ",") + "}");
+  } else if (format == encoding::variable_decimal) {
+    found = decimal_in(from_base64(text_at(content, "value")).value_or(bytes()),
+                       number_at(content, "scale", INT64_MAX));
+  }
+  return found ? std::move(found)
+               : unreadable("it is no value of the type " + column.described.type);
+}
+
+std::string interval_text(std::string_view iso) {
+  if (!iso.starts_with('P')) return std::string(iso);
+  std::map<std::string, std::string> amounts; // by unit; those of the time begin with T
+  std::string number, part;
+  for (const char c : iso.substr(1))
+    if (c == 'T')
+      part = "T";
+    else if (c >= 'A' && c <= 'Z')
+      amounts[part + c] = std::exchange(number, {});
+    else
+      number += c;
+  std::vector<std::string> words;
+  bool follows_negative = false;
+  for (const auto& [unit, word] : {std::pair("Y", " year"), {"M", " mon"}, {"D", " day"}}) {
+    const auto& amount = amounts[unit];
+    if (amount.empty() || amount == "0") continue;
+    const bool is_negative = amount.starts_with('-');
+    words.push_back((follows_negative && !is_negative ? "+" : "") + amount + word
+                    + (amount == "1" ? "" : "s"));
+    follows_negative = is_negative;
+  }
+  const auto digits = [&](const char* unit) {
+    auto amount = amounts[unit].substr(amounts[unit].starts_with('-') ? 1 : 0);
+    return amount.insert(0, 2 - std::min({amount.find('.'), amount.size(), std::size_t(2)}),
+                         '0');
+  };
+  const auto clock = digits("TH") + ":" + digits("TM") + ":" + digits("TS");
+  const bool is_negative = iso.find('-', iso.find('T')) != iso.npos;
+  if (clock != "00:00:00" || words.empty())
+    words.push_back((is_negative ? "-" : follows_negative ? "+" : "") + clock);
+  return join(words, std::identity(), " ");
+}
+
+value packed(const cell& content) {
+  return static_cast<char>('a' + static_cast<int>(content.type)) + content.text;
+}
+
+std::optional<cell> unpacked(const value& content) {
+  const auto* text = content.as<std::string>();
+  if (text == nullptr || text->empty()) return std::nullopt;
+  return cell{static_cast<cell_type>(text->front() - 'a'), text->substr(1)};
+}
+
+} // namespace tallymesh::tally::sync::debezium

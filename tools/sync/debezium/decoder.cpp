@@ -1,0 +1,251 @@
+#include "tools/sync/debezium/decoder.hpp"
+
+namespace tallymesh::tally::sync::debezium {
+
+namespace {
+
+using kind = event::kind;
+
+error other_encoding(const std::string& name) {
+  return make_error(errc::unsupported,
+                    "its records are " + name
+                        + "; let the producer write JSON with schemas, in Kafka Connect with "
+                          "JsonConverter and schemas.enable=true for keys and values");
+}
+
+error not_json(std::string_view text) {
+  if (text.starts_with('\0'))
+    return other_encoding("in the format of a schema registry, such as Avro or Protobuf");
+  if (text.starts_with("Obj\1") || text.starts_with("\xC3\x01")) return other_encoding("Avro");
+  return other_encoding(text.starts_with('{') ? "invalid JSON" : "not JSON");
+}
+
+/// So that no value is converted twice.
+bool is_bounded(const json::value& schema) {
+  constexpr std::size_t max_columns = 4096;
+  std::set<std::string> names;
+  const auto& fields = list_at(schema, "fields");
+  return fields.size() <= max_columns
+         && std::ranges::all_of(fields, [&](const json::value& field) {
+              return names.insert(text_at(field, "field")).second && is_bounded(field);
+            });
+}
+
+std::uint64_t count_at(const json::value& object, std::string_view key) {
+  return static_cast<std::uint64_t>(std::max<std::int64_t>(number_at(object, key), 0));
+}
+
+database_family family_of(const json::value& source) {
+  const auto connector = text_at(source, "connector");
+  if (connector == "mysql" || connector == "mariadb") return database_family::mysql;
+  return member(source, "lsn") != nullptr ? database_family::postgresql
+                                          : database_family::other;
+}
+
+/// In PostgreSQL, each event of a transaction has another LSN behind its number.
+std::string transaction_in(const json::value& block) {
+  auto id = text_at(block, "id");
+  const auto number = id.substr(0, id.find(':'));
+  return configs::is_digits(number) ? number : id;
+}
+
+/// Errors: unsupported.
+result<void> read_position(const json::value& source, event& out) {
+  auto& position = out.position;
+  const auto sequence = text_at(source, "sequence"), file = text_at(source, "file");
+  position.row = out.type == kind::create ? 1 : 0; // a new key follows the delete of the old
+  if (out.table->family == database_family::postgresql && sequence.starts_with('[')) {
+    // ["the last commit before it", "its LSN"]. The rows of a COPY share both.
+    position.major =
+        number_in(std::string_view(sequence).substr(std::min(sequence.size(), 2ul)));
+    position.minor = count_at(source, "lsn");
+    out.can_share_position = out.type == kind::create && !out.changes_key;
+  } else if (out.table->family == database_family::mysql && !file.empty()) {
+    position.major = number_in(file.substr(file.rfind('.') + 1));
+    position.minor = count_at(source, "pos");
+    position.row += 2 * count_at(source, "row");
+  } else {
+    position.major = std::max(count_at(source, "commit_scn"), count_at(source, "commit_ts"));
+    out.can_share_position = true;
+    out.changes_key = out.changes_key && position.order > 0; // nothing else pairs its halves
+  }
+  if (position.place() != source_position().place() || out.type == kind::read) return {};
+  return make_error(
+      errc::unsupported,
+      "its events have no position that would reveal a repeat. Their source needs "
+      "sequence and lsn, file and pos, commit_scn, or commit_ts");
+}
+
+event::snapshot_part snapshot_part_in(const json::value& source, database_family family) {
+  using enum event::snapshot_part;
+  const auto mark = text_at(source, "snapshot");
+  if (mark == "incremental") return incremental;
+  if (family == database_family::other) return other; // its rows may lack a common time
+  return mark.starts_with("last") ? last : full;
+}
+
+table_description table_in(const json::value& schema, const json::value& source) {
+  const auto name = text_at(source, "table"),
+             parent = text_at(source, "schema", text_at(source, "db"));
+  table_description table{family_of(source), text_at(source, "name"), parent + "." + name, {}};
+  const char quote = text_at(source, "schema").empty() ? '`' : '"';
+  table.sql_name = quoted_name(parent, quote) + "." + quoted_name(name, quote);
+  for (const auto& part : list_at(schema, "fields"))
+    if (text_at(part, "field") == "after")
+      for (const auto& field : list_at(part, "fields"))
+        table.columns.push_back(column_of(field, table.family));
+  return table;
+}
+
+void read_marker(const json::value& payload, event& out) {
+  out.type = text_at(payload, "status") == "END" ? kind::end : kind::begin;
+  out.transaction = transaction_in(payload);
+  out.position.time_ms = count_at(payload, "ts_ms");
+  for (const auto& collection : list_at(payload, "data_collections"))
+    out.counts[text_at(collection, "data_collection")] = count_at(collection, "event_count");
+}
+
+} // namespace
+
+std::string quoted_name(std::string_view name, char quote) {
+  std::string quoted(1, quote);
+  for (const char c : name)
+    quoted.append(c == quote ? 2 : 1, c);
+  return quoted + quote;
+}
+
+/// The schema is most of a record, and the same in nearly all.
+result<void> decoder::envelope::parse(std::string_view text) {
+  constexpr std::string_view start = R"({"schema":)", separator = R"(,"payload":)";
+  constexpr std::size_t max_bytes = 64 << 20;
+  if (text.size() > max_bytes) return make_error(errc::malformed, "a record has over 64 MiB");
+  if (!schema_text_.empty() && text.starts_with(schema_text_) && text.ends_with('}')) {
+    payload_text_ = text.substr(schema_text_.size(), text.size() - schema_text_.size() - 1);
+    if (auto parsed = parse_json(payload_text_)) {
+      payload = std::move(*parsed);
+      has_whole_text_ = false;
+      return {};
+    }
+  }
+  auto whole = parse_json(text);
+  if (!whole) return not_json(text);
+  const auto* described = member(*whole, "schema");
+  if (described == nullptr || !described->is_object() || member(*whole, "payload") == nullptr)
+    return other_encoding(member(*whole, "specversion") ? "CloudEvents"
+                                                        : "JSON without schemas");
+  if (!is_bounded(*described))
+    return make_error(errc::malformed, "a schema has over 4,096 columns, or two with one name");
+  has_new_schema = has_new_schema || schema != *described;
+  schema = *described;
+  payload = std::move(whole->at("payload"));
+  has_whole_text_ = true;
+  payload_text_ = text;
+  const auto end = text.find(separator);
+  const bool begins_with_schema = text.starts_with(start) && end != text.npos
+                                  && parse_json(text.substr(start.size(), end - start.size()));
+  schema_text_ = begins_with_schema ? text.substr(0, end + separator.size()) : "";
+  return {};
+}
+
+value_map decoder::envelope::row_at(std::string_view pointer,
+                                    std::span<const event_column> columns) const {
+  json::error_code absent;
+  const auto* row = payload.find_pointer(pointer, absent);
+  value_map values;
+  if (row == nullptr) return values;
+  bool has_exact = false;
+  json::value exact; // the parser rounds floats, and this has their texts
+  for (const auto& column : columns) {
+    const auto& name = column.described.name;
+    const auto* content = member(*row, name);
+    if (content == nullptr) continue;
+    const bool is_rounded = content->is_number() && !content->is_int64();
+    if (is_rounded && !std::exchange(has_exact, true))
+      if (const auto parsed = parse_exactly(payload_text_))
+        if (const auto* same = parsed->find_pointer(
+                (has_whole_text_ ? "/payload" : "") + std::string(pointer), absent))
+          exact = *same;
+    const auto cell = cell_of(column, *content, is_rounded ? text_at(exact, name) : "");
+    put(values, name, cell ? packed(*cell) : streaming::unavailable_value);
+  }
+  return values;
+}
+
+result<void> decoder::read_key(const record& received, event& out) {
+  if (received.key.empty()) return {};
+  TALLYMESH_CHECK(key_.parse(received.key));
+  if (std::exchange(key_.has_new_schema, false)) {
+    key_columns_.clear();
+    for (const auto& field : list_at(key_.schema, "fields"))
+      key_columns_.push_back(
+          column_of(field, table_ ? table_->family : database_family::other));
+  }
+  out.key = key_.row_at("", key_columns_);
+  for (const auto& column : key_columns_)
+    out.key_order.push_back(column.described.name);
+  return {};
+}
+
+result<void> decoder::read_value(std::string_view text, event& out) {
+  static constexpr std::pair<std::string_view, kind> operations[] = {
+      {"c", kind::create},   {"u", kind::update}, {"d", kind::remove},
+      {"t", kind::truncate}, {"r", kind::read},   {"m", kind::ignored}};
+  TALLYMESH_CHECK(value_.parse(text));
+  const auto& payload = value_.payload;
+  const auto* source = member(payload, "source");
+  if (const auto status = text_at(payload, "status");
+      (status == "BEGIN" || status == "END") && member(payload, "data_collections")) {
+    read_marker(payload, out);
+    return {};
+  }
+  const auto* operation = std::ranges::find(operations, text_at(payload, "op"),
+                                            &std::pair<std::string_view, kind>::first);
+  if (source == nullptr || operation == std::end(operations))
+    return make_error(errc::unsupported,
+                      "its records are no change events with op, source and after; remove "
+                      "transformations such as ExtractNewRecordState from the connector");
+  out.is_ours = text_at(*source, "connector") == own_connector;
+  out.type = out.is_ours ? kind::ignored : operation->second;
+  if (out.type == kind::ignored) return {};
+  if (std::exchange(value_.has_new_schema, false)) {
+    table_ = std::make_shared<const table_description>(table_in(value_.schema, *source));
+    key_ = {}; // its columns depend on the database
+  }
+  out.table = table_;
+  out.position.time_ms = count_at(*source, "ts_ms");
+  if (const auto* block = member(payload, "transaction"); block && out.is_in_log()) {
+    out.transaction = transaction_in(*block);
+    out.position.order = count_at(*block, "total_order");
+  }
+  if (out.type == kind::read) out.snapshot = snapshot_part_in(*source, table_->family);
+  TALLYMESH_CHECK(read_position(*source, out));
+  out.after = value_.row_at("/after", table_->columns);
+  return {};
+}
+
+/// Debezium sends a delete and a create instead, but other producers may not.
+void decoder::find_old_key(event& out) const {
+  auto before = value_.row_at("/before", key_columns_);
+  const auto is_missing = [](const auto& column) { return column.second == packed({}); };
+  if (before.size() == out.key.size() && std::ranges::none_of(before, is_missing)
+      && before != value_.row_at("/after", key_columns_))
+    out.old_key = std::move(before);
+}
+
+event decoder::decode(const record& received) {
+  event out{kind::tombstone, received.offset};
+  out.changes_key = received.changes_key;
+  if (!received.owner.empty()) return {.is_ours = true};
+  auto done = received.value ? read_value(*received.value, out) : result<void>();
+  if (out.type > kind::unreadable) return out;
+  if (const auto has_key = read_key(received, out); done) done = has_key;
+  if (done && out.type == kind::update) find_old_key(out);
+  if (done && out.after.empty() && out.has_row())
+    done = make_error(errc::malformed, "an event lacks its row");
+  if (done) return out;
+  out.type = kind::unreadable;
+  out.problem = done.error().context;
+  return out;
+}
+
+} // namespace tallymesh::tally::sync::debezium

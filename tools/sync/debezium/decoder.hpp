@@ -1,0 +1,110 @@
+// Reads the records of one topic: Debezium's change events and transaction markers, as JSON
+// with schemas. It takes any bytes; what it cannot read is an event of the kind `unreadable`.
+// Pure; one thread.
+#pragma once
+
+#include "tools/sync/debezium/columns.hpp"
+
+namespace tallymesh::tally::sync::debezium {
+
+/// The connector in the `source` of our own events, and a header of all our records.
+inline const std::string own_connector = "tallymesh";
+
+/// Its texts are valid until the next one is read.
+struct record {
+  std::int64_t offset = 0;
+  std::uint64_t written_ms = 0; ///< by the producer's clock
+  std::string_view key{};
+  std::optional<std::string_view> value{}; ///< none: a tombstone
+  bool changes_key = false;                ///< it has the header of an old or a new key
+  std::string_view owner{};                ///< the header `own_connector`
+};
+
+/// What the events with one schema say about their table.
+struct table_description {
+  database_family family = database_family::other;
+  std::string server;     ///< the connector's topic.prefix
+  std::string collection; ///< as transaction markers name it: "public.orders"
+  std::string sql_name;   ///< quoted for its database
+  std::vector<event_column> columns{};
+};
+
+std::string quoted_name(std::string_view name, char quote);
+
+/// Where a change is in the log of its database.
+struct source_position {
+  std::uint64_t major = 0, minor = 0; ///< together they never decrease
+  /// Of changes that share these, later ones have a higher row, or a higher order.
+  std::uint64_t row = 0, order = 0;
+  std::uint64_t time_ms = 0; ///< of its commit, or of its snapshot
+
+  auto place() const { return std::pair(major, minor); }
+  bool operator==(const source_position&) const = default;
+};
+
+struct event {
+  enum class kind {
+    create,
+    update,
+    remove,
+    truncate,
+    read, ///< of a snapshot. From here on, they have no position in the log
+    tombstone,
+    unreadable,
+    begin,
+    end,
+    ignored, ///< ours, or a message that changes no row
+  };
+  enum class snapshot_part { other, incremental, full, last };
+
+  kind type = kind::ignored;
+  std::int64_t offset = 0;
+  std::shared_ptr<const table_description> table{};
+  value_map key{}, after{}; ///< by column, as `packed` makes them
+  value_map old_key{};      ///< if the key has changed
+  std::vector<std::string> key_order{};
+  bool changes_key = false; ///< the delete of the old key, or the create of the new one
+  source_position position{};
+  bool can_share_position = false; ///< even with row and order
+  snapshot_part snapshot = snapshot_part::other;
+  std::string transaction{};                     ///< empty without metadata
+  std::map<std::string, std::uint64_t> counts{}; ///< of an end: its events, by collection
+  std::string problem{};                         ///< why it is unreadable, with the remedy
+  bool is_ours = false;                          ///< it has come from a chain
+
+  bool is_in_log() const { return type < kind::read; }
+  bool has_row() const { return type <= kind::update || type == kind::read; }
+};
+
+class decoder {
+public:
+  event decode(const record& received);
+
+private:
+  /// A key or a value, whose schema is only parsed when it changes.
+  class envelope {
+  public:
+    /// Errors: unsupported, with the name of the encoding; malformed.
+    result<void> parse(std::string_view text);
+    /// The values of the object at this JSON pointer in the payload.
+    value_map row_at(std::string_view pointer, std::span<const event_column> columns) const;
+
+    json::value schema, payload;
+    bool has_new_schema = false; ///< until its reader resets it
+
+  private:
+    std::string schema_text_;
+    std::string_view payload_text_; ///< or all of the text
+    bool has_whole_text_ = false;
+  };
+
+  result<void> read_key(const record& received, event& out);
+  result<void> read_value(std::string_view text, event& out);
+  void find_old_key(event& out) const;
+
+  envelope key_, value_;
+  std::vector<event_column> key_columns_;
+  std::shared_ptr<const table_description> table_;
+};
+
+} // namespace tallymesh::tally::sync::debezium

@@ -1,0 +1,492 @@
+#include "tools/sync/debezium/merger.hpp"
+
+#include <sstream>
+
+namespace tallymesh::tally::sync::debezium {
+
+namespace {
+
+using kind = event::kind;
+
+/// A record reaches its broker within this time, unless something has failed.
+constexpr std::uint64_t transit_ms = 1'000;
+/// Markers are kept, and read ahead, for so long around the events.
+constexpr std::uint64_t window_ms = 5'000;
+/// K4: for the rest of a transaction, after the producer has gone on with others.
+constexpr std::uint64_t patience_ms = 20'000;
+constexpr std::size_t max_queued_ends = 100'000;
+
+template <class Progress>
+void each_number(Progress& progress, const auto& visit) {
+  visit(progress.next_offset);
+  for (auto* position : {&progress.last_change, &progress.last_truncate})
+    for (auto* number : {&position->major, &position->minor, &position->row, &position->order,
+                         &position->time_ms})
+      visit(*number);
+  for (auto* time_ms : {&progress.written_ms, &progress.snapshot_ms, &progress.joined_ms})
+    visit(*time_ms);
+  for (auto* flag :
+       {&progress.follows_delete, &progress.follows_snapshot, &progress.has_later_snapshot})
+    visit(*flag);
+}
+
+/// K2. After a fail-over, the log can begin again; then only the time shows it.
+bool is_after(const source_position& position, const source_position& last) {
+  if (position.time_ms > last.time_ms) return true;
+  if (position.place() != last.place()) return position.place() > last.place();
+  return position.row > last.row || position.order > last.order;
+}
+
+bool precedes_in_log(const source_position& left, const source_position& right) {
+  return std::tie(left.major, left.minor, left.order, left.row)
+         < std::tie(right.major, right.minor, right.order, right.row);
+}
+
+void advance(source_position& last, source_position position) {
+  position.time_ms = std::max(position.time_ms, last.time_ms);
+  if (position.place() == last.place()) {
+    position.row = std::max(position.row, last.row);
+    position.order = std::max(position.order, last.order);
+  }
+  last = position;
+}
+
+} // namespace
+
+partition_progress partition_progress::joining_after(std::uint64_t read_ms) {
+  return {.joined_ms = read_ms == 0 ? 0 : read_ms + window_ms};
+}
+
+std::string partition_progress::to_text() const {
+  std::string text;
+  each_number(*this, [&](auto number) { text += std::to_string(number) + " "; });
+  text.pop_back();
+  return text;
+}
+
+std::optional<partition_progress> partition_progress::from_text(const std::string& text) {
+  partition_progress found;
+  std::istringstream numbers(text);
+  each_number(found, [&](auto& number) { numbers >> number; });
+  return found.to_text() == text ? std::optional(found) : std::nullopt;
+}
+
+merger::merger(std::vector<std::string> collections,
+               std::span<const partition_start> partitions, bool is_in_transaction)
+    : is_in_transaction_(is_in_transaction) {
+  for (auto& collection : collections)
+    tables_.push_back({std::move(collection)});
+
+  for (const auto& start : partitions) {
+    const auto& progress = start.progress;
+    partitions_.push_back({start.table, progress, progress});
+    has_markers_ = has_markers_ || start.table == markers;
+    if (start.table == markers) continue;
+    auto& table = tables_[start.table];
+    table.has_events = table.has_events || progress.written_ms > 0;
+    table.snapshot_ms = std::max(table.snapshot_ms, progress.snapshot_ms);
+    if (is_after(progress.last_truncate, table.last_truncate))
+      table.last_truncate = progress.last_truncate;
+  }
+}
+
+// --- Records
+
+bool merger::wants(std::size_t partition) const {
+  const auto& [table, read, merged, is_at_end, events, ends, last_end, commit_ms] =
+      partitions_[partition];
+  if (table != markers)
+    return events.empty()
+           || (events.size() == 1 && events.front().content.changes_key
+               && events.front().content.type == kind::remove);
+  if (ends.size() >= max_queued_ends) return false;
+  return ends.empty() || ends.back().written_ms <= stream_ms_ + window_ms || !open_.empty();
+}
+
+bool merger::knows_next(std::size_t partition) const {
+  const auto& state = partitions_[partition];
+  return state.table == markers || state.is_at_end || !wants(partition);
+}
+
+void merger::add(std::size_t partition, const record& received, event decoded) {
+  auto& state = partitions_[partition];
+  state.is_at_end = false;
+  if (state.table == markers)
+    add_marker(state, received, decoded);
+  else
+    add_change(state, received, std::move(decoded));
+}
+
+void merger::reach_end(std::size_t partition, std::int64_t offset) {
+  partitions_[partition].is_at_end = true;
+  partitions_[partition].read.next_offset = offset;
+}
+
+void merger::note_ends(std::vector<std::int64_t> offsets, std::uint64_t now_ms) {
+  if (has_read(known_ends_[1])) known_ends_[0] = std::move(known_ends_[1]);
+  known_ends_[1] = {std::move(offsets), now_ms};
+}
+
+void merger::add_marker(partition_state& partition, const record& received,
+                        const event& marker) {
+  partition.read.next_offset = received.offset + 1;
+  if (marker.type != kind::begin && marker.type != kind::end) return;
+  partition.read.written_ms = std::max(partition.read.written_ms, received.written_ms);
+  auto& transaction = transactions_[marker.transaction];
+  transaction.written_ms = std::max(transaction.written_ms, received.written_ms);
+  if (marker.type == kind::begin) {
+    ++transaction.begins;
+    return;
+  }
+  std::uint64_t count = 0;
+  for (const auto& [collection, events] : marker.counts)
+    for (std::size_t table = 0; table < tables_.size(); ++table)
+      if (const auto& name = tables_[table].collection;
+          collection == name || collection.ends_with("." + name)) {
+        count += events;
+        transaction.tables.insert(table);
+      }
+  transaction.expected = std::max(transaction.expected.value_or(0), count);
+  // The repeats after a crash must not fill the queue.
+  if (marker.position.time_ms + window_ms < partition.commit_ms) return;
+  partition.commit_ms = std::max(partition.commit_ms, marker.position.time_ms);
+  partition.ends.push_back(
+      {marker.transaction, received.offset, received.written_ms, marker.position.time_ms});
+  pass_markers(partition);
+}
+
+/// K2
+void merger::add_change(partition_state& partition, const record& received, event change) {
+  auto& read = partition.read;
+  const auto before = read;
+  read.next_offset = received.offset + 1;
+  read.written_ms = std::max(read.written_ms, received.written_ms);
+  read.follows_delete = change.type == kind::remove;
+  const auto& position = change.position;
+  bool is_new = change.type <= kind::unreadable, may_be_repeat = false;
+  if (change.type == kind::tombstone) {
+    // It has no position. It counts if compaction has removed its delete, or there was none.
+    is_new = !before.follows_delete && !change.key.empty()
+             && (received.offset > before.next_offset || received.written_ms > before.written_ms
+                 || before.last_change == source_position());
+  } else if (change.type == kind::read && received.written_ms < before.written_ms) {
+    is_new = false; // a producer without idempotence has written its batch twice
+  } else if (change.type == kind::read && change.snapshot >= event::snapshot_part::full) {
+    is_new = position.time_ms > read.snapshot_ms
+             || (position.time_ms == read.snapshot_ms && read.follows_snapshot);
+    if (position.time_ms > read.snapshot_ms) read.has_later_snapshot = before.written_ms > 0;
+    read.snapshot_ms = std::max(read.snapshot_ms, position.time_ms);
+    read.follows_snapshot = read.follows_snapshot || is_new;
+  } else if (change.is_in_log() && change.type != kind::truncate) {
+    is_new = is_after(position, read.last_change);
+    may_be_repeat = !is_new && change.can_share_position
+                    && position.place() == read.last_change.place()
+                    && (position.order == 0 || position.order != read.last_change.order
+                        || change.table->family == database_family::other);
+    if (is_new && position.place() < read.last_change.place())
+      raise_doubt(partition.table, "the position in the log of its database has gone back, as "
+                                   "after a fail-over or a restore");
+    if (is_new) advance(read.last_change, position);
+    read.follows_snapshot = read.follows_snapshot && !is_new;
+  }
+  if (is_new || may_be_repeat)
+    partition.events.push_back({std::move(change), received.written_ms, read, may_be_repeat});
+}
+
+void merger::raise_doubt(std::size_t table, std::string why) {
+  doubts_.push_back({merged_event::kind::doubt, table, {.problem = std::move(why)}});
+}
+
+// --- Transactions
+
+/// The end of a partition is no proof, because its broker may be unreachable.
+bool merger::has_read(const known_ends& ends) const {
+  for (std::size_t i = 0; i < ends.offsets.size(); ++i)
+    if (wants(i) && partitions_[i].read.next_offset < ends.offsets[i]) return false;
+  return true;
+}
+
+/// Whether it knows of each record that was written up to then, and is next in its partition.
+bool merger::is_settled_after(std::uint64_t written_ms) const {
+  return std::ranges::any_of(known_ends_, [&](const known_ends& ends) {
+    return ends.time_ms > written_ms + transit_ms && has_read(ends);
+  });
+}
+
+/// A producer that has crashed leaves later transactions behind too, but only those that were
+/// on their way together.
+bool merger::has_producer_passed(const transaction_state& transaction) const {
+  const auto proves_it = [&](const end_marker& end) {
+    return end.commit_ms > transaction.commit_ms
+           && end.written_ms > transaction.written_ms + window_ms
+           && is_settled_after(end.written_ms + patience_ms);
+  };
+  return is_settled_after(transaction.written_ms + patience_ms)
+         && std::ranges::any_of(partitions_, [&](const partition_state& partition) {
+              return partition.ends.size() >= max_queued_ends
+                     || proves_it(partition.last_passed_end)
+                     || std::any_of(partition.ends.rbegin(), partition.ends.rend(), proves_it);
+            });
+}
+
+/// A producer that resumes within a transaction begins it again, and counts only the rest.
+bool merger::is_complete(const transaction_state& transaction) const {
+  if (!transaction.has_marker || transaction.is_finished) return true;
+  if (!transaction.expected) return false;
+  if (transaction.is_count_unknown) return is_settled_after(transaction.written_ms);
+  return transaction.merged >= *transaction.expected
+         && (transaction.begins <= 1 || is_settled_after(transaction.written_ms));
+}
+
+/// K3, K4. `has_earlier_event`: it can be in front of theirs. Returns whether none is open any
+/// more.
+bool merger::close_transactions(bool has_earlier_event) {
+  const auto can_close = [&](const std::string& id) {
+    const auto& transaction = transactions_.at(id);
+    return is_complete(transaction) || (!has_earlier_event && has_producer_passed(transaction));
+  };
+  if (!std::ranges::all_of(open_, can_close)) return false;
+  for (const auto& id : std::exchange(open_, {})) {
+    auto& transaction = transactions_.at(id);
+    if (!is_complete(transaction))
+      for (const auto table : transaction.tables)
+        raise_doubt(table, "Kafka lacks events of the transaction " + id);
+    transaction.is_finished = transaction.is_finished || transaction.has_marker;
+  }
+  return true;
+}
+
+void merger::pass_markers(partition_state& partition) {
+  for (auto& ends = partition.ends; !ends.empty(); ends.pop_front()) {
+    const auto& id = ends.front().transaction;
+    if (open_.contains(id)) return;
+    const auto found = transactions_.find(id);
+    const bool is_needed = found != transactions_.end() && !found->second.is_finished
+                           && found->second.merged < found->second.expected;
+    if (is_needed && ends.front().written_ms + window_ms >= stream_ms_) return;
+    partition.last_passed_end = ends.front();
+  }
+}
+
+/// Those that the stream has passed, and those of other tables.
+void merger::forget_transactions() {
+  if (transactions_.size() < 2 * kept_transactions_ + 1000) return;
+  std::erase_if(transactions_, [&](const auto& entry) {
+    const auto& [id, transaction] = entry;
+    return !open_.contains(id)
+           && (transaction.written_ms + window_ms < stream_ms_
+               || (transaction.expected == 0u && transaction.begins <= 1));
+  });
+  kept_transactions_ = transactions_.size();
+}
+
+/// Also passes the records that have no effect.
+std::optional<merged_event> merger::commit() {
+  merged_event out;
+  for (std::size_t i = 0; i < partitions_.size(); ++i) {
+    auto& partition = partitions_[i];
+    pass_markers(partition);
+    auto progress = partition.read;
+    if (!partition.ends.empty()) {
+      progress.next_offset = partition.ends.front().offset;
+      progress.written_ms =
+          std::max(partition.merged.written_ms, partition.last_passed_end.written_ms);
+    }
+    if (partition.events.empty() && progress != partition.merged)
+      out.progress.emplace_back(i, partition.merged = progress);
+  }
+  if (!std::exchange(has_uncommitted_, false) && out.progress.empty()) return std::nullopt;
+  return out;
+}
+
+// --- The order
+
+/// Of the events that may be merged now. Null if there is none.
+merger::partition_state* merger::first_in_order() {
+  partition_state* first = nullptr;
+  for (auto& partition : partitions_) {
+    if (partition.events.empty()) continue;
+    const auto& [content, written_ms, progress, may_be_repeat] = partition.events.front();
+    // An earlier transaction can show up late, in front of the open one. It is merged with it.
+    const bool is_earlier = content.is_in_log()
+                                ? content.position.place() < open_position_.place()
+                                : written_ms <= stream_ms_;
+    if (!open_.empty() && !open_.contains(content.transaction) && !is_earlier
+        && content.type != kind::unreadable)
+      continue;
+    const auto* other = first ? &first->events.front() : nullptr;
+    if (other == nullptr
+        || (content.is_in_log() && other->content.is_in_log()
+                ? precedes_in_log(content.position, other->content.position)
+                : written_ms < other->written_ms))
+      first = &partition;
+  }
+  return first;
+}
+
+/// Moves its first event into `out`.
+void merger::take(partition_state& partition, merged_event& out) {
+  auto taken = std::move(partition.events.front());
+  partition.events.pop_front();
+  const auto& content = taken.content;
+  stream_ms_ = std::max(stream_ms_, taken.written_ms);
+  if (has_markers_ && !content.transaction.empty()) {
+    if (open_.empty() || content.position.place() > open_position_.place())
+      open_position_ = content.position;
+    open_.insert(content.transaction);
+    auto& transaction = transactions_[content.transaction];
+    ++transaction.merged;
+    transaction.commit_ms = std::max(transaction.commit_ms, content.position.time_ms);
+    transaction.written_ms = std::max(transaction.written_ms, taken.written_ms);
+    transaction.has_marker |=
+        taken.written_ms > taken.progress.joined_ms && !taken.may_be_repeat;
+    transaction.tables.insert(partition.table);
+    transaction.is_count_unknown |= std::exchange(is_in_transaction_, false);
+  }
+  has_uncommitted_ = tables_[partition.table].has_events = true;
+  out.table = partition.table;
+  out.may_be_repeat = out.may_be_repeat || taken.may_be_repeat;
+  out.content = std::move(taken.content);
+  taken.progress.last_truncate = partition.read.last_truncate;
+  partition.merged = partition.events.empty() ? partition.read : taken.progress;
+  out.progress.emplace_back(&partition - partitions_.data(), partition.merged);
+}
+
+/// K6. It has no key, so it can be in any partition, and its repeat in another one.
+std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
+  auto& table = tables_[partition.table];
+  const auto position = partition.events.front().content.position;
+  merged_event out{merged_event::kind::nothing};
+  if (!is_after(position, table.last_truncate)) {
+    partition.events.front().content.transaction.clear();
+    take(partition, out);
+    return out;
+  }
+  if (!is_settled_after(partition.events.front().written_ms)) return std::nullopt;
+  const bool is_late = std::ranges::any_of(partitions_, [&](const partition_state& other) {
+    return other.table == partition.table && !is_after(position, other.merged.last_change)
+           && position.place() != other.merged.last_change.place();
+  });
+  partition.read.last_truncate = table.last_truncate = position;
+  take(partition, out);
+  out.type = is_late ? merged_event::kind::doubt : merged_event::kind::truncate;
+  out.content.problem = "a TRUNCATE has arrived after later changes, and is left out";
+  return out;
+}
+
+/// K5: the delete of the old key and the create of the new one have the same position, and
+/// mostly different partitions.
+std::optional<merged_event> merger::merge_key_change(partition_state& partition) {
+  const auto& first = partition.events.front();
+  const auto is_part = [&](const partition_state& other, std::size_t place, kind type) {
+    if (other.table != partition.table || other.events.size() <= place) return false;
+    const auto& content = other.events[place].content;
+    return content.type == type && content.changes_key
+           && content.position.place() == first.content.position.place()
+           && content.position.row / 2 == first.content.position.row / 2
+           && (content.table->family != database_family::other
+               || content.position.order
+                      == first.content.position.order + (type == kind::create)
+                             - (first.content.type == kind::create));
+  };
+  partition_state *old_side = nullptr, *new_side = nullptr;
+
+  for (auto& other : partitions_) {
+    if (is_part(other, 0, kind::remove)) old_side = &other;
+    if (is_part(other, old_side == &other ? 1 : 0, kind::create)) new_side = &other;
+  }
+  merged_event out{merged_event::kind::change};
+  if (old_side == nullptr || new_side == nullptr) {
+    if (!is_settled_after(first.written_ms + patience_ms)) return std::nullopt;
+    take(partition, out);
+    return out;
+  }
+  take(*old_side, out);
+  auto old_key = std::move(out.content.key);
+  take(*new_side, out);
+  out.content.old_key = std::move(old_key);
+  return out;
+}
+
+merged_event merger::merge_row(partition_state& partition) {
+  auto& table = tables_[partition.table];
+  const auto& first = partition.events.front();
+  const auto snapshot = first.content.snapshot;
+  const auto time_ms = first.content.position.time_ms;
+  const bool is_in_snapshot = snapshot >= event::snapshot_part::full;
+  if (is_in_snapshot && time_ms > table.snapshot_ms) {
+    table.snapshot_ms = time_ms;
+    table.snapshot_end_ms.reset();
+    table.is_in_later_snapshot = table.has_events;
+    if (table.has_events) return {merged_event::kind::snapshot_began, partition.table};
+  }
+  if (snapshot == event::snapshot_part::last && table.is_in_later_snapshot
+      && time_ms == table.snapshot_ms)
+    table.snapshot_end_ms = first.written_ms;
+  const bool is_truncated = first.content.is_in_log()
+                            && !is_after(first.content.position, table.last_truncate)
+                            && first.content.position.place() < table.last_truncate.place();
+  merged_event out{.type =
+                       is_truncated ? merged_event::kind::nothing : merged_event::kind::change,
+                   .is_in_later_snapshot = is_in_snapshot && first.progress.has_later_snapshot};
+  take(partition, out);
+  return out;
+}
+
+/// Its last row is in one partition, and the others can lag.
+std::optional<merged_event> merger::end_snapshot() {
+  for (std::size_t table = 0; table < tables_.size(); ++table) {
+    auto& end_ms = tables_[table].snapshot_end_ms;
+    const auto has_more = [&](const partition_state& partition) {
+      return partition.table == table && !partition.events.empty()
+             && partition.events.front().content.snapshot >= event::snapshot_part::full;
+    };
+    if (!end_ms || !is_settled_after(*end_ms) || std::ranges::any_of(partitions_, has_more))
+      continue;
+    end_ms.reset();
+    tables_[table].is_in_later_snapshot = false;
+    return merged_event{merged_event::kind::snapshot_ended, table};
+  }
+  return std::nullopt;
+}
+
+std::optional<merged_event> merger::next() {
+
+  forget_transactions();
+  bool has_all_partitions = true;
+  for (std::size_t i = 0; i < partitions_.size(); ++i)
+    has_all_partitions = has_all_partitions && knows_next(i);
+  auto* first = has_all_partitions ? first_in_order() : nullptr;
+  const bool may_have_more =
+      !has_all_partitions
+      || (first && open_.contains(first->events.front().content.transaction));
+  const bool is_between =
+      open_.empty() || (!may_have_more && close_transactions(first != nullptr));
+  if (!doubts_.empty()) {
+    auto doubt = std::move(doubts_.front());
+    doubts_.pop_front();
+    return doubt;
+  }
+  if (is_between && (has_uncommitted_ || first == nullptr))
+    if (auto committed = commit()) return committed;
+  if (!has_all_partitions) return std::nullopt;
+  if (auto ended = is_between ? end_snapshot() : std::nullopt) return ended;
+  if (first == nullptr) return std::nullopt;
+  const auto& content = first->events.front().content;
+  if (content.type == kind::truncate) return merge_truncate(*first);
+  if (content.changes_key && (content.type == kind::remove || content.type == kind::create))
+    return merge_key_change(*first);
+  return merge_row(*first);
+}
+
+std::string merger::awaited() const {
+  if (!open_.empty()) return "the rest of the transaction " + *open_.begin();
+  if (is_in_transaction_ && has_markers_) return "the rest of a large transaction";
+  const bool has_events =
+      std::ranges::any_of(partitions_, [](const auto& state) { return !state.events.empty(); })
+      || std::ranges::any_of(tables_,
+                             [](const auto& table) { return !!table.snapshot_end_ms; });
+  return has_events ? "the events of other partitions" : "";
+}
+
+} // namespace tallymesh::tally::sync::debezium

@@ -1,0 +1,150 @@
+// Merges the partitions of a producer's topics into one stream of whole transactions, without
+// repeats (K1 to K6 in RULES.md). It holds one event of each partition, so a large transaction
+// needs no memory. Times are in milliseconds since 1970. Pure; one thread.
+#pragma once
+
+#include "tools/sync/debezium/decoder.hpp"
+
+#include <unordered_map>
+
+namespace tallymesh::tally::sync::debezium {
+
+/// K1: how far a partition has been read. The chain keeps it.
+struct partition_progress {
+  std::int64_t next_offset = 0;
+  source_position last_change{}, last_truncate{}; ///< with the highest time so far
+  std::uint64_t written_ms = 0;                   ///< the highest of its records
+  std::uint64_t snapshot_ms = 0;                  ///< the time of the last snapshot
+  /// Its table was shared later than the others. The markers up to this time may have passed.
+  std::uint64_t joined_ms = 0;
+  bool follows_delete = false, follows_snapshot = false;
+  bool has_later_snapshot = false; ///< the last one came after other events
+
+  /// For a new partition, when others have been read up to this time.
+  static partition_progress joining_after(std::uint64_t read_ms);
+  /// One line of numbers, which begins with the offset.
+  std::string to_text() const;
+  static std::optional<partition_progress> from_text(const std::string& text);
+  bool operator==(const partition_progress&) const = default;
+};
+
+struct merged_event {
+  enum class kind {
+    change,
+    truncate,
+    snapshot_began, ///< a later one, which does not show the rows that were deleted meanwhile
+    snapshot_ended,
+    doubt,   ///< the chain may differ from the table; `content.problem` says why
+    nothing, ///< only progress
+    commit,  ///< the changes since the last one are whole transactions
+  };
+  kind type = kind::commit;
+  std::size_t table = 0;
+  event content{};
+  bool may_be_repeat = false, is_in_later_snapshot = false;
+  /// By partition; it holds once this has been carried out.
+  std::vector<std::pair<std::size_t, partition_progress>> progress{};
+};
+
+class merger {
+public:
+  static constexpr std::size_t markers = SIZE_MAX; ///< the table of the transaction topic
+
+  struct partition_start {
+    std::size_t table = 0;
+    partition_progress progress{};
+  };
+  /// `collections`: by table. `is_in_transaction`: the chain has only a part of the last one.
+  merger(std::vector<std::string> collections, std::span<const partition_start> partitions,
+         bool is_in_transaction);
+
+  /// Whether it takes the next record of the partition.
+  bool wants(std::size_t partition) const;
+  /// Whether it has the next event of the partition, or knows that there is none.
+  bool knows_next(std::size_t partition) const;
+  void add(std::size_t partition, const record& received, event decoded);
+  /// The partition has no further record now.
+  void reach_end(std::size_t partition, std::int64_t offset);
+  /// The ends of all partitions, as the brokers have named them after `now_ms`.
+  void note_ends(std::vector<std::int64_t> offsets, std::uint64_t now_ms);
+
+  /// Nothing until it gets more records, or new ends.
+  std::optional<merged_event> next();
+  /// What it lacks to go on with the events that it has. Empty if nothing.
+  std::string awaited() const;
+
+private:
+  struct queued_event {
+    event content;
+    std::uint64_t written_ms = 0;
+    partition_progress progress; ///< after it
+    bool may_be_repeat = false;
+  };
+  struct end_marker {
+    std::string transaction{};
+    std::int64_t offset = 0;
+    std::uint64_t written_ms = 0, commit_ms = 0;
+  };
+  struct partition_state {
+    std::size_t table = 0;
+    partition_progress read{}, merged{};
+    bool is_at_end = false;
+    std::deque<queued_event> events{}; ///< two only for a changed key
+    std::deque<end_marker> ends{};
+    end_marker last_passed_end{};
+    std::uint64_t commit_ms = 0; ///< the highest of its ends
+  };
+  struct transaction_state {
+    std::optional<std::uint64_t> expected{}; ///< events of our tables
+    std::uint64_t merged = 0, begins = 0, written_ms = 0, commit_ms = 0;
+    std::set<std::size_t> tables{};
+    bool is_finished = false;
+    bool is_count_unknown = false; ///< the chain has some of its events already
+    bool has_marker = false;       ///< otherwise its end may have passed already
+  };
+  struct known_ends {
+    std::vector<std::int64_t> offsets{};
+    std::uint64_t time_ms = 0;
+  };
+  struct topic_state {
+    std::string collection;
+    source_position last_truncate{};
+    std::uint64_t snapshot_ms = 0;
+    bool has_events = false, is_in_later_snapshot = false;
+    std::optional<std::uint64_t> snapshot_end_ms{};
+  };
+
+  void add_marker(partition_state& partition, const record& received, const event& marker);
+  void add_change(partition_state& partition, const record& received, event change);
+  void raise_doubt(std::size_t table, std::string why);
+
+  bool has_read(const known_ends& ends) const;
+  bool is_settled_after(std::uint64_t written_ms) const;
+
+  bool has_producer_passed(const transaction_state& transaction) const;
+  bool is_complete(const transaction_state& transaction) const;
+  bool close_transactions(bool has_earlier_event);
+  void pass_markers(partition_state& partition);
+  void forget_transactions();
+  std::optional<merged_event> commit();
+  std::optional<merged_event> end_snapshot();
+
+  partition_state* first_in_order();
+  void take(partition_state& partition, merged_event& out);
+  std::optional<merged_event> merge_truncate(partition_state& partition);
+  std::optional<merged_event> merge_key_change(partition_state& partition);
+  merged_event merge_row(partition_state& partition);
+
+  std::vector<topic_state> tables_;
+  std::vector<partition_state> partitions_;
+  std::unordered_map<std::string, transaction_state> transactions_;
+  std::size_t kept_transactions_ = 0; ///< by the last clean-up
+  std::set<std::string> open_;        ///< transactions with merged events and no commit
+  source_position open_position_{};   ///< the highest of those events
+  bool has_markers_ = false, has_uncommitted_ = false, is_in_transaction_;
+  std::uint64_t stream_ms_ = 0; ///< when the newest merged event was written
+  std::deque<merged_event> doubts_;
+  std::array<known_ends, 2> known_ends_; ///< the last that were reached, and the newest
+};
+
+} // namespace tallymesh::tally::sync::debezium

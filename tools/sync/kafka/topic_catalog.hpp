@@ -1,0 +1,65 @@
+// The tables of a database that only Kafka shows. The last event of each topic describes its
+// table, and an optional connection reads its rows. It changes nothing. Errors are those of the
+// brokers, and of that connection. One thread.
+#pragma once
+
+#include "tools/sync/kafka/client.hpp"
+
+namespace tallymesh::tally::sync::kafka {
+
+class topic_catalog {
+public:
+  static result<topic_catalog> open(const settings& file);
+
+  const kafka_settings& kafka() const { return settings_; }
+  cluster& brokers() { return brokers_; }
+
+  /// Asks for the topics. Returns a text that changes with them, and with `note_new_schema`.
+  result<std::string> refresh();
+  /// Forgets the descriptions. `remembered`: what `to_text` has returned, for topics whose
+  /// events Kafka has deleted.
+  void start_survey(const std::string& remembered);
+  std::string to_text() const;
+  /// For the reader of the events. Without one, only a survey finds a new schema.
+  void note_new_schema() { ++schemas_seen_; }
+  bool is_followed() const { return schemas_seen_ > 0; }
+
+  /// Empty if there is no such topic.
+  const partition_list& partitions_of(const std::string& topic) const;
+  result<std::vector<std::string>> tables();
+  /// Without columns if there is no such table.
+  result<local_table> describe(const std::string& table);
+  /// Of a table that has been described: see debezium::table_description.
+  std::string collection_of(const std::string& table) const;
+  /// Where Debezium writes the markers of the tables that have been described.
+  std::string usual_transaction_topic() const;
+  /// What `status` says about the guarantees.
+  std::vector<std::string> notes() const;
+
+  /// Reads all rows through the connection. Errors: also bad_config, if the file names none.
+  result<void> each_row(const table_binding& binding,
+                        const std::function<result<void>(value_map)>& visit) const;
+
+private:
+  struct topic_table {
+    local_table table;
+    std::string server{}, collection{};
+    bool lacks_transaction = false;
+  };
+
+  result<void> read_topics(const std::vector<std::string>& tables);
+
+  kafka_settings settings_;
+  std::string connection_, password_file_, path_;
+  std::vector<std::string> local_tables_;
+  cluster brokers_;
+  std::optional<std::map<std::string, partition_list>> topics_;
+  std::map<std::string, topic_table> described_, remembered_;
+  std::uint64_t schemas_seen_ = 0;
+};
+
+/// `columns`: as debezium::packed makes them. Null if they lack the column.
+const value* value_for(const field_binding& shared, const value_map& columns);
+row_image image_of(const table_binding& binding, const value_map& columns);
+
+} // namespace tallymesh::tally::sync::kafka
