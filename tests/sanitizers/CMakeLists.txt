@@ -42,6 +42,11 @@ else()
   sanitized_sync(sync_in_turn ${database} ${turn}/40)
 endif()
 
+if(TALLYMESH_SANITIZE MATCHES address)
+  sanitized_sync(sync_kafka sqlite kafka)
+  add_custom_target(sync_kafka DEPENDS mock_kafka) # tools/test builds the target with the name of a test
+endif()
+
 # Each of the long scenarios runs in one preset, the other one in the next turn, and with `tools/test --full` in both.
 set(sanitizers thread address)
 turn_among(turn 2)

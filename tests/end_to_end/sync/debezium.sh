@@ -17,7 +17,7 @@ start_kafka_and_database() {
 # capture_with_debezium SETTING...: the settings are those of the guide. Sets topics.
 capture_with_debezium() {
   local settings=("topic.prefix=$shared" database.hostname=127.0.0.1 "database.port=$mysql_port" database.password=secret
-    provide.transaction.metadata=true 'column.propagate.source.type=.*' skipped.operations=none
+    poll.interval.ms=20 provide.transaction.metadata=true 'column.propagate.source.type=.*' skipped.operations=none
     value.converter=org.apache.kafka.connect.json.JsonConverter value.converter.replace.null.with.default=false)
   rm -f "$scratch"/kafka/*.connector
   if is postgresql; then
@@ -94,11 +94,11 @@ debezium_pgbench() {
   echo "$(at coop db 'select count(*) from pgbench_history') transactions, $(sort -u seen | wc -l) states seen"
 }
 
+# The partner's tables are created in the same server, so the connector must also read their definitions.
 debezium_sysbench() {
   local side loops=() options=(oltp_write_only --tables=2 --table-size=2000 --db-driver=mysql --mysql-user=tally
     --mysql-socket="$scratch/maria/socket" --mysql-db="${shared}_hq")
   expect 0 command sysbench "${options[@]}" prepare
-  expect 0 command sysbench "${options[@]}" --mysql-db="${shared}_coop" --table-size=0 prepare
   capture_with_debezium
   for side in 1 2; do soon has_snapshot_of "sbtest$side"; done
   share_topics --cleaned sbtest1,sbtest2
@@ -130,7 +130,7 @@ debezium_columns() {
     values="'2026-01-02 03:04:05.678901', '1066-03-29 02:30:00.000001', 0.1, 1e-300, -1234567890123456789012345678.0123456789, '{\"b\":  1, \"a\":[1.5,\"x, y\"]}',
       'x,y', 'q', 2026, '-838:59:58.000100', 257, x'00ff', 18446744073709551615, -2, 4000000000, 'ab', null, '1000-01-01', '2026-01-01 01:01:01', x'01', '中𠮷', -5,
       1, '01:02:03', -9007199254740993"
-    each_side db "create table samples (id int primary key, $types, place geometry)"
+    each_side db "create table samples (id int auto_increment primary key, $types, place geometry)"
     refused=(--except samples.place)
   fi
   # shellcheck disable=SC2001
@@ -153,6 +153,51 @@ debezium_columns() {
   stop_syncs
   kill_process "$connect_pid"
 }
+
+# A transaction that outlasts both the connector and `tally sync`; then what only a snapshot or a comparison can repair.
+debezium_repairs() {
+  local loops=() odbc="odbc://Driver=PostgreSQL Unicode;Servername=127.0.0.1;Port=$PGPORT;Database=${shared}_hq;Uid=erp"
+  at hq db "create table items (id int primary key, name text); insert into items values (0, 'first')"
+  capture_with_debezium signal.enabled.channels=kafka "signal.kafka.topic=$shared-signals" "signal.kafka.bootstrap.servers=$brokers"
+  soon has_snapshot_of items
+  share_topics
+  sed -i "s|^connection = .*|connection = \"$odbc\"|" hq.toml
+  run_sync hq && run_sync coop
+  until_stopped eval "at coop db 'select count(*), pg_sleep(0.05) from items' >> seen"
+  at hq db "insert into items select i, md5(i::text) from generate_series(1, 50000) i"
+  soon chain_count_is -gt 2000
+  kill "$connect_pid" && kill_process "${sync_pids[hq]}"
+  soon is_gone "$connect_pid"
+  run_sync hq && start_connect
+  soon at coop db_is 'select count(*) from items' 50001
+  touch stop
+  wait_for_all "${loops[@]}"
+  ! grep -v '^1|\|^50001|' seen || fail 'the partner has seen a part of the transaction'
+  become_equal
+  stop_syncs
+  at hq on 0 verify
+
+  # The connector does not see this transaction.
+  at hq as_administrator db "alter publication dbz_publication set (publish = 'truncate'); delete from items where id > 20;
+    update items set name = 'missed' where id = 1; alter publication dbz_publication set (publish = 'insert, update, delete, truncate')"
+  at hq on 1 verify
+  run_sync hq
+  printf '%s\t{"type":"execute-snapshot","data":{"type":"blocking","data-collections":["public.items"]}}\n' "$shared" |
+    kcat -b "$brokers" -P -t "$shared-signals" -p 0 -K $'\t'
+  soon has_paused 49980
+  at hq on 0 retry --deletes --yes
+  soon chain_count_is -eq 21
+  at hq on 0 verify
+  at hq db "truncate items; insert into items values (1, 'again')"
+  soon has_paused 20
+  at hq on 0 retry --deletes --yes
+  soon chain_count_is -eq 1
+  chain_gives "select * from $shared.items" '1|again'
+  stop_process "${sync_pids[hq]}"
+  kill_process "$connect_pid"
+}
+chain_count_is() { test "$(on_chain "select count(*) from $shared.items" 2> /dev/null)" "$@"; }
+has_paused() { { "$tally" sync status hq.toml -o json || true; } | json_satisfies ".paused == $1"; }
 
 # Debezium's JDBC sink rebuilds the tables from our topics, while both sides are killed.
 debezium_sink() {

@@ -2,6 +2,8 @@
 # K1 to K10, against the mock cluster of librdkafka. The events look like those of Debezium's connector for MySQL. The
 # database is only there to be read by `verify`. debezium.sh has the real programs.
 
+[ "$parts" -eq 1 ] || return 0 # parts also run under the thread sanitizer, which does not know the library's threads
+
 # start_mock TOPIC:PARTITIONS...
 start_mock() {
   : > brokers

@@ -4,7 +4,7 @@ namespace tallymesh::tally::sync::debezium {
 
 namespace {
 
-using kind = event::kind;
+using event_kind = event::kind;
 
 error other_encoding(const std::string& name) {
   return make_error(errc::unsupported,
@@ -53,13 +53,14 @@ std::string transaction_in(const json::value& block) {
 result<void> read_position(const json::value& source, event& out) {
   auto& position = out.position;
   const auto sequence = text_at(source, "sequence"), file = text_at(source, "file");
-  position.row = out.type == kind::create ? 1 : 0; // a new key follows the delete of the old
+  position.row =
+      out.type == event_kind::create ? 1 : 0; // a new key follows the delete of the old
   if (out.table->family == database_family::postgresql && sequence.starts_with('[')) {
     // ["the last commit before it", "its LSN"]. The rows of a COPY share both.
     position.major =
         number_in(std::string_view(sequence).substr(std::min(sequence.size(), 2ul)));
     position.minor = count_at(source, "lsn");
-    out.can_share_position = out.type == kind::create && !out.changes_key;
+    out.can_share_position = out.type == event_kind::create && !out.changes_key;
   } else if (out.table->family == database_family::mysql && !file.empty()) {
     position.major = number_in(file.substr(file.rfind('.') + 1));
     position.minor = count_at(source, "pos");
@@ -69,7 +70,7 @@ result<void> read_position(const json::value& source, event& out) {
     out.can_share_position = true;
     out.changes_key = out.changes_key && position.order > 0; // nothing else pairs its halves
   }
-  if (position.place() != source_position().place() || out.type == kind::read) return {};
+  if (position.place() != source_position().place() || out.type == event_kind::read) return {};
   return make_error(
       errc::unsupported,
       "its events have no position that would reveal a repeat. Their source needs "
@@ -98,7 +99,7 @@ table_description table_in(const json::value& schema, const json::value& source)
 }
 
 void read_marker(const json::value& payload, event& out) {
-  out.type = text_at(payload, "status") == "END" ? kind::end : kind::begin;
+  out.type = text_at(payload, "status") == "END" ? event_kind::end : event_kind::begin;
   out.transaction = transaction_in(payload);
   out.position.time_ms = count_at(payload, "ts_ms");
   for (const auto& collection : list_at(payload, "data_collections"))
@@ -187,9 +188,9 @@ result<void> decoder::read_key(const record& received, event& out) {
 }
 
 result<void> decoder::read_value(std::string_view text, event& out) {
-  static constexpr std::pair<std::string_view, kind> operations[] = {
-      {"c", kind::create},   {"u", kind::update}, {"d", kind::remove},
-      {"t", kind::truncate}, {"r", kind::read},   {"m", kind::ignored}};
+  static constexpr std::pair<std::string_view, event_kind> operations[] = {
+      {"c", event_kind::create},   {"u", event_kind::update}, {"d", event_kind::remove},
+      {"t", event_kind::truncate}, {"r", event_kind::read},   {"m", event_kind::ignored}};
   TALLYMESH_CHECK(value_.parse(text));
   const auto& payload = value_.payload;
   const auto* source = member(payload, "source");
@@ -199,14 +200,14 @@ result<void> decoder::read_value(std::string_view text, event& out) {
     return {};
   }
   const auto* operation = std::ranges::find(operations, text_at(payload, "op"),
-                                            &std::pair<std::string_view, kind>::first);
+                                            &std::pair<std::string_view, event_kind>::first);
   if (source == nullptr || operation == std::end(operations))
     return make_error(errc::unsupported,
                       "its records are no change events with op, source and after; remove "
                       "transformations such as ExtractNewRecordState from the connector");
   out.is_ours = text_at(*source, "connector") == own_connector;
-  out.type = out.is_ours ? kind::ignored : operation->second;
-  if (out.type == kind::ignored) return {};
+  out.type = out.is_ours ? event_kind::ignored : operation->second;
+  if (out.type == event_kind::ignored) return {};
   if (std::exchange(value_.has_new_schema, false)) {
     table_ = std::make_shared<const table_description>(table_in(value_.schema, *source));
     key_ = {}; // its columns depend on the database
@@ -217,7 +218,7 @@ result<void> decoder::read_value(std::string_view text, event& out) {
     out.transaction = transaction_in(*block);
     out.position.order = count_at(*block, "total_order");
   }
-  if (out.type == kind::read) out.snapshot = snapshot_part_in(*source, table_->family);
+  if (out.type == event_kind::read) out.snapshot = snapshot_part_in(*source, table_->family);
   TALLYMESH_CHECK(read_position(*source, out));
   out.after = value_.row_at("/after", table_->columns);
   return {};
@@ -233,17 +234,17 @@ void decoder::find_old_key(event& out) const {
 }
 
 event decoder::decode(const record& received) {
-  event out{kind::tombstone, received.offset};
+  event out{event_kind::tombstone, received.offset};
   out.changes_key = received.changes_key;
   if (!received.owner.empty()) return {.is_ours = true};
   auto done = received.value ? read_value(*received.value, out) : result<void>();
-  if (out.type > kind::unreadable) return out;
+  if (out.type > event_kind::unreadable) return out;
   if (const auto has_key = read_key(received, out); done) done = has_key;
-  if (done && out.type == kind::update) find_old_key(out);
+  if (done && out.type == event_kind::update) find_old_key(out);
   if (done && out.after.empty() && out.has_row())
     done = make_error(errc::malformed, "an event lacks its row");
   if (done) return out;
-  out.type = kind::unreadable;
+  out.type = event_kind::unreadable;
   out.problem = done.error().context;
   return out;
 }

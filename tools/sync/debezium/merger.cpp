@@ -6,7 +6,7 @@ namespace tallymesh::tally::sync::debezium {
 
 namespace {
 
-using kind = event::kind;
+using event_kind = event::kind;
 
 /// A record reaches its broker within this time, unless something has failed.
 constexpr std::uint64_t transit_ms = 1'000;
@@ -98,7 +98,7 @@ bool merger::wants(std::size_t partition) const {
   if (table != markers)
     return events.empty()
            || (events.size() == 1 && events.front().content.changes_key
-               && events.front().content.type == kind::remove);
+               && events.front().content.type == event_kind::remove);
   if (ends.size() >= max_queued_ends) return false;
   return ends.empty() || ends.back().written_ms <= stream_ms_ + window_ms || !open_.empty();
 }
@@ -130,11 +130,11 @@ void merger::note_ends(std::vector<std::int64_t> offsets, std::uint64_t now_ms) 
 void merger::add_marker(partition_state& partition, const record& received,
                         const event& marker) {
   partition.read.next_offset = received.offset + 1;
-  if (marker.type != kind::begin && marker.type != kind::end) return;
+  if (marker.type != event_kind::begin && marker.type != event_kind::end) return;
   partition.read.written_ms = std::max(partition.read.written_ms, received.written_ms);
   auto& transaction = transactions_[marker.transaction];
   transaction.written_ms = std::max(transaction.written_ms, received.written_ms);
-  if (marker.type == kind::begin) {
+  if (marker.type == event_kind::begin) {
     ++transaction.begins;
     return;
   }
@@ -161,23 +161,23 @@ void merger::add_change(partition_state& partition, const record& received, even
   const auto before = read;
   read.next_offset = received.offset + 1;
   read.written_ms = std::max(read.written_ms, received.written_ms);
-  read.follows_delete = change.type == kind::remove;
+  read.follows_delete = change.type == event_kind::remove;
   const auto& position = change.position;
-  bool is_new = change.type <= kind::unreadable, may_be_repeat = false;
-  if (change.type == kind::tombstone) {
+  bool is_new = change.type <= event_kind::unreadable, may_be_repeat = false;
+  if (change.type == event_kind::tombstone) {
     // It has no position. It counts if compaction has removed its delete, or there was none.
     is_new = !before.follows_delete && !change.key.empty()
              && (received.offset > before.next_offset || received.written_ms > before.written_ms
                  || before.last_change == source_position());
-  } else if (change.type == kind::read && received.written_ms < before.written_ms) {
+  } else if (change.type == event_kind::read && received.written_ms < before.written_ms) {
     is_new = false; // a producer without idempotence has written its batch twice
-  } else if (change.type == kind::read && change.snapshot >= event::snapshot_part::full) {
+  } else if (change.type == event_kind::read && change.snapshot >= event::snapshot_part::full) {
     is_new = position.time_ms > read.snapshot_ms
              || (position.time_ms == read.snapshot_ms && read.follows_snapshot);
     if (position.time_ms > read.snapshot_ms) read.has_later_snapshot = before.written_ms > 0;
     read.snapshot_ms = std::max(read.snapshot_ms, position.time_ms);
     read.follows_snapshot = read.follows_snapshot || is_new;
-  } else if (change.is_in_log() && change.type != kind::truncate) {
+  } else if (change.is_in_log() && change.type != event_kind::truncate) {
     is_new = is_after(position, read.last_change);
     may_be_repeat = !is_new && change.can_share_position
                     && position.place() == read.last_change.place()
@@ -312,7 +312,7 @@ merger::partition_state* merger::first_in_order() {
                                 ? content.position.place() < open_position_.place()
                                 : written_ms <= stream_ms_;
     if (!open_.empty() && !open_.contains(content.transaction) && !is_earlier
-        && content.type != kind::unreadable)
+        && content.type != event_kind::unreadable)
       continue;
     const auto* other = first ? &first->events.front() : nullptr;
     if (other == nullptr
@@ -378,7 +378,7 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
 /// mostly different partitions.
 std::optional<merged_event> merger::merge_key_change(partition_state& partition) {
   const auto& first = partition.events.front();
-  const auto is_part = [&](const partition_state& other, std::size_t place, kind type) {
+  const auto is_part = [&](const partition_state& other, std::size_t place, event_kind type) {
     if (other.table != partition.table || other.events.size() <= place) return false;
     const auto& content = other.events[place].content;
     return content.type == type && content.changes_key
@@ -386,14 +386,14 @@ std::optional<merged_event> merger::merge_key_change(partition_state& partition)
            && content.position.row / 2 == first.content.position.row / 2
            && (content.table->family != database_family::other
                || content.position.order
-                      == first.content.position.order + (type == kind::create)
-                             - (first.content.type == kind::create));
+                      == first.content.position.order + (type == event_kind::create)
+                             - (first.content.type == event_kind::create));
   };
   partition_state *old_side = nullptr, *new_side = nullptr;
 
   for (auto& other : partitions_) {
-    if (is_part(other, 0, kind::remove)) old_side = &other;
-    if (is_part(other, old_side == &other ? 1 : 0, kind::create)) new_side = &other;
+    if (is_part(other, 0, event_kind::remove)) old_side = &other;
+    if (is_part(other, old_side == &other ? 1 : 0, event_kind::create)) new_side = &other;
   }
   merged_event out{merged_event::kind::change};
   if (old_side == nullptr || new_side == nullptr) {
@@ -473,8 +473,9 @@ std::optional<merged_event> merger::next() {
   if (auto ended = is_between ? end_snapshot() : std::nullopt) return ended;
   if (first == nullptr) return std::nullopt;
   const auto& content = first->events.front().content;
-  if (content.type == kind::truncate) return merge_truncate(*first);
-  if (content.changes_key && (content.type == kind::remove || content.type == kind::create))
+  if (content.type == event_kind::truncate) return merge_truncate(*first);
+  if (content.changes_key
+      && (content.type == event_kind::remove || content.type == event_kind::create))
     return merge_key_change(*first);
   return merge_row(*first);
 }

@@ -162,7 +162,7 @@ public:
                                      const local_column&) const override {
     TALLYMESH_TRY(const auto rows, rows_of(session, fill("describe_sequence")));
     return key_generator{std::stoll(rows.at(0)["increment"]),
-                         std::stoll(rows.at(0)["first_value"])};
+                         std::stoll(rows.at(0)["first_key"])};
   }
 
   result<std::vector<foreign_key>> foreign_keys(database::session& session) const override {

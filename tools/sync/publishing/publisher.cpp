@@ -91,12 +91,12 @@ private:
 class topic_writer final : public target {
 public:
   /// `producer` and `cursor` must outlive it.
-  topic_writer(kafka::producer& producer, std::string topic, topic_cursor& cursor,
-               files::table_schema schema, const std::string& chain)
-      : topic(std::move(topic)), stored(cursor), schema(std::move(schema)),
+  topic_writer(kafka::producer& producer, std::string name, topic_cursor& cursor,
+               files::table_schema readable, const std::string& chain)
+      : topic(std::move(name)), stored(cursor), schema(std::move(readable)),
         producer_(producer) {
-    if (this->schema.declared != nullptr)
-      encoder_.emplace(chain, this->topic, *this->schema.declared, this->schema.fields);
+    if (schema.declared != nullptr)
+      encoder_.emplace(chain, topic, *schema.declared, schema.fields);
   }
 
   std::set<std::string> tables() const override { return {stored.table}; }

@@ -75,7 +75,7 @@ where locate({innodb_name}, ref_name) = 1 and locate({innodb_name}, for_name) <>
 
 -- name: describe_sequence
 -- The server has one range for all tables.
-select @@global.auto_increment_increment as increment, @@global.auto_increment_offset as first_value
+select @@global.auto_increment_increment as increment, @@global.auto_increment_offset as first_key
 
 -- name: describe_server
 -- A replica has the time at which a trigger was created on its source. A dump has not.
