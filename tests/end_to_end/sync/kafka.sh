@@ -157,6 +157,23 @@ a_bad_event_holds_only_its_row() {
   once
 }
 
+scenario an_erased_row_does_not_return sqlite
+an_erased_row_does_not_return() {
+  share_topic 2
+  expect 0 "$tally" erase shop.items 1 --reason asked
+  emit u 1 "$(named updated)"
+  once 1
+  out_satisfies '.entries | map(.reason) == ["erased"]'
+  emit_snapshot 1 2
+  binlog_position=200
+  event d 1 | produce erp.main.items 1 -H '__debezium.newkey={"id":4}'
+  event c 4 "$(named moved)" | produce erp.main.items 0 -H '__debezium.oldkey={"id":1}'
+  once 1
+  items_are '2|row2'
+  emit d 4
+  once
+}
+
 scenario removed_rows_wait_for_a_person sqlite
 removed_rows_wait_for_a_person() {
   share_topic 12
@@ -243,11 +260,18 @@ another_cluster_needs_a_promotion() {
   items_are '1|test'
 }
 
+# read_topic TOPIC: as the output of `expect`, its events with the id of their key. A tombstone has nothing else.
+read_topic() {
+  kcat -b "$brokers" -C -t "$1" -eqJ > records
+  expect 0 gojq --slurp 'map((.payload // "{}" | fromjson.payload) + {key: (.key | fromjson.payload.id)})' records
+}
+publish() { expect 0 "$tally" sync init sync.toml --kafka "$brokers" --topics 'mesh.*' --mirror "$@"; }
+
 scenario topics_follow_the_chain sqlite
 topics_follow_the_chain() {
   start_mock mesh.{trade_orders,tally_sync,taken}:1
   put orders "$(new_order a 1.28)" "$(new_order b 2)"
-  expect 0 "$tally" sync init sync.toml --kafka "$brokers" --topics 'mesh.*' --mirror trade.orders
+  publish trade.orders
   out_has 'until it compacts'
   once
   put orders "$(new_order a -1.28)" "$(new_order c 3)"
@@ -256,9 +280,7 @@ topics_follow_the_chain() {
   erase orders c
   once
   once
-  expect 0 kcat -b "$brokers" -C -t mesh.trade_orders -eqJ
-  cp "$scratch/out" records
-  expect 0 gojq --slurp 'map((.payload // "{}" | fromjson.payload) + {key: (.key | fromjson.payload.id)})' records
+  read_topic mesh.trade_orders
   out_satisfies 'map([.key, .op]) == [["a", "r"], ["b", "r"], ["a", "u"], ["c", "c"], ["b", "d"], ["b", null], ["c", "d"], ["c", null]]' \
     '.[2] | .before.amount == "AIA=" and .after.amount == "gA==" and .source.author == "admin@hq" and .source.height > 0' \
     '.[6] | .source.erased and .before.amount == null'
@@ -270,4 +292,38 @@ topics_follow_the_chain() {
   printf '[[table]]\nchain = "trade.items"\nlocal = "taken"\ndirection = "mirror"\n' >> sync.toml
   on 2 run --once
   err_has 'another producer'
+}
+
+scenario a_topic_has_the_rows_that_the_account_may_read sqlite
+a_topic_has_the_rows_that_the_account_may_read() {
+  start_mock mesh.{stock,tally_sync}:1
+  put stock '{"region":"north","id":1,"quantity":1}' '{"region":"south","id":2,"quantity":1}'
+  publish trade.stock=stock --as erp
+  once
+  expect 0 "$tally" account grant erp manager
+  expect 0 "$tally" account revoke erp clerk
+  once
+  read_topic mesh.stock
+  out_satisfies 'map([.key, .op]) == [[1, "r"], [2, "r"], [1, null]]'
+}
+
+scenario lost_blocks_wait_for_a_person sqlite
+lost_blocks_wait_for_a_person() {
+  start_mock mesh.{items,tally_sync}:1
+  put items '{"id":1}'
+  publish trade.items=items
+  down && cp -a "$mesh/hq/data" earlier && up
+  put items '{"id":2}'
+  once
+  down && rm -r "$mesh/hq/data" && mv earlier "$mesh/hq/data"
+  expect 0 "$tally" node recover prepare
+  expect 0 "$tally" node recover accept "$mesh/hq/hq.statement" --yes
+  up
+  put items '{"id":3}'
+  on 2 run --once
+  err_has 'last copy' --lost
+  on 0 discard --lost --yes
+  once
+  read_topic mesh.items
+  out_satisfies 'map([.key, .op]) == [[1, "r"], [2, "r"], [1, "r"], [3, "r"], [2, null]]'
 }

@@ -205,8 +205,9 @@ const workload& workload_named(const std::string& name) {
 }
 
 void check_debezium_options(const options& parameters) {
-  if (parameters.workloads != std::vector<std::string>{"sync"} || parameters.sync.uses_triggers)
-    fail("--against debezium applies only to the workload sync, with the log");
+  if (parameters.workloads != std::vector<std::string>{"sync"}
+      || parameters.against != "debezium" || parameters.sync.uses_triggers)
+    fail("--against debezium applies only by itself, and to the workload sync with the log");
   if (!fs::exists(fs::path(parameters.sync.kafka_home) / "plugins"))
     fail("--against debezium needs --kafka-home DIRECTORY; tests/end_to_end/kafka/install "
          "DIRECTORY fills it");
@@ -221,7 +222,8 @@ void check_options(const options& parameters) {
       && (!std::ranges::all_of(split(parameters.against), is_mesh)
           || std::ranges::count(parameters.workloads, "sync") > 0))
     fail("--delay-ms does not apply to postgres, etcd, lmdb and sync");
-  if (parameters.against == "debezium") return check_debezium_options(parameters);
+  if (std::ranges::count(split(parameters.against), "debezium") > 0)
+    return check_debezium_options(parameters);
   for (const auto& system : split(parameters.against))
     if (is_mesh(system) && !fs::exists(fs::path(system) / "tallyd"))
       fail("--against " + system

@@ -172,7 +172,7 @@ void begin_fault(mesh_database& mesh, const network_case& tested, std::uint64_t 
 } // namespace
 
 bool is_mesh(const std::string& system) {
-  return system != "postgres" && system != "etcd" && system != "lmdb";
+  return system != "postgres" && system != "etcd" && system != "lmdb" && system != "debezium";
 }
 
 bool supports(const std::string& system, const workload& workload) {

@@ -252,8 +252,9 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
     if (!planned) return planned.error();
     TALLYMESH_TRY(now, read_status(both.local, &both.planned, true));
     TALLYMESH_TRY(const auto state, both.local.state());
+    now->is_loaded = both.planned.is_loaded(state);
     for (const auto& binding : both.planned.tables)
-      if (!both.planned.is_loaded(state))
+      if (!now->is_loaded)
         now->unverified.try_emplace(binding.settings.local,
                                     "`tally sync run` has not yet set up and loaded all that "
                                     "the file and the contracts ask for");

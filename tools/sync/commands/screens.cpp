@@ -285,7 +285,9 @@ void print_status(const settings& file, const status& now, const process_view& p
          {"discard", " --lost", "loads the mirrors from the chain"}});
   for (const auto& [table, why] : now.unverified) {
     const auto title = printable(table + " may differ from the chain: " + why);
-    if (!file.connection.empty())
+    if (!now.is_loaded)
+      print_commands(file, title, {{"run", "", "does that"}});
+    else if (!file.connection.empty())
       print_commands(file, title, {{"verify", "", "lists the differences"}});
     else
       print_commands(file,

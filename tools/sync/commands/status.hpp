@@ -52,6 +52,7 @@ struct status {
   statements missing_columns;
   bool keeps_lost_rows = false;                    ///< see sync_state
   std::map<std::string, std::string> idle_writers; ///< of other organisations
+  bool is_loaded = true;                           ///< otherwise all tables are unverified
   std::vector<std::string> notes;                  ///< guarantees that it cannot give
   std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read
 

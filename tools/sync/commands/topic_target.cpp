@@ -84,7 +84,7 @@ outcome show_topics_status(const settings& file, chain_view chain, process_view 
         json::object{{"topic", topic},
                      {"height", has_snapshot ? json::value(cursor.height) : nullptr},
                      {"events", cursor.events}});
-    rows.push_back({topic, has_snapshot ? std::to_string(cursor.height) : "in its snapshot",
+    rows.push_back({topic, has_snapshot ? std::to_string(cursor.height) : "no snapshot yet",
                     grouped(cursor.events)});
   }
   if (args.json()) {

@@ -89,13 +89,11 @@ public:
 
   /// The library connects again by itself. Its errors only explain why a request has failed.
   void serve_errors() { rd_kafka_poll(get(), 0); }
-  bool is_down() const { return is_down_; }
+  bool has_error() const { return !last_error_.empty(); }
   void forget_errors() {
     serve_errors();
-    is_down_ = false;
-    if (has_connected_) last_error_.clear();
+    last_error_.clear();
   }
-  void note_success() { has_connected_ = true; }
 
   error failure(std::string_view what) {
     constexpr int first_version_with_scram = 0x02060100;
@@ -117,26 +115,26 @@ public:
 private:
   static void note_error(rd_kafka_t*, int code, const char* reason, void* self) {
     auto& opened = *static_cast<connection*>(self);
-    if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) return void(opened.is_down_ = true);
+    if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) return; // the one before it says why
     opened.is_refused_ = code == RD_KAFKA_RESP_ERR__AUTHENTICATION;
     const std::string_view text = reason;
     opened.last_error_ = text.substr(0, text.rfind(" (after ")); // a duration
   }
 
   std::string brokers_, last_error_;
-  bool uses_scram_ = false, is_refused_ = false, is_down_ = false, has_connected_ = false;
+  bool uses_scram_ = false, is_refused_ = false;
   owned<rd_kafka_t, rd_kafka_destroy> handle_;
 };
 
 // --- The cluster
 
-result<cluster> cluster::open(const kafka_settings& settings, std::size_t partitions) {
+result<cluster> cluster::open(const kafka_settings& settings, std::size_t followed) {
   const auto buffer_kib =
-      std::clamp<std::size_t>((256 << 10) / std::max<std::size_t>(partitions, 1), 1024, 32768);
+      followed == 0 ? 8192 : std::clamp<std::size_t>((256 << 10) / followed, 1024, 32768);
   cluster opened;
   TALLYMESH_TRY(opened.connection_,
                 connection::open(settings, RD_KAFKA_CONSUMER,
-                                 {{"fetch.wait.max.ms", "100"},
+                                 {{"fetch.wait.max.ms", followed == 0 ? "5" : "100"},
                                   {"fetch.error.backoff.ms", "100"},
                                   {"queued.max.messages.kbytes", std::to_string(buffer_kib)}},
                                  {{"isolation.level", "read_committed"},
@@ -159,16 +157,16 @@ result<std::string> cluster::id() {
 
 result<std::map<std::string, partition_list>> cluster::topics() {
   const rd_kafka_metadata_t* raw = nullptr;
-  connection_->forget_errors();
-  // In steps, so that a refused connection is reported at once.
+
+  // In steps, so that a refused connection is reported soon.
   for (int timeout_ms = 250;; timeout_ms *= 2) {
     const auto code = rd_kafka_metadata(connection_->get(), 1, nullptr, &raw, timeout_ms);
     if (code == RD_KAFKA_RESP_ERR_NO_ERROR) break;
     connection_->serve_errors();
-    if (connection_->is_down() || timeout_ms > request_timeout_ms / 2)
+    if (timeout_ms >= (connection_->has_error() ? 1000 : request_timeout_ms / 2))
       return connection_->failure(rd_kafka_err2str(code));
   }
-  connection_->note_success();
+  connection_->forget_errors();
   const owned<const rd_kafka_metadata_t, rd_kafka_metadata_destroy> metadata(raw);
   std::map<std::string, partition_list> all;
   for (const auto& topic : std::span(raw->topics, static_cast<std::size_t>(raw->topic_cnt)))

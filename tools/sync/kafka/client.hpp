@@ -23,8 +23,9 @@ class connection; // a handle of the library
 
 class cluster {
 public:
-  /// `partitions`: how many it will read at once. They share 256 MiB of buffers.
-  static result<cluster> open(const kafka_settings& settings, std::size_t partitions = 64);
+  /// `followed`: how many partitions it will follow. They share 256 MiB of buffers, and other
+  /// requests wait while the brokers wait for their records.
+  static result<cluster> open(const kafka_settings& settings, std::size_t followed = 0);
 
   result<std::string> id();
   /// By topic, its partitions.

@@ -72,6 +72,8 @@ public:
 
   result<sending::end_round> round() {
     const auto earlier_records = records_read_;
+    if (!machine().held().empty() && steady::now() > last_look_ + 1s)
+      TALLYMESH_CHECK(look_for_repairs());
     TALLYMESH_CHECK(read_events(1));
     if (machine().is_drained() && barrier_) TALLYMESH_CHECK(pass_barrier());
     if (machine().is_drained() && is_repair_due()) TALLYMESH_CHECK(repair());
@@ -529,6 +531,7 @@ private:
   // --- Held rows (K7)
 
   result<void> look_for_repairs() {
+    last_look_ = steady::now();
     TALLYMESH_CHECK(sender_->store_notes());
     TALLYMESH_TRY(has_due_rows_, local_.ours().exists("has_rows_to_repair"));
     return {};
@@ -577,7 +580,7 @@ private:
   bool is_in_transaction_ = false, has_seen_transaction_ = false, has_due_rows_ = false,
        has_goal_ = false;
   bool needs_start_ = false; ///< the chain has other offsets than those at which it has begun
-  steady::time_point last_operation_, last_ends_, last_merged_ = steady::now();
+  steady::time_point last_operation_, last_ends_, last_look_, last_merged_ = steady::now();
 };
 
 /// Begins again at the position of the chain after each error.
