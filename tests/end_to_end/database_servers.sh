@@ -60,7 +60,8 @@ start_mariadb() {
   local set_up='create database if not exists erp; create user if not exists tally; grant all on erp.* to tally;'
   if [ -n "${TALLYMESH_MYSQLD:-}" ]; then
     # With a binary log, only this option lets an ordinary user create triggers.
-    server=("$TALLYMESH_MYSQLD" "${options[@]}" --mysqlx=off --sync-binlog=0 --log-bin-trust-function-creators)
+    # If its files vanish while it shuts down, it would write errors for ever.
+    server=(setpriv --pdeathsig KILL "$TALLYMESH_MYSQLD" "${options[@]}" --mysqlx=off --sync-binlog=0 --log-bin-trust-function-creators)
     set_up+='grant select on performance_schema.events_transactions_current to tally;'
     set_up+='grant session_variables_admin on *.* to tally' # for very wide mirrors
     [ -e "$scratch/maria/data" ] || expect 0 "${as_server[@]}" "${server[@]}" --initialize-insecure

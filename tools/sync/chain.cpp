@@ -154,6 +154,19 @@ result<void> each_retired_row(
   return {};
 }
 
+result<std::map<std::string, std::uint64_t>> erasure_heights(client::connection& node,
+                                                             const std::string& table) {
+  std::map<std::string, std::uint64_t> heights;
+  TALLYMESH_CHECK(
+      node.each_row("erasure.erasures", {{"table", table}}, [&](const client::row& order) {
+        auto& height = heights[order.text("row_key")];
+        height =
+            std::max(height, static_cast<std::uint64_t>(number_at(order.fields, "height")));
+        return true;
+      }));
+  return heights;
+}
+
 std::string host_name() {
   std::array<char, 256> name{};
   ::gethostname(name.data(), name.size() - 1);

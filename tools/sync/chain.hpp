@@ -69,6 +69,10 @@ result<void> each_change(client::connection& node, const contracts::table& decla
 /// The rows that are being erased. Their history shows this only a moment later.
 result<std::set<row_key>> ordered_erasures(client::connection& node);
 
+/// By row_key::hex, the height of the last erasure of each key that has had one.
+result<std::map<std::string, std::uint64_t>> erasure_heights(client::connection& node,
+                                                             const std::string& table);
+
 /// R1.6: whether rows can leave the table without a delete.
 bool may_retire(const contracts::table& declared);
 

@@ -169,9 +169,11 @@ an_erased_row_does_not_return() {
   event d 1 | produce erp.main.items 1 -H '__debezium.newkey={"id":4}'
   event c 4 "$(named moved)" | produce erp.main.items 0 -H '__debezium.oldkey={"id":1}'
   once 1
+  on 0 discard --all
+  once 1
+  emit u 4 "$(named again)"
+  once 1
   items_are '2|row2'
-  emit d 4
-  once
 }
 
 scenario removed_rows_wait_for_a_person sqlite

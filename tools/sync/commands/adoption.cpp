@@ -24,7 +24,7 @@ struct findings {
 
 void print_findings(const plan& planned, findings found, const invocation& args) {
   append(found.notes, planned.notes);
-  append(found.notes, planned.doubts);
+  append(found.notes, planned.inexact_columns);
   auto remedies = planned.missing_columns;
   append(remedies, found.widening);
   const std::vector<std::string> grants(planned.grants.begin(), planned.grants.end());
@@ -594,8 +594,8 @@ outcome adopt(adopt_options options, const invocation& args) {
       TALLYMESH_CHECK(check_rows(binding, both.local, misfits, found));
     }
   if (file.kafka) append(found.notes, both.local.topics().notes());
-  if (!options.trusts_producer && !both.planned.doubts.empty()) {
-    append(found.decisions, std::exchange(both.planned.doubts, {}));
+  if (!options.trusts_producer && !both.planned.inexact_columns.empty()) {
+    append(found.decisions, std::exchange(both.planned.inexact_columns, {}));
     found.decisions.emplace_back(
         "no event shows whether this has happened. If you have ruled it out, or accept it, add "
         "--trust-producer; `verify` finds such values");

@@ -210,7 +210,7 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
   std::ranges::transform(planned.problems, std::back_inserter(failed_preconditions),
                          &problem::text);
   append(notes, planned.notes);
-  append(notes, planned.doubts);
+  append(notes, planned.inexact_columns);
   for (const auto& grant : planned.grants)
     failed_preconditions.push_back(
         "an administrator must run this, or all of `tally sync check " + file.path

@@ -42,18 +42,18 @@ public:
              + ", which cannot be shared exactly");
     if (family_ == database_family::mysql && described.kind >= column_kind::date
         && described.kind <= column_kind::datetime)
-      described.doubt = "Debezium writes MySQL's 0000-00-00 as NULL, or as 1970-01-01";
+      described.inexactness = "Debezium writes MySQL's 0000-00-00 as NULL, or as 1970-01-01";
     if (source_type_.empty()
         && (type_ == "double"
             || semantic_type_.starts_with("org.apache.kafka.connect.data.Time")))
-      described.doubt = "the connector may have rounded decimals or times; with "
-                        "column.propagate.source.type=.* the events show that";
+      described.inexactness = "the connector may have rounded decimals or times; with "
+                              "column.propagate.source.type=.* the events show that";
     if (described.is_nullable && member(field_, "default") != nullptr)
-      described.doubt =
+      described.inexactness =
           "Kafka Connect writes the default instead of NULL, unless the connector "
           "has value.converter.replace.null.with.default=false";
     if (family_ == database_family::mysql && described.kind == column_kind::float4)
-      described.doubt = "Debezium's snapshot of MySQL rounds a FLOAT to six digits";
+      described.inexactness = "Debezium's snapshot of MySQL rounds a FLOAT to six digits";
     return std::move(out_);
   }
 

@@ -13,7 +13,7 @@ constexpr std::uint64_t transit_ms = 1'000;
 /// Markers are kept, and read ahead, for so long around the events.
 constexpr std::uint64_t window_ms = 5'000;
 /// K4: for the rest of a transaction, after the producer has gone on with others.
-constexpr std::uint64_t patience_ms = 20'000;
+constexpr std::uint64_t incomplete_timeout_ms = 20'000;
 constexpr std::size_t max_queued_ends = 100'000;
 
 template <class Progress>
@@ -219,9 +219,9 @@ bool merger::has_producer_passed(const transaction_state& transaction) const {
   const auto proves_it = [&](const end_marker& end) {
     return end.commit_ms > transaction.commit_ms
            && end.written_ms > transaction.written_ms + window_ms
-           && is_settled_after(end.written_ms + patience_ms);
+           && is_settled_after(end.written_ms + incomplete_timeout_ms);
   };
-  return is_settled_after(transaction.written_ms + patience_ms)
+  return is_settled_after(transaction.written_ms + incomplete_timeout_ms)
          && std::ranges::any_of(partitions_, [&](const partition_state& partition) {
               return partition.ends.size() >= max_queued_ends
                      || proves_it(partition.last_passed_end)
@@ -238,8 +238,8 @@ bool merger::is_complete(const transaction_state& transaction) const {
          && (transaction.begins <= 1 || is_settled_after(transaction.written_ms));
 }
 
-/// K3, K4. `has_earlier_event`: it can be in front of theirs. Returns whether none is open any
-/// more.
+/// K3, K4. Returns whether none is open any more. `has_earlier_event`: the missing events can
+/// be behind that one, so no timeout applies.
 bool merger::close_transactions(bool has_earlier_event) {
   const auto can_close = [&](const std::string& id) {
     const auto& transaction = transactions_.at(id);
@@ -397,7 +397,7 @@ std::optional<merged_event> merger::merge_key_change(partition_state& partition)
   }
   merged_event out{merged_event::kind::change};
   if (old_side == nullptr || new_side == nullptr) {
-    if (!is_settled_after(first.written_ms + patience_ms)) return std::nullopt;
+    if (!is_settled_after(first.written_ms + incomplete_timeout_ms)) return std::nullopt;
     take(partition, out);
     return out;
   }

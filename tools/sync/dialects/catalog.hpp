@@ -53,7 +53,8 @@ struct local_column {
   bool is_always_numbered = false;   ///< in PostgreSQL: an UPDATE cannot set it
   key_generator generator{};         ///< only read for a plan
   std::string failed_precondition{}; ///< why it cannot be shared; continues "its column x"
-  std::string doubt{}; ///< why the events of its producer may have other values than the table
+  std::string
+      inexactness{}; ///< why the events of its producer may have other values than the table
 
   bool can_be_long() const {
     if (kind == column_kind::dynamic) return type.find("int") == type.npos;

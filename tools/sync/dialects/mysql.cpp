@@ -297,8 +297,9 @@ public:
   }
 
   /// R5.1: a trigger runs as its definer, who must not be the administrator.
-  std::string in_script(const std::string& statement) const override {
+  std::string in_script(const std::string& written) const override {
     constexpr std::string_view create = "create";
+    const auto statement = database::with_backticks(written);
     if (!statement.starts_with("create trigger")) return statement + ";\n";
     return "delimiter //\ncreate definer = " + user_ + statement.substr(create.size())
            + "//\ndelimiter ;\n";

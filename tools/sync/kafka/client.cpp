@@ -57,8 +57,8 @@ public:
     opened->brokers_ = settings.brokers;
     auto all = std::move(defaults);
     append(all, {{"client.id", "tally-sync"}, {"reconnect.backoff.max.ms", "1000"}});
-    TALLYMESH_TRY(const auto of_file, read_properties(settings.properties_file));
-    append(all, of_file);
+    TALLYMESH_TRY(const auto file_properties, read_properties(settings.properties_file));
+    append(all, file_properties);
     append(all, required);
     all.emplace_back("bootstrap.servers", settings.brokers);
     owned<rd_kafka_conf_t, rd_kafka_conf_destroy> configuration(rd_kafka_conf_new());
@@ -281,25 +281,25 @@ struct reader::state {
 result<reader> reader::open(const cluster& brokers, const partition_list& partitions,
                             std::span<const std::int64_t> offsets) {
   reader opened;
-  auto& made = *(opened.state_ = std::make_shared<state>());
-  made.brokers = brokers.connection_;
+  auto& shared = *(opened.state_ = std::make_shared<state>());
+  shared.brokers = brokers.connection_;
   std::array<int, 2> ends{};
   if (::pipe2(ends.data(), O_NONBLOCK | O_CLOEXEC) != 0)
     return make_error(errc::unavailable, "the process has too many open files");
-  made.wake_up = file_descriptor(ends[0]);
-  made.signal = file_descriptor(ends[1]);
+  shared.wake_up = file_descriptor(ends[0]);
+  shared.signal = file_descriptor(ends[1]);
   for (std::size_t i = 0; i < partitions.size(); ++i) {
     state::partition added{partitions[i], {}, {}};
     added.topic.reset(
-        rd_kafka_topic_new(made.brokers->get(), added.name.topic.c_str(), nullptr));
-    added.queue.reset(rd_kafka_queue_new(made.brokers->get()));
-    rd_kafka_queue_io_event_enable(added.queue.get(), made.signal.get(), "1", 1);
+        rd_kafka_topic_new(shared.brokers->get(), added.name.topic.c_str(), nullptr));
+    added.queue.reset(rd_kafka_queue_new(shared.brokers->get()));
+    rd_kafka_queue_io_event_enable(added.queue.get(), shared.signal.get(), "1", 1);
     if (!added.topic
         || rd_kafka_consume_start_queue(added.topic.get(), added.name.number, offsets[i],
                                         added.queue.get())
                != 0)
-      return made.brokers->failure(rd_kafka_err2str(rd_kafka_last_error()));
-    made.partitions.push_back(std::move(added));
+      return shared.brokers->failure(rd_kafka_err2str(rd_kafka_last_error()));
+    shared.partitions.push_back(std::move(added));
   }
   return opened;
 }

@@ -169,14 +169,7 @@ private:
 
   /// L7
   result<void> read_erasures() {
-    std::map<std::string, std::uint64_t> orders; // by key, the height
-    TALLYMESH_CHECK(chain_.node.each_row(
-        "erasure.erasures", {{"table", declared_.full_name}}, [&](const client::row& order) {
-          auto& height = orders[order.text("row_key")];
-          height =
-              std::max(height, static_cast<std::uint64_t>(number_at(order.fields, "height")));
-          return true;
-        }));
+    TALLYMESH_TRY(const auto orders, erasure_heights(chain_.node, declared_.full_name));
     for (const auto& [hex, height] : orders) {
       const row_key key{declared_.full_name, hex};
       if (!hex.empty()) ever_erased_.insert(hex);

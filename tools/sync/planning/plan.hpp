@@ -76,7 +76,7 @@ struct plan {
   log_plan log;
   std::vector<std::string> inventory; ///< what each table shares
   std::vector<std::string> notes;
-  std::vector<std::string> doubts; ///< see local_column::doubt
+  std::vector<std::string> inexact_columns; ///< see local_column::inexactness
   /// By table, how file, catalog and contract have grown apart. A person must decide about it.
   std::map<std::string, std::string> schema_changes;
   statements missing_columns; ///< they add the columns for new fields

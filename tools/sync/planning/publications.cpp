@@ -165,12 +165,12 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
 void plan_topics(plan_builder& builder) {
   builder.out.log.is_kafka = true;
   builder.out.log.slot = slot_name(builder.state.instance);
-  std::map<std::string, std::vector<std::string>> doubts;
+  std::map<std::string, std::vector<std::string>> inexact_columns;
   for (const auto& binding : builder.out.tables) {
     const auto& name = binding.settings.local;
     for (const auto* shared : binding.columns())
-      if (!shared->column.doubt.empty())
-        doubts[shared->column.doubt].push_back(name + "." + shared->column.name);
+      if (!shared->column.inexactness.empty())
+        inexact_columns[shared->column.inexactness].push_back(name + "." + shared->column.name);
     if (!builder.is_loaded(binding))
       builder.record(name, table_events::load_queued{binding.settings.chain});
     for (const auto& [column, state] : table_state(builder.state_of(binding)).columns)
@@ -180,8 +180,8 @@ void plan_topics(plan_builder& builder) {
         builder.record(name, table_events::backfill_queued{column});
       }
   }
-  for (const auto& [text, columns] : doubts)
-    builder.out.doubts.push_back(text + ". This concerns " + joined(columns));
+  for (const auto& [text, columns] : inexact_columns)
+    builder.out.inexact_columns.push_back(text + ". This concerns " + joined(columns));
 }
 
 void plan_log(plan_builder& builder) {

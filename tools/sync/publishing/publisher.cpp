@@ -128,6 +128,7 @@ public:
   const std::string topic;
   topic_cursor& stored;
   const files::table_schema schema;
+  std::uint64_t records_seen = 0; ///< in the topic, by the last heartbeat
 
 private:
   /// K10. A change whose rows are erased has nothing to send; its erasure follows.
@@ -196,8 +197,8 @@ public:
     return lost.size();
   }
 
-  /// A report that fails is left out: the gateway notices the silence. So is that of a second
-  /// process.
+  /// A failed report is not repeated, because the gateway notices the silence. A second process
+  /// sends none.
   void send_report(const char* state, const std::string& problem) {
     if (!lock_ || !is_alone()) return;
     if (const auto head = head_height(chain_.node, false)) head_ = *head;
@@ -258,17 +259,22 @@ private:
     return {};
   }
 
+  /// Also those that Kafka has removed.
+  result<std::uint64_t> count_records(const kafka::partition_list& partitions) {
+    TALLYMESH_TRY(const auto ends, brokers_.end_offsets(partitions));
+    return std::accumulate(ends.begin(), ends.end(), std::uint64_t(0));
+  }
+
   /// Creates the topic if it is missing, and forgets a cursor whose events are gone.
   result<void> prepare_topic(const std::string& topic, topic_cursor& cursor) {
-    TALLYMESH_TRY(const auto ends, brokers_.end_offsets(present_[topic]));
-    if (!cursor.table.empty()
-        && (std::ssize(ends) < cursor.partitions
-            || std::cmp_less(std::reduce(ends.begin(), ends.end()), cursor.events))) {
+    const auto partitions = std::ssize(present_[topic]);
+    TALLYMESH_TRY(const auto records, count_records(present_[topic]));
+    if (!cursor.table.empty() && (partitions < cursor.partitions || records < cursor.events)) {
       options_.log("a new snapshot of " + cursor.table
                    + ": its topic was deleted, or has lost events");
       cursor = {};
     }
-    if (ends.empty()) TALLYMESH_CHECK(create_topic(topic, std::nullopt));
+    if (partitions == 0) TALLYMESH_CHECK(create_topic(topic, std::nullopt));
     if (cursor.partitions == 0)
       cursor.partitions = static_cast<std::int32_t>(present_[topic].size());
     return {};
@@ -323,10 +329,12 @@ private:
     if (options_.has_file_changed())
       return make_error(errc::expired, file_.path + " has changed");
     // A producer alone would not notice that the brokers are gone.
-    TALLYMESH_TRY(const auto topics, brokers_.topics());
-    for (const auto& writer : writers_)
-      if (!topics.contains(writer.topic))
+    TALLYMESH_TRY(auto topics, brokers_.topics());
+    for (auto& writer : writers_) {
+      TALLYMESH_TRY(const auto records, count_records(topics[writer.topic]));
+      if (topics[writer.topic].empty() || std::exchange(writer.records_seen, records) > records)
         return make_error(errc::expired, "the topic " + writer.topic + " was deleted");
+    }
     return check_rules();
   }
 
@@ -368,7 +376,7 @@ private:
                               + " has records of another producer; choose another name in "
                               + file_.path);
       earlier.value ? keys.insert(earlier.key) : keys.erase(earlier.key);
-      return options_.is_stopping() ? heartbeat() : result<void>();
+      return heartbeat();
     };
     TALLYMESH_CHECK(brokers_.read_range(partitions, first, ends, note_key));
     return keys;

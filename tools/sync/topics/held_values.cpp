@@ -43,6 +43,25 @@ result<void> delete_entries(local_database& local, const std::vector<std::uint64
   });
 }
 
+/// L7: the keys that have ever been erased, read once for each table.
+class erased_keys {
+public:
+  explicit erased_keys(chain_view& chain) : chain_(chain) {}
+
+  result<bool> has(const row_key& key) {
+    if (key.empty()) return false;
+    if (!tables_.contains(key.table)) {
+      TALLYMESH_TRY(auto heights, erasure_heights(chain_.node, key.table));
+      tables_[key.table] = std::move(heights);
+    }
+    return tables_.at(key.table).contains(key.hex);
+  }
+
+private:
+  chain_view& chain_;
+  std::map<std::string, std::map<std::string, std::uint64_t>> tables_;
+};
+
 class held_sender {
 public:
   held_sender(const plan& planned, local_database& local, chain_view& chain,
@@ -115,6 +134,15 @@ private:
     return {};
   }
 
+  /// With its values and its origin.
+  void hold_again(const row_key& key, const stored_row& row,
+                  const streaming::held_row& refusal) {
+    auto held = row.held;
+    std::tie(held.status, held.reason, held.detail) =
+        std::tie(refusal.status, refusal.reason, refusal.detail);
+    sender_.machine().hold(key, std::move(held));
+  }
+
   /// R6.3, L7. `sent` gets both keys.
   result<void> follow_move(const row_key& key, const stored_row& row, std::set<row_key>& sent) {
     const auto& origin = row.held.origin;
@@ -122,13 +150,12 @@ private:
     const auto& binding = *plan_.sender_of(key.table);
     TALLYMESH_TRY(const auto left, last_change_of(chain_.node, *binding.declared, origin));
     TALLYMESH_TRY(const auto reached, last_change_of(chain_.node, *binding.declared, key));
-    if (left.state == presence::erased && row.decision != decision::overwrite) {
-      auto erased = streaming::erased_row(origin);
-      std::tie(erased.columns, erased.lsn) = std::tie(row.held.columns, row.held.lsn);
-      sender_.machine().hold(key, std::move(erased));
+    TALLYMESH_TRY(const bool was_erased, erased_.has(origin));
+    if (was_erased && row.decision != decision::overwrite) {
+      hold_again(key, row, streaming::erased_row());
       sent.insert(key);
-    } else if (left.state == presence::present && reached.state != presence::present
-               && due_.contains(origin)) {
+    } else if (!was_erased && left.state == presence::present
+               && reached.state != presence::present && due_.contains(origin)) {
       sender_.machine().add(rekey_of_event(binding, row.held.columns, origin));
       sent.insert(key);
       if (due_.at(origin).held.columns.empty()) sent.insert(origin);
@@ -150,6 +177,10 @@ private:
         store_of_event(binding, row.held.columns, is_new, {},
                        binding.rules.is_keyless ? values->front().second.to_text() : "");
     if (!row.held.origin.empty()) refuse_if_incomplete(binding, change);
+    if (!row.held.origin.empty() && change.problem)
+      return hold_again(key, row,
+                        {entry_status::refused, std::string(change.problem->name()),
+                         change.problem->context});
     sender_.machine().add(std::move(change));
   }
 
@@ -157,6 +188,7 @@ private:
   local_database& local_;
   chain_view& chain_;
   streamer_driver& sender_;
+  erased_keys erased_{chain_};
   std::map<row_key, stored_row> due_;
 };
 
@@ -188,11 +220,12 @@ logged_change delete_of_event(const table_binding& binding, const value_map& key
   return change;
 }
 
-result<void> read_held_values(const plan& planned, local_database& local,
+result<void> read_held_values(const plan& planned, local_database& local, chain_view& chain,
                               streaming::streamer& machine) {
   TALLYMESH_TRY(auto entries, read_held_rows(local));
   streaming::held_rows held;
-  std::vector<std::uint64_t> ended;
+  erased_keys erased(chain);
+  std::vector<std::uint64_t> ended, kept;
   std::set<std::string> differing;
   for (auto& [key, row] : entries) {
     const auto* binding = planned.sender_of(key.table);
@@ -200,19 +233,27 @@ result<void> read_held_values(const plan& planned, local_database& local,
       held[key] = std::move(row.held);
       continue;
     }
-    ended.push_back(row.number);
+    // Under its new key, nothing else would keep an erased row from coming back.
+    TALLYMESH_TRY(const bool stays_held, binding ? erased.has(row.held.origin) : false);
+    (stays_held ? kept : ended).push_back(row.number);
+    row.held.status = entry_status::discarded;
+    if (stays_held) held[key] = std::move(row.held);
     if (binding != nullptr) differing.insert(binding->settings.local);
   }
   machine.set_held(std::move(held));
   for (const auto& table : differing) {
     TALLYMESH_CHECK(local.suspect(table, "changes of it were discarded"));
   }
+  TALLYMESH_CHECK(in_parts(kept, [&](const auto& part) {
+    return local.ours().execute("keep_discarded_rows", {{"numbers", number_list(part)}});
+  }));
   return delete_entries(local, ended);
 }
 
 result<void> send_held_values(const plan& planned, local_database& local, chain_view& chain,
                               streamer_driver& sender, std::uint64_t number) {
-  TALLYMESH_CHECK(read_held_values(planned, local, sender.machine()));
+  TALLYMESH_CHECK(sender.store_notes());
+  TALLYMESH_CHECK(read_held_values(planned, local, chain, sender.machine()));
   return held_sender(planned, local, chain, sender).run(number);
 }
 

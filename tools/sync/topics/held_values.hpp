@@ -15,7 +15,7 @@ streaming::logged_change store_of_event(const table_binding& binding, value_map 
 streaming::logged_change delete_of_event(const table_binding& binding, const value_map& key);
 
 /// Gives the streamer the held rows of the state file, and carries out discards.
-result<void> read_held_values(const plan& planned, local_database& local,
+result<void> read_held_values(const plan& planned, local_database& local, chain_view& chain,
                               streaming::streamer& machine);
 
 /// Sends the held rows that are due, as a repair with this number. The streamer must be

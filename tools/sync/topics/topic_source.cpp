@@ -30,6 +30,7 @@ constexpr std::size_t max_unsent_moves = 100'000;
 struct later_snapshot {
   std::unordered_set<std::string> keys; ///< row_key::hex
   row_counts unmatched;                 ///< without a key: the rows of the chain
+  bool is_cut = false;                  ///< Kafka may have deleted its first rows
 };
 
 /// Reads from one position of the chain on. After any error, a new one is needed.
@@ -66,7 +67,7 @@ public:
                                         state.deletes_sent),
                     std::bind_front(&topic_reader::moves_of, this));
     TALLYMESH_CHECK(start_reading(has_moved, position && position->changes > 0));
-    TALLYMESH_CHECK(read_held_values(plan_, local_, machine()));
+    TALLYMESH_CHECK(read_held_values(plan_, local_, chain_, machine()));
     return look_for_repairs();
   }
 
@@ -216,6 +217,7 @@ private:
         TALLYMESH_CHECK(suspect(table_of_[i], gap));
       if (!gap.empty()) progress.next_offset = offsets[i];
       has_gap = has_gap || !gap.empty();
+      if (!gap.empty() && offsets[i] < ends_[i]) after_gaps_.emplace(i, offsets[i]);
       offsets[i] = progress.next_offset;
       if (progress != on_chain_[i]) moves_.push_back({number_, 1, i, progress});
       starts.push_back({table_of_[i], progress});
@@ -311,7 +313,7 @@ private:
         ++records_read_;
         const auto table = std::min(table_of_[i], tables());
         auto decoded = decoders_[table].decode(*item->content);
-        if (table < tables()) TALLYMESH_CHECK(look_at(table, decoded));
+        if (table < tables()) TALLYMESH_CHECK(note_schema(table, decoded));
         merger_->add(i, *item->content, std::move(decoded));
         if (records_read_ >= limit) break;
       }
@@ -319,7 +321,7 @@ private:
   }
 
   /// The transaction topic is created with the first transaction, before its events.
-  result<void> look_at(std::size_t table, const debezium::event& decoded) {
+  result<void> note_schema(std::size_t table, const debezium::event& decoded) {
     if (decoded.table && std::exchange(schemas_[table], decoded.table) != decoded.table)
       catalog_.note_new_schema();
     if (decoded.transaction.empty() || std::exchange(has_seen_transaction_, true)) return {};
@@ -429,6 +431,9 @@ private:
   }
 
   result<void> take_change(merged_event merged) {
+    if (merged.content.type == event_kind::read && snapshots_.contains(merged.table)
+        && after_gaps_.contains({merged.progress.front().first, merged.content.offset}))
+      snapshots_.at(merged.table).is_cut = true;
     const auto& binding = plan_.tables[merged.table];
     for (const auto& shared : binding.fields)
       if (merged.content.has_row() && !shared.column.name.empty()
@@ -479,11 +484,11 @@ private:
     for (const auto& [key, row] : streaming::held_rows(machine().held()))
       if (key.table == binding.settings.chain && !kept.contains(key.hex))
         machine().hold(key, removal);
-    auto of_chain = removal;
+    auto chain_removal = removal;
     if (!is_certain || (!binding.rules.is_cleaned && keys.size() >= min_emptying_deletes))
-      of_chain.status = entry_status::paused;
+      chain_removal.status = entry_status::paused;
     for (const auto& key : keys)
-      machine().hold(key, of_chain);
+      machine().hold(key, chain_removal);
     return {};
   }
 
@@ -508,6 +513,7 @@ private:
   result<void> end_snapshot(std::size_t table) {
     const auto& binding = plan_.tables[table];
     const auto snapshot = std::move(snapshots_.extract(table).mapped());
+    if (snapshot.is_cut) return suspect(table, "Kafka has deleted a part of its last snapshot");
     if (!binding.rules.is_keyless) TALLYMESH_CHECK(hold_deletes(binding, snapshot.keys, false));
     TALLYMESH_CHECK(sender_->store_notes());
     return local_.change_table(
@@ -561,6 +567,7 @@ private:
   std::vector<std::size_t> table_of_;
   std::vector<std::optional<partition_progress>> on_chain_;
   std::vector<std::int64_t> ends_, first_ends_, goal_;
+  std::set<std::pair<std::size_t, std::int64_t>> after_gaps_; ///< the first offset behind one
 
   // By table:
   std::vector<debezium::decoder> decoders_; ///< and one for the transaction topic
@@ -579,7 +586,7 @@ private:
   std::uint64_t records_read_ = 0, last_sent_ms_ = static_cast<std::uint64_t>(wall_clock_ms());
   bool is_in_transaction_ = false, has_seen_transaction_ = false, has_due_rows_ = false,
        has_goal_ = false;
-  bool needs_start_ = false; ///< the chain has other offsets than those at which it has begun
+  bool needs_start_ = false; ///< the start offsets are not on the chain yet
   steady::time_point last_operation_, last_ends_, last_look_, last_merged_ = steady::now();
 };
 

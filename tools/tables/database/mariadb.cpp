@@ -83,31 +83,6 @@ cell mariadb_cell(const MYSQL_FIELD& field, std::string_view raw) {
   }
 }
 
-bool is_definition(std::string_view sql) {
-  return sql.starts_with("create ") || sql.starts_with("alter ") || sql.starts_with("drop ");
-}
-
-/// The binary log has definitions as they were written. Its readers, such as Debezium, stop at
-/// a name in double quotes.
-std::string with_backticks(std::string_view sql) {
-  std::string written;
-  char quote = 0; // that is open
-  for (std::size_t i = 0; i < sql.size(); ++i) {
-    const char c = sql[i];
-    if (quote == '"' && sql.substr(i).starts_with("\"\"")) {
-      written += sql[++i];
-    } else if (quote == '"' && c == '`') {
-      written += "``";
-    } else if (c == quote || (quote == 0 && (c == '"' || c == '\'' || c == '`'))) {
-      written += c == '"' ? '`' : c;
-      quote = quote == 0 ? c : '\0';
-    } else {
-      written += c;
-    }
-  }
-  return written;
-}
-
 class mariadb final : public connection {
 public:
   explicit mariadb(handle<MYSQL, mysql_close> session) : session_(std::move(session)) {}
@@ -227,8 +202,7 @@ public:
     if (sql.size() + 2 > max_statement_bytes)
       return statement_failed("54000", "the row is larger than max_allowed_packet allows");
     if (sql.find('\0') != sql.npos) return execute_with_values(sql, visit);
-    const auto definition = is_definition(sql) ? with_backticks(sql) : std::string();
-    const auto& sent = definition.empty() ? sql : definition;
+    const auto sent = with_backticks(sql);
     if (mysql_real_query(link_.get(), sent.data(), sent.size()) != 0) return failure();
     if (mysql_field_count(link_.get()) == 0) return mysql_affected_rows(link_.get());
     const handle<MYSQL_RES, mysql_free_result> found(mysql_use_result(link_.get()));
@@ -433,6 +407,27 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
   // It would refuse tables with 200 texts. MySQL needs a privilege for this setting.
   std::ignore = opened->execute("set innodb_strict_mode = off");
   return std::unique_ptr<session>(std::move(opened));
+}
+
+std::string with_backticks(std::string_view sql) {
+  if (!sql.starts_with("create ") && !sql.starts_with("alter ") && !sql.starts_with("drop "))
+    return std::string(sql);
+  std::string written;
+  char quote = 0; // that is open
+  for (std::size_t i = 0; i < sql.size(); ++i) {
+    const char c = sql[i];
+    if (quote == '"' && sql.substr(i).starts_with("\"\"")) {
+      written += sql[++i];
+    } else if (quote == '"' && c == '`') {
+      written += "``";
+    } else if (c == quote || (quote == 0 && (c == '"' || c == '\'' || c == '`'))) {
+      written += c == '"' ? '`' : c;
+      quote = quote == 0 ? c : '\0';
+    } else {
+      written += c;
+    }
+  }
+  return written;
 }
 
 } // namespace tallymesh::tally::database
