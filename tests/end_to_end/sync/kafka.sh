@@ -178,7 +178,7 @@ an_erased_row_does_not_return() {
 
 scenario removed_rows_wait_for_a_person sqlite
 removed_rows_wait_for_a_person() {
-  share_topic 12
+  more_topics=erp.transaction:1 share_topic 12
   emit t 0
   emit c 5 "$(named after)"
   once 1
@@ -195,12 +195,16 @@ removed_rows_wait_for_a_person() {
   once
   items_are '6|row6' '7|row7'
 
-  # A delete that pauses is over when its row returns.
+  # A delete that pauses is over when its row returns in the same transaction.
   limit_deletes 0
-  emit d 6
-  emit c 6 "$(named back)"
+  transaction='{"id":"a:1"}'
+  emit d 6 && emit c 6 "$(named back)" && emit d 7
+  end_transaction a:1 3
+  once 1
+  out_satisfies '.paused == 1'
+  on 0 retry --deletes --yes
   once
-  items_are '6|back' '7|row7'
+  items_are '6|back'
 }
 
 scenario deleted_offsets_are_reported_and_repaired sqlite
