@@ -38,9 +38,10 @@ target_link_libraries(cut_power PRIVATE tallymesh_faults_power_loss)
 add_executable(mock_kafka kafka/mock_kafka.cpp)
 tallymesh_target(mock_kafka)
 target_link_libraries(mock_kafka PRIVATE PkgConfig::rdkafka)
-# The id of a mock cluster is its address on the heap. Under a sanitizer, two clusters would have the same.
-target_compile_options(mock_kafka PRIVATE -fno-sanitize=all)
-target_link_options(mock_kafka PRIVATE -fno-sanitize=all)
+if(TALLYMESH_SANITIZE) # the id of a mock cluster is its address on the heap, which a sanitizer does not randomise
+  target_compile_options(mock_kafka PRIVATE -fno-sanitize=all)
+  target_link_options(mock_kafka PRIVATE -fno-sanitize=all)
+endif()
 
 # Tools from the npm registry.
 set(clients ${CMAKE_SOURCE_DIR}/tests/clients)

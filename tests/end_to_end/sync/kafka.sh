@@ -224,6 +224,18 @@ deleted_offsets_are_reported_and_repaired() {
   items_are '1|missed' '2|row2'
 }
 
+scenario a_snapshot_without_its_start_deletes_nothing sqlite
+a_snapshot_without_its_start_deletes_nothing() {
+  share_topic 16
+  snapshot_ms=$((snapshot_ms + 1))
+  # The last of these large events push the first ones out.
+  for id in {1..15..2}; do printf '%s%900000s\n' "$(snapshot=true event r "$id" "$(named "row$id")")" ''; done | produce erp.main.items 1
+  for id in {2..16..2}; do snapshot=$([ "$id" = 16 ] && echo last || echo true) event r "$id" "$(named "row$id")"; done | produce erp.main.items 0
+  once 1
+  out_satisfies '.paused == 0 and (.unverified.items | contains("a part of its last snapshot"))'
+  chain_gives 'select count(*) from shop.items' 16
+}
+
 scenario rows_without_a_key_arrive_once sqlite
 rows_without_a_key_arrive_once() {
   start_mock erp.main.notes:1

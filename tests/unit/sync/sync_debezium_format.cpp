@@ -102,6 +102,23 @@ BOOST_AUTO_TEST_CASE(a_schema_cannot_make_one_value_count_many_times) {
               == event::kind::unreadable));
 }
 
+BOOST_AUTO_TEST_CASE(events_of_other_databases_need_the_position_of_their_commit) {
+  const auto update_from = [](const std::string& source) {
+    const auto text =
+        R"({"schema":{"fields":[{"field":"after","fields":[{"field":"v","type":"int32"}]}]},)"
+        R"("payload":{"op":"u","after":{"v":1},"source":{)"
+        + source + "}}}";
+    return decoder().decode({.value = text});
+  };
+  BOOST_TEST(
+      update_from(R"("connector":"oracle","commit_scn":"9007199254740993")").position.major
+      == 9007199254740993u);
+  BOOST_TEST(update_from(R"("connector":"TiCDC","commit_ts":447507027004751877)").position.major
+             == 447507027004751877u);
+  BOOST_TEST(update_from(R"("connector":"oracle")").problem.find("no position")
+             != std::string::npos);
+}
+
 BOOST_AUTO_TEST_CASE(our_events_have_the_values_of_the_chain_and_are_not_read_back) {
   const auto contract =
       contracts::parse(R"(return { contract = "c", version = 1, tables = { t = {
