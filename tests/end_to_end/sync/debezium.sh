@@ -208,7 +208,7 @@ debezium_sink() {
     insert into samples values (1, '2026-01-02 03:04:05.678901+08', '1969-03-29 02:30:00.000001', 0.1, 1e-310,
       -1234567890123456789012345678.0123456789, gen_random_uuid(), '{\"b\": [1, 2.50]}', '\\x00ff', -1.28, '1969-12-31', true, E'中\\n\"', 9007199254740993);
     insert into samples (id) values (2), (3); insert into counts select i, 'p', 0 from generate_series(1, 3000) i"
-  $postgres_bin/pg_dump -h "$scratch/pg" -U erp --schema-only "${shared}_hq" | at coop postgresql_script > /dev/null
+  "$postgres_bin/pg_dump" -h "$scratch/pg" -U erp --schema-only "${shared}_hq" | at coop postgresql_script > /dev/null
   adopt 0 --cleaned counts
   vote "$shared.lua"
   at hq once

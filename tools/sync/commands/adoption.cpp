@@ -979,12 +979,12 @@ void add_adoption(command& parent) {
       "Share the tables of an existing database.\nWrites a contract and a file from its "
       "catalog, and changes nothing else. Exit code 1 if something is to be decided first.",
       {"tally sync adopt --db postgresql://tally@db/shop",
-       "tally sync adopt --db sqlite3://shop.db --tables orders,customers --readers sd,js "
-       "--encrypt customers.phone",
-       "tally sync adopt --db postgresql://tally@db/shop --owner province --writers "
-       "hq=0,sd=37,js=32",
-       "tally sync adopt --db postgresql://tally@db/bank --writers sd --counters "
-       "accounts.balance",
+       ("tally sync adopt --db sqlite3://shop.db --tables orders,customers --readers sd,js "
+        "--encrypt customers.phone"),
+       ("tally sync adopt --db postgresql://tally@db/shop --owner province --writers "
+        "hq=0,sd=37,js=32"),
+       ("tally sync adopt --db postgresql://tally@db/bank --writers sd --counters "
+        "accounts.balance"),
        "tally sync adopt --kafka broker:9092 --topics 'erp.shop.*'"});
   adopting->declare(adopt_command, true);
   adopt_command.option("--contract", adopting->contract,

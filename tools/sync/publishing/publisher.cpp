@@ -262,7 +262,7 @@ private:
   /// Also those that Kafka has removed.
   result<std::uint64_t> count_records(const kafka::partition_list& partitions) {
     TALLYMESH_TRY(const auto ends, brokers_.end_offsets(partitions));
-    return std::accumulate(ends.begin(), ends.end(), std::uint64_t(0));
+    return static_cast<std::uint64_t>(std::reduce(ends.begin(), ends.end()));
   }
 
   /// Creates the topic if it is missing, and forgets a cursor whose events are gone.
