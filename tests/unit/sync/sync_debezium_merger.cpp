@@ -39,7 +39,7 @@ private:
     records.emplace_back(first_of_markers + random_() % 2,
                          event{.type = kind::begin, .transaction = id});
     event end{.type = kind::end, .transaction = id};
-    end.position.time_ms = static_cast<std::uint64_t>(number) / 3;
+    end.position.time_ms = static_cast<std::uint64_t>(number) / 3 * step_ms_;
     end.counts["db.other"] = 1;
     std::uint64_t order = 0;
     changes[id] = random_() % 4;
@@ -72,6 +72,7 @@ private:
   }
 
   std::mt19937& random_;
+  const std::uint64_t step_ms_ = random_() % 2 == 0 ? 1 : 3000; ///< between the times of commit
   std::shared_ptr<const table_description> table_ = std::make_shared<table_description>(
       table_description{database_family::postgresql, {}, {}, {}});
 };
@@ -255,6 +256,19 @@ BOOST_FIXTURE_TEST_CASE(a_lost_event_is_awaited_until_the_producer_has_gone_on,
   end("2", 0, 3'600'000);
   wait_until(3'630'000);
   BOOST_TEST(merged == "cd;");
+}
+
+/// It has gathered records while its broker was down, and crashes when some have arrived.
+BOOST_FIXTURE_TEST_CASE(a_producer_that_crashes_after_an_outage_has_not_gone_on,
+                        two_partitions) {
+  update(1, 1000, "1");
+  end("1", 2, 1000);
+  end("2", 0, 61'000);
+  wait_until(3'600'000);
+  BOOST_TEST(merged == "c");
+  update(2, 3'600'000, "1");
+  wait_until(3'600'001);
+  BOOST_TEST(merged == "cc;");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_log_that_begins_again_is_no_repeat, two_partitions) {

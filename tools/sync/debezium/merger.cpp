@@ -14,6 +14,9 @@ constexpr std::uint64_t transit_ms = 1'000;
 constexpr std::uint64_t window_ms = 5'000;
 /// K4: for the rest of a transaction, after the producer has gone on with others.
 constexpr std::uint64_t incomplete_timeout_ms = 20'000;
+/// K4: records of so long can be on their way together, while a broker is down. It is the
+/// default of the Java producer's delivery.timeout.ms.
+constexpr std::uint64_t outage_ms = 120'000;
 constexpr std::size_t max_queued_ends = 100'000;
 
 template <class Progress>
@@ -134,6 +137,7 @@ void merger::add_marker(partition_state& partition, const record& received,
   partition.read.written_ms = std::max(partition.read.written_ms, received.written_ms);
   auto& transaction = transactions_[marker.transaction];
   transaction.written_ms = std::max(transaction.written_ms, received.written_ms);
+  transaction.commit_ms = std::max(transaction.commit_ms, marker.position.time_ms);
   if (marker.type == event_kind::begin) {
     ++transaction.begins;
     return;
@@ -218,7 +222,7 @@ bool merger::is_settled_after(std::uint64_t written_ms) const {
 bool merger::has_producer_passed(const transaction_state& transaction) const {
   const auto proves_it = [&](const end_marker& end) {
     return end.commit_ms > transaction.commit_ms
-           && end.written_ms > transaction.written_ms + window_ms
+           && end.written_ms > transaction.written_ms + outage_ms
            && is_settled_after(end.written_ms + incomplete_timeout_ms);
   };
   return is_settled_after(transaction.written_ms + incomplete_timeout_ms)
@@ -256,6 +260,12 @@ bool merger::close_transactions(bool has_earlier_event) {
   return true;
 }
 
+/// After a crash, some partitions go on with records that were written much later than those
+/// of the others. So the time of writing alone does not show that the stream is past a marker.
+bool merger::has_stream_passed(std::uint64_t written_ms, std::uint64_t commit_ms) const {
+  return written_ms + window_ms < stream_ms_ && commit_ms + window_ms < stream_commit_ms_;
+}
+
 void merger::pass_markers(partition_state& partition) {
   for (auto& ends = partition.ends; !ends.empty(); ends.pop_front()) {
     const auto& id = ends.front().transaction;
@@ -263,7 +273,9 @@ void merger::pass_markers(partition_state& partition) {
     const auto found = transactions_.find(id);
     const bool is_needed = found != transactions_.end() && !found->second.is_finished
                            && found->second.merged < found->second.expected;
-    if (is_needed && ends.front().written_ms + window_ms >= stream_ms_) return;
+    // A full queue makes room, because not each producer gives its markers the time of commit.
+    const auto commit_ms = ends.size() < max_queued_ends ? ends.front().commit_ms : 0;
+    if (is_needed && !has_stream_passed(ends.front().written_ms, commit_ms)) return;
     partition.last_passed_end = ends.front();
   }
 }
@@ -274,7 +286,7 @@ void merger::forget_transactions() {
   std::erase_if(transactions_, [&](const auto& entry) {
     const auto& [id, transaction] = entry;
     return !open_.contains(id)
-           && (transaction.written_ms + window_ms < stream_ms_
+           && (has_stream_passed(transaction.written_ms, transaction.commit_ms)
                || (transaction.expected == 0u && transaction.begins <= 1));
   });
   kept_transactions_ = transactions_.size();
@@ -330,6 +342,8 @@ void merger::take(partition_state& partition, merged_event& out) {
   partition.events.pop_front();
   const auto& content = taken.content;
   stream_ms_ = std::max(stream_ms_, taken.written_ms);
+  if (content.is_in_log())
+    stream_commit_ms_ = std::max(stream_commit_ms_, content.position.time_ms);
   if (has_markers_ && !content.transaction.empty()) {
     if (open_.empty() || content.position.place() > open_position_.place())
       open_position_ = content.position;

@@ -124,6 +124,7 @@ private:
   bool has_producer_passed(const transaction_state& transaction) const;
   bool is_complete(const transaction_state& transaction) const;
   bool close_transactions(bool has_earlier_event);
+  bool has_stream_passed(std::uint64_t written_ms, std::uint64_t commit_ms) const;
   void pass_markers(partition_state& partition);
   void forget_transactions();
   std::optional<merged_event> commit();
@@ -142,7 +143,8 @@ private:
   std::set<std::string> open_;        ///< transactions with merged events and no commit
   source_position open_position_{};   ///< the highest of those events
   bool has_markers_ = false, has_uncommitted_ = false, is_in_transaction_;
-  std::uint64_t stream_ms_ = 0; ///< when the newest merged event was written
+  /// When the newest merged event was written, and when it was committed.
+  std::uint64_t stream_ms_ = 0, stream_commit_ms_ = 0;
   std::deque<merged_event> doubts_;
   std::array<known_ends, 2> known_ends_; ///< the last that were reached, and the newest
 };
