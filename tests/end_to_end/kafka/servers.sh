@@ -88,7 +88,10 @@ start_connect() {
   background+=($!)
 }
 
+# kill_process PID [SIGNAL]: the clean-up forgets it, because a long test sees its number used again.
 kill_process() {
-  kill -KILL "$1"
-  wait "$1" 2> /dev/null || true
+  disown "$1"
+  kill "-${2:-KILL}" "$1"
+  within "$deadline_s" is_gone "$1"
+  mapfile -t background < <(printf '%s\n' "${background[@]}" | grep -vx "$1")
 }

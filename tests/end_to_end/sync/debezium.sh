@@ -51,12 +51,13 @@ share_topics() {
 survive_faults() {
   local round=0 began=$SECONDS faults=() side
   while [ ${#faults[@]} -gt 0 ] || ((round == 0 || SECONDS < began + seconds)); do
-    [ ${#faults[@]} -gt 0 ] || mapfile -t faults < <(shuf -e connect connect stop_connect broker hq hq coop node_hq node_coop)
+    [ ${#faults[@]} -gt 0 ] || mapfile -t faults < <(shuf -e connect both stop_connect broker hq hq coop node_hq node_coop)
     soon has_grown_from "$("$@")" "$@"
     case ${faults[0]} in
       connect) kill_process "$connect_pid" && start_connect ;;
-      stop_connect) kill "$connect_pid" && soon is_gone "$connect_pid" && start_connect ;;
+      stop_connect) kill_process "$connect_pid" TERM && start_connect ;;
       broker) kill_process "$broker_pid" && start_broker ;;
+      both) kill_process "$broker_pid" && start_broker && kill_process "$connect_pid" && start_connect ;;
       node_*) side=${faults[0]#node_} && signal_node KILL "$side" && soon is_gone "$(pid_of "$side")" && up "$side" ;;
       *) kill_process "${sync_pids[${faults[0]}]}" && run_sync "${faults[0]}" ;;
     esac
@@ -72,9 +73,11 @@ survive_faults() {
 }
 has_grown_from() { (($("${@:2}") > $1 + 100)); }
 changes_in() { on_chain "select count(*) from history($shared.$1)"; }
+# changes_by_operation TABLE CONDITION
+changes_by_operation() { on_chain "select _operation, count(*) from history($shared.$1) where $2 group by _operation order by _operation"; }
 
 debezium_pgbench() {
-  local side loops=() connection=(-h "$scratch/pg" -U erp)
+  local side loaded loops=() connection=(-h "$scratch/pg" -U erp)
   expect 0 "$postgres_bin/pgbench" "${connection[@]}" -i -I dtp "${shared}_coop"
   expect 0 "$postgres_bin/pgbench" "${connection[@]}" -i -I dtgp "${shared}_hq"
   at hq db 'delete from pgbench_accounts where aid > 10000'
@@ -84,11 +87,17 @@ debezium_pgbench() {
     topic.creation.groups=keyless 'topic.creation.keyless.include=.*history' topic.creation.keyless.partitions=1
   for side in accounts branches history tellers; do soon has_snapshot_of "pgbench_$side"; done
   share_topics
+  loaded=$(height_at hq)
   for side in "${sides[@]}"; do run_sync "$side"; done
   until_stopped "$postgres_bin/pgbench" "${connection[@]}" -n -f load.sql -c 3 -R 100 -T 2 "${shared}_hq" >> load.log
   until_stopped watch_partner
   survive_faults at coop db 'select count(*) from pgbench_history'
-  ! grep -v '^1|\|^$' seen || fail 'the partner has seen a part of a transaction'
+  ! grep -v '^1|\|^$' seen || fail "the partner has seen a part of a transaction: $(cat sync.log)"
+  # The partner's samples can miss a moment, but the chain does not. An amount of 0 changes no balance.
+  changes_by_operation pgbench_history "_height > $loaded and delta <> 0" | grep . > transactions || fail 'no transaction is on the chain'
+  for side in accounts branches tellers; do
+    changes_by_operation "pgbench_$side" "_height > $loaded" | diff transactions - || fail "a transaction is split in pgbench_$side"
+  done
   # The snapshot, and one change for each later transaction that has changed the balance.
   at hq db_gives 'select count(*) - 3 + 1 from pgbench_history where delta <> 0' "$(changes_in pgbench_branches)"
   echo "$(at coop db 'select count(*) from pgbench_history') transactions, $(sort -u seen | wc -l) states seen"
