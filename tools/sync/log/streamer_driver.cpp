@@ -6,7 +6,7 @@
 
 namespace tallymesh::tally::sync {
 
-step move_position(const std::string& stream, const std::string& from, const std::string& to) {
+step position_step(const std::string& stream, const std::string& from, const std::string& to) {
   value_map positions{{"stream", stream}, {"to", to}};
   if (!from.empty()) put(positions, "from", from);
   return {entry_action::call, "distribution.move_position", std::move(positions)};
@@ -15,7 +15,7 @@ step move_position(const std::string& stream, const std::string& from, const std
 /// L1
 std::string streamer_driver::text_of(const streaming::operation& operation) const {
   const auto further = further_steps_ ? further_steps_(operation) : std::vector<step>();
-  const step move = move_position(plan_.log.slot,
+  const step move = position_step(plan_.log.slot,
                                   operation.from.operations > 0 ? operation.from.to_text() : "",
                                   operation.to.to_text()),
              end{entry_action::call, "distribution.end_transaction",

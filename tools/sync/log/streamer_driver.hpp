@@ -10,8 +10,8 @@
 
 namespace tallymesh::tally::sync {
 
-/// L1. `from`: empty if the stream has no position yet.
-step move_position(const std::string& stream, const std::string& from, const std::string& to);
+/// L1: the call of distribution.move_position. `from`: empty if the stream has no position yet.
+step position_step(const std::string& stream, const std::string& from, const std::string& to);
 
 class streamer_driver {
 public:

@@ -269,7 +269,7 @@ private:
     for (const auto& [partition, to] : moved) {
       const auto from =
           earlier.contains(partition) ? *earlier.at(partition) : on_chain_[partition];
-      steps.push_back(move_position(stream_of(plan_, partitions_[partition]),
+      steps.push_back(position_step(stream_of(plan_, partitions_[partition]),
                                     from ? from->to_text() : "", to->to_text()));
     }
     return steps;
