@@ -10,7 +10,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   std::string_view text(reinterpret_cast<const char*>(data), size);
   std::ignore = partition_progress::from_text(std::string(text));
   const std::array<merger::partition_start, 3> starts{{{0}, {0}, {merger::markers}}};
-  merger merging({"public.t"}, starts, false);
+  merger merging({"public.t"}, starts);
   std::array<std::int64_t, 3> offsets{};
   decoder reader;
   for (std::uint64_t now_ms = 1; !text.empty(); now_ms += 10'000) {

@@ -41,4 +41,19 @@ public:
   virtual result<void> maintain() = 0;
 };
 
+/// Calls `work` with an open reader, which is made of `arguments` if there is none. An error
+/// drops the reader, so the next one begins at the position of the chain.
+template <class Reader, class Work>
+std::invoke_result_t<Work> with_open(std::unique_ptr<Reader>& reader, const Work& work,
+                                     auto&... arguments) {
+  if (!reader) {
+    auto opened = std::make_unique<Reader>(arguments...);
+    TALLYMESH_CHECK(opened->open());
+    reader = std::move(opened);
+  }
+  auto done = work();
+  if (!done) reader.reset();
+  return done;
+}
+
 } // namespace tallymesh::tally::sync

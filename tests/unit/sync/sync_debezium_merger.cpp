@@ -95,10 +95,12 @@ public:
         crash_producer();
       else if (choice < 59)
         restart_reader();
+      else if (choice < 69)
+        store_part();
       else
         read(random_() % partitions);
     }
-    for (int round = 0; round < 600; ++round, now_ms_ += 10) {
+    for (int round = 0; round < 600; ++round, now_ms_ += 50) {
       note_ends();
       read(round % partitions);
     }
@@ -117,8 +119,28 @@ private:
   void produce() {
     if (next_ == log_.transactions.size()) return;
     if (!has_records_on_their_way() && random_() % 2 == 0) stored_offset_ = next_;
-    for (const auto& [partition, content] : log_.transactions[next_++])
-      on_their_way_[partition].push_back({{.written_ms = now_ms_}, content});
+    const auto& records = log_.transactions[next_];
+    send(records.front());
+    if (records.size() > 3 && random_() % 8 == 0) return stop_and_resume(records);
+    std::for_each(records.begin() + 1, records.end(), [&](const auto& rest) { send(rest); });
+    ++next_;
+  }
+  void send(const std::pair<std::size_t, event>& produced) {
+    on_their_way_[produced.first].push_back({{.written_ms = now_ms_}, produced.second});
+  }
+  /// After its first event. The end marker counts only the rest.
+  void stop_and_resume(std::vector<std::pair<std::size_t, event>> records) {
+    auto rest = records.begin() + 1;
+    --records.back().second.counts["db." + std::to_string(rest->first / 2)];
+    do
+      send(*rest++);
+    while (rest->second.type == kind::tombstone);
+    while (has_records_on_their_way())
+      deliver(random_() % partitions);
+    now_ms_ += 3000;
+    send(records.front());
+    std::for_each(rest, records.end(), [&](const auto& produced) { send(produced); });
+    stored_offset_ = next_++;
   }
   void deliver(std::size_t partition) {
     for (auto& queue = on_their_way_[partition]; !queue.empty() && random_() % 8 > 0;
@@ -145,10 +167,10 @@ private:
     std::vector<merger::partition_start> starts;
     for (std::size_t i = 0; i < partitions; ++i) {
       starts.push_back({i < first_of_markers ? i / 2 : merger::markers, on_chain_[i]});
-      fetched_[i] = on_chain_[i].next_offset;
+      fetched_[i] = on_chain_[i].start_offset();
     }
-    merger_.emplace(std::vector<std::string>{"db.0", "db.1"}, starts, false);
-    uncommitted_.clear();
+    merger_.emplace(std::vector<std::string>{"db.0", "db.1"}, starts);
+    uncommitted_.resize(stored_events_);
   }
 
   void read(std::size_t partition) {
@@ -165,11 +187,18 @@ private:
     }
   }
 
+  /// As for a transaction that needs several operations.
+  void store_part() {
+    for (; stored_events_ < uncommitted_.size(); ++stored_events_)
+      for (const auto& [partition, progress] : uncommitted_[stored_events_].progress)
+        on_chain_[partition] = progress;
+  }
+
   void commit() {
+    store_part();
+    stored_events_ = 0;
     std::map<std::string, std::size_t> counts;
     for (const auto& merged : std::exchange(uncommitted_, {})) {
-      for (const auto& [partition, progress] : merged.progress)
-        on_chain_[partition] = progress;
       const auto& change = merged.content;
       if (merged.type != merged_event::kind::change) continue;
       if (change.type == kind::tombstone) violate("a tombstone has deleted a row again");
@@ -197,6 +226,7 @@ private:
   std::optional<merger> merger_;
   std::array<std::int64_t, partitions> fetched_{};
   std::vector<merged_event> uncommitted_;
+  std::size_t stored_events_ = 0; ///< of these
 
   std::array<partition_progress, partitions> on_chain_{};
   std::map<std::pair<std::size_t, std::string>, std::pair<std::uint64_t, std::uint64_t>>
@@ -214,8 +244,7 @@ BOOST_AUTO_TEST_CASE(each_transaction_arrives_once_and_whole) {
 
 /// One partition of a table, and one of markers.
 struct two_partitions {
-  merger merging{
-      {"db.t"}, std::array<merger::partition_start, 2>{{{0}, {merger::markers}}}, false};
+  merger merging{{"db.t"}, std::array<merger::partition_start, 2>{{{0}, {merger::markers}}}};
   std::vector<std::int64_t> ends{0, 0};
   std::string merged; ///< a letter for each output: its kind
 
@@ -277,15 +306,18 @@ BOOST_FIXTURE_TEST_CASE(a_log_that_begins_again_is_no_repeat, two_partitions) {
   BOOST_TEST(merged == "c;dc;");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_resumed_transaction_does_not_end_with_its_lower_count,
-                        two_partitions) {
+BOOST_FIXTURE_TEST_CASE(a_resumed_transaction_waits_for_its_lagging_rest, two_partitions) {
   add(1, 1000, {.type = kind::begin, .transaction = "1"});
   update(1, 1000, "1");
-  add(1, 2000, {.type = kind::begin, .transaction = "1"});
-  end("1", 1, 2000);
-  update(2, 2000, "1");
-  wait_until(4000);
-  BOOST_TEST(merged == "cc;");
+  update(2, 1000, "1");
+  add(1, 5000, {.type = kind::begin, .transaction = "1"});
+  update(3, 5000, "1");
+  end("1", 2, 5000);
+  wait_until(60'000);
+  BOOST_TEST(merged == "ccc");
+  update(4, 5000, "1");
+  wait_until(60'000);
+  BOOST_TEST(merged == "cccc;");
 }
 
 } // namespace sync_debezium_merger_tests

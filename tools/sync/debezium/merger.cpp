@@ -17,11 +17,14 @@ constexpr std::uint64_t incomplete_timeout_ms = 20'000;
 /// K4: records of so long can be on their way together, while a broker is down. It is the
 /// default of the Java producer's delivery.timeout.ms.
 constexpr std::uint64_t outage_ms = 120'000;
-constexpr std::size_t max_queued_ends = 100'000;
+/// A producer needs longer to start again. Events are counted in steps of this time.
+constexpr std::uint64_t restart_ms = 250;
+constexpr std::size_t max_queued_markers = 200'000;
 
 template <class Progress>
 void each_number(Progress& progress, const auto& visit) {
   visit(progress.next_offset);
+  visit(progress.open_offsets);
   for (auto* position : {&progress.last_change, &progress.last_truncate})
     for (auto* number : {&position->major, &position->minor, &position->row, &position->order,
                          &position->time_ms})
@@ -71,18 +74,22 @@ std::optional<partition_progress> partition_progress::from_text(const std::strin
   partition_progress found;
   std::istringstream numbers(text);
   each_number(found, [&](auto& number) { numbers >> number; });
-  return found.to_text() == text ? std::optional(found) : std::nullopt;
+  const bool is_valid = found.open_offsets >= 0 && found.open_offsets <= found.next_offset;
+  return is_valid && found.to_text() == text ? std::optional(found) : std::nullopt;
 }
 
 merger::merger(std::vector<std::string> collections,
-               std::span<const partition_start> partitions, bool is_in_transaction)
-    : is_in_transaction_(is_in_transaction) {
+               std::span<const partition_start> partitions) {
   for (auto& collection : collections)
     tables_.push_back({std::move(collection)});
 
   for (const auto& start : partitions) {
     const auto& progress = start.progress;
-    partitions_.push_back({start.table, progress, progress});
+    auto& partition =
+        partitions_.emplace_back(partition_state{start.table, progress, progress});
+    partition.read.open_offsets = 0;
+    partition.is_recounting = progress.open_offsets > 0;
+    if (partition.is_recounting) partition.first_open_offset = progress.start_offset();
     has_markers_ = has_markers_ || start.table == markers;
     if (start.table == markers) continue;
     auto& table = tables_[start.table];
@@ -96,14 +103,16 @@ merger::merger(std::vector<std::string> collections,
 // --- Records
 
 bool merger::wants(std::size_t partition) const {
-  const auto& [table, read, merged, is_at_end, events, ends, last_end, commit_ms] =
-      partitions_[partition];
-  if (table != markers)
+  const auto& state = partitions_[partition];
+  const auto& events = state.events;
+  if (state.table != markers)
     return events.empty()
            || (events.size() == 1 && events.front().content.changes_key
                && events.front().content.type == event_kind::remove);
-  if (ends.size() >= max_queued_ends) return false;
-  return ends.empty() || ends.back().written_ms <= stream_ms_ + window_ms || !open_.empty();
+  const auto& queue = state.marker_queue;
+  if (queue.size() >= max_queued_markers) return false;
+  return queue.empty() || !queue.back().is_end || !open_.empty()
+         || queue.back().written_ms <= stream_ms_ + window_ms;
 }
 
 bool merger::knows_next(std::size_t partition) const {
@@ -114,14 +123,18 @@ bool merger::knows_next(std::size_t partition) const {
 void merger::add(std::size_t partition, const record& received, event decoded) {
   auto& state = partitions_[partition];
   state.is_at_end = false;
+  state.is_recounting = state.is_recounting && received.offset < state.read.next_offset;
   if (state.table == markers)
     add_marker(state, received, decoded);
+  else if (state.is_recounting)
+    recount(state, received, decoded);
   else
     add_change(state, received, std::move(decoded));
 }
 
 void merger::reach_end(std::size_t partition, std::int64_t offset) {
   partitions_[partition].is_at_end = true;
+  partitions_[partition].is_recounting = false;
   partitions_[partition].read.next_offset = offset;
 }
 
@@ -138,24 +151,26 @@ void merger::add_marker(partition_state& partition, const record& received,
   auto& transaction = transactions_[marker.transaction];
   transaction.written_ms = std::max(transaction.written_ms, received.written_ms);
   transaction.commit_ms = std::max(transaction.commit_ms, marker.position.time_ms);
-  if (marker.type == event_kind::begin) {
-    ++transaction.begins;
-    return;
+  const bool is_end = marker.type == event_kind::end;
+  if (is_end) {
+    std::uint64_t count = 0;
+    for (const auto& [collection, events] : marker.counts)
+      for (std::size_t table = 0; table < tables_.size(); ++table)
+        if (const auto& name = tables_[table].collection;
+            collection == name || collection.ends_with("." + name)) {
+          count += events;
+          transaction.tables.insert(table);
+        }
+    transaction.ends[received.written_ms] = count;
+    transaction.expected = std::max(transaction.expected.value_or(0), count);
+  } else {
+    transaction.begins.insert(received.written_ms);
   }
-  std::uint64_t count = 0;
-  for (const auto& [collection, events] : marker.counts)
-    for (std::size_t table = 0; table < tables_.size(); ++table)
-      if (const auto& name = tables_[table].collection;
-          collection == name || collection.ends_with("." + name)) {
-        count += events;
-        transaction.tables.insert(table);
-      }
-  transaction.expected = std::max(transaction.expected.value_or(0), count);
   // The repeats after a crash must not fill the queue.
   if (marker.position.time_ms + window_ms < partition.commit_ms) return;
   partition.commit_ms = std::max(partition.commit_ms, marker.position.time_ms);
-  partition.ends.push_back(
-      {marker.transaction, received.offset, received.written_ms, marker.position.time_ms});
+  partition.marker_queue.push_back({marker.transaction, is_end, received.offset,
+                                    received.written_ms, marker.position.time_ms});
   pass_markers(partition);
 }
 
@@ -193,8 +208,28 @@ void merger::add_change(partition_state& partition, const record& received, even
     if (is_new) advance(read.last_change, position);
     read.follows_snapshot = read.follows_snapshot && !is_new;
   }
+  count_event(change, received.written_ms);
   if (is_new || may_be_repeat)
     partition.events.push_back({std::move(change), received.written_ms, read, may_be_repeat});
+}
+
+void merger::count_event(const event& change, std::uint64_t written_ms) {
+  if (!has_markers_ || change.transaction.empty()) return;
+  auto& transaction = transactions_[change.transaction];
+  transaction.commit_ms = std::max(transaction.commit_ms, change.position.time_ms);
+  transaction.written_ms = std::max(transaction.written_ms, written_ms);
+  ++transaction.events[written_ms - written_ms % restart_ms];
+}
+
+/// K3: the chain has this record already.
+void merger::recount(partition_state& partition, const record& received, const event& change) {
+  count_event(change, received.written_ms);
+  if (change.type == event_kind::tombstone) return;
+  if (change.is_in_log()) {
+    if (!is_after(change.position, partition.last_recounted)) return;
+    advance(partition.last_recounted, change.position);
+  }
+  open_transaction(partition, {change, received.written_ms, partition.read});
 }
 
 void merger::raise_doubt(std::size_t table, std::string why) {
@@ -206,7 +241,9 @@ void merger::raise_doubt(std::size_t table, std::string why) {
 /// The end of a partition is no proof, because its broker may be unreachable.
 bool merger::has_read(const known_ends& ends) const {
   for (std::size_t i = 0; i < ends.offsets.size(); ++i)
-    if (wants(i) && partitions_[i].read.next_offset < ends.offsets[i]) return false;
+    if (partitions_[i].is_recounting
+        || (wants(i) && partitions_[i].read.next_offset < ends.offsets[i]))
+      return false;
   return true;
 }
 
@@ -220,26 +257,61 @@ bool merger::is_settled_after(std::uint64_t written_ms) const {
 /// A producer that has crashed leaves later transactions behind too, but only those that were
 /// on their way together.
 bool merger::has_producer_passed(const transaction_state& transaction) const {
-  const auto proves_it = [&](const end_marker& end) {
-    return end.commit_ms > transaction.commit_ms
-           && end.written_ms > transaction.written_ms + outage_ms
-           && is_settled_after(end.written_ms + incomplete_timeout_ms);
+  const auto proves_it = [&](const queued_marker& marker) {
+    return marker.commit_ms > transaction.commit_ms
+           && marker.written_ms > transaction.written_ms + outage_ms
+           && is_settled_after(marker.written_ms + incomplete_timeout_ms);
   };
   return is_settled_after(transaction.written_ms + incomplete_timeout_ms)
          && std::ranges::any_of(partitions_, [&](const partition_state& partition) {
-              return partition.ends.size() >= max_queued_ends
-                     || proves_it(partition.last_passed_end)
-                     || std::any_of(partition.ends.rbegin(), partition.ends.rend(), proves_it);
+              const auto& queue = partition.marker_queue;
+              return queue.size() >= max_queued_markers || proves_it(partition.last_passed)
+                     || std::any_of(queue.rbegin(), queue.rend(), proves_it);
             });
 }
 
-/// A producer that resumes within a transaction begins it again, and counts only the rest.
+/// A producer that resumes within a transaction begins it again, and counts only the rest. So
+/// an end marker counts the events of its own attempt, unless no event precedes that attempt.
+bool merger::has_whole_attempt(const transaction_state& transaction) {
+  const auto& events = transaction.events;
+  const auto first_event_after = [&](std::uint64_t begin_ms) {
+    return events.lower_bound(begin_ms - std::min(begin_ms, 2 * restart_ms));
+  };
+  return std::ranges::any_of(transaction.ends, [&](const auto& end) {
+    const auto& [end_ms, count] = end;
+    const auto& begins = transaction.begins;
+    const auto next_begin = begins.upper_bound(end_ms + restart_ms);
+    auto first = next_begin == begins.begin() ? events.begin()
+                                              : first_event_after(*std::prev(next_begin));
+    if (first == events.begin()) return transaction.merged >= count;
+    const auto last =
+        next_begin == begins.end() ? events.end() : first_event_after(*next_begin);
+    std::uint64_t read = 0;
+    for (; first != last; ++first)
+      read += first->second;
+    return read >= count;
+  });
+}
+
 bool merger::is_complete(const transaction_state& transaction) const {
   if (!transaction.has_marker || transaction.is_finished) return true;
   if (!transaction.expected) return false;
-  if (transaction.is_count_unknown) return is_settled_after(transaction.written_ms);
-  return transaction.merged >= *transaction.expected
-         && (transaction.begins <= 1 || is_settled_after(transaction.written_ms));
+  if (has_whole_attempt(transaction)) {
+    // After a long time, the producer may have started again, and that marker can lag.
+    const bool is_brief =
+        transaction.begins.size() <= 1 && !transaction.events.empty()
+        && transaction.written_ms <= transaction.events.begin()->first + transit_ms;
+    return is_brief || is_settled_after(transaction.written_ms);
+  }
+  if (transaction.merged < *transaction.expected) return false;
+  // A producer that had gone on before its crash has written its repeats behind later events.
+  const auto hides_repeats = [&](const partition_state& partition) {
+    return !partition.events.empty() && !transaction.begins.empty()
+           && partition.events.front().written_ms < *transaction.begins.rbegin();
+  };
+  const bool had_gone_on = std::ranges::any_of(partitions_, hides_repeats);
+  return is_settled_after(transaction.written_ms
+                          + (had_gone_on ? incomplete_timeout_ms : outage_ms));
 }
 
 /// K3, K4. Returns whether none is open any more. `has_earlier_event`: the missing events can
@@ -267,16 +339,16 @@ bool merger::has_stream_passed(std::uint64_t written_ms, std::uint64_t commit_ms
 }
 
 void merger::pass_markers(partition_state& partition) {
-  for (auto& ends = partition.ends; !ends.empty(); ends.pop_front()) {
-    const auto& id = ends.front().transaction;
-    if (open_.contains(id)) return;
-    const auto found = transactions_.find(id);
+  for (auto& queue = partition.marker_queue; !queue.empty(); queue.pop_front()) {
+    const auto& marker = queue.front();
+    if (open_.contains(marker.transaction)) return;
+    const auto found = transactions_.find(marker.transaction);
     const bool is_needed = found != transactions_.end() && !found->second.is_finished
-                           && found->second.merged < found->second.expected;
+                           && found->second.merged < found->second.expected.value_or(1);
     // A full queue makes room, because not each producer gives its markers the time of commit.
-    const auto commit_ms = ends.size() < max_queued_ends ? ends.front().commit_ms : 0;
-    if (is_needed && !has_stream_passed(ends.front().written_ms, commit_ms)) return;
-    partition.last_passed_end = ends.front();
+    const auto commit_ms = queue.size() < max_queued_markers ? marker.commit_ms : 0;
+    if (is_needed && !has_stream_passed(marker.written_ms, commit_ms)) return;
+    partition.last_passed = marker;
   }
 }
 
@@ -287,7 +359,8 @@ void merger::forget_transactions() {
     const auto& [id, transaction] = entry;
     return !open_.contains(id)
            && (has_stream_passed(transaction.written_ms, transaction.commit_ms)
-               || (transaction.expected == 0u && transaction.begins <= 1));
+               || (transaction.expected == 0u && transaction.begins.size() <= 1
+                   && transaction.events.empty()));
   });
   kept_transactions_ = transactions_.size();
 }
@@ -298,14 +371,15 @@ std::optional<merged_event> merger::commit() {
   for (std::size_t i = 0; i < partitions_.size(); ++i) {
     auto& partition = partitions_[i];
     pass_markers(partition);
-    auto progress = partition.read;
-    if (!partition.ends.empty()) {
-      progress.next_offset = partition.ends.front().offset;
+    partition.first_open_offset.reset();
+    auto progress = partition.events.empty() ? partition.read : partition.merged;
+    progress.open_offsets = 0;
+    if (!partition.marker_queue.empty()) {
+      progress.next_offset = partition.marker_queue.front().offset;
       progress.written_ms =
-          std::max(partition.merged.written_ms, partition.last_passed_end.written_ms);
+          std::max(partition.merged.written_ms, partition.last_passed.written_ms);
     }
-    if (partition.events.empty() && progress != partition.merged)
-      out.progress.emplace_back(i, partition.merged = progress);
+    if (progress != partition.merged) out.progress.emplace_back(i, partition.merged = progress);
   }
   if (!std::exchange(has_uncommitted_, false) && out.progress.empty()) return std::nullopt;
   return out;
@@ -336,33 +410,38 @@ merger::partition_state* merger::first_in_order() {
   return first;
 }
 
-/// Moves its first event into `out`.
-void merger::take(partition_state& partition, merged_event& out) {
-  auto taken = std::move(partition.events.front());
-  partition.events.pop_front();
+/// Counts the event as merged.
+void merger::open_transaction(const partition_state& partition, const queued_event& taken) {
   const auto& content = taken.content;
   stream_ms_ = std::max(stream_ms_, taken.written_ms);
   if (content.is_in_log())
     stream_commit_ms_ = std::max(stream_commit_ms_, content.position.time_ms);
-  if (has_markers_ && !content.transaction.empty()) {
-    if (open_.empty() || content.position.place() > open_position_.place())
-      open_position_ = content.position;
-    open_.insert(content.transaction);
-    auto& transaction = transactions_[content.transaction];
-    ++transaction.merged;
-    transaction.commit_ms = std::max(transaction.commit_ms, content.position.time_ms);
-    transaction.written_ms = std::max(transaction.written_ms, taken.written_ms);
-    transaction.has_marker |=
-        taken.written_ms > taken.progress.joined_ms && !taken.may_be_repeat;
-    transaction.tables.insert(partition.table);
-    transaction.is_count_unknown |= std::exchange(is_in_transaction_, false);
-  }
-  has_uncommitted_ = tables_[partition.table].has_events = true;
+  has_uncommitted_ = true;
+  if (!has_markers_ || content.transaction.empty()) return;
+  if (open_.empty() || content.position.place() > open_position_.place())
+    open_position_ = content.position;
+  open_.insert(content.transaction);
+  auto& transaction = transactions_[content.transaction];
+  ++transaction.merged;
+  transaction.has_marker |= taken.written_ms > taken.progress.joined_ms && !taken.may_be_repeat;
+  transaction.tables.insert(partition.table);
+}
+
+/// Moves its first event into `out`.
+void merger::take(partition_state& partition, merged_event& out) {
+  auto taken = std::move(partition.events.front());
+  partition.events.pop_front();
+  open_transaction(partition, taken);
+  if (!open_.empty() && !partition.first_open_offset)
+    partition.first_open_offset = taken.progress.next_offset - 1;
+  tables_[partition.table].has_events = true;
   out.table = partition.table;
   out.may_be_repeat = out.may_be_repeat || taken.may_be_repeat;
   out.content = std::move(taken.content);
   taken.progress.last_truncate = partition.read.last_truncate;
   partition.merged = partition.events.empty() ? partition.read : taken.progress;
+  if (partition.first_open_offset)
+    partition.merged.open_offsets = partition.merged.next_offset - *partition.first_open_offset;
   out.progress.emplace_back(&partition - partitions_.data(), partition.merged);
 }
 
@@ -465,7 +544,7 @@ std::optional<merged_event> merger::end_snapshot() {
 }
 
 std::optional<merged_event> merger::next() {
-
+  if (std::ranges::any_of(partitions_, &partition_state::is_recounting)) return std::nullopt;
   forget_transactions();
   bool has_all_partitions = true;
   for (std::size_t i = 0; i < partitions_.size(); ++i)
@@ -496,7 +575,6 @@ std::optional<merged_event> merger::next() {
 
 std::string merger::awaited() const {
   if (!open_.empty()) return "the rest of the transaction " + *open_.begin();
-  if (is_in_transaction_ && has_markers_) return "the rest of a large transaction";
   const bool has_events =
       std::ranges::any_of(partitions_, [](const auto& state) { return !state.events.empty(); })
       || std::ranges::any_of(tables_,

@@ -12,6 +12,9 @@ namespace tallymesh::tally::sync::debezium {
 /// K1: how far a partition has been read. The chain keeps it.
 struct partition_progress {
   std::int64_t next_offset = 0;
+  /// The offsets before it that belong to transactions of which the chain has only a part. A
+  /// new merger reads them again, to count their events.
+  std::int64_t open_offsets = 0;
   source_position last_change{}, last_truncate{}; ///< with the highest time so far
   std::uint64_t written_ms = 0;                   ///< the highest of its records
   std::uint64_t snapshot_ms = 0;                  ///< the time of the last snapshot
@@ -20,6 +23,8 @@ struct partition_progress {
   bool follows_delete = false, follows_snapshot = false;
   bool has_later_snapshot = false; ///< the last one came after other events
 
+  /// Where a new merger needs its first record.
+  std::int64_t start_offset() const { return next_offset - open_offsets; }
   /// For a new partition, when others have been read up to this time.
   static partition_progress joining_after(std::uint64_t read_ms);
   /// One line of numbers, which begins with the offset.
@@ -54,9 +59,8 @@ public:
     std::size_t table = 0;
     partition_progress progress{};
   };
-  /// `collections`: by table. `is_in_transaction`: the chain has only a part of the last one.
-  merger(std::vector<std::string> collections, std::span<const partition_start> partitions,
-         bool is_in_transaction);
+  /// `collections`: by table.
+  merger(std::vector<std::string> collections, std::span<const partition_start> partitions);
 
   /// Whether it takes the next record of the partition.
   bool wants(std::size_t partition) const;
@@ -80,8 +84,9 @@ private:
     partition_progress progress; ///< after it
     bool may_be_repeat = false;
   };
-  struct end_marker {
+  struct queued_marker {
     std::string transaction{};
+    bool is_end = false;
     std::int64_t offset = 0;
     std::uint64_t written_ms = 0, commit_ms = 0;
   };
@@ -90,17 +95,23 @@ private:
     partition_progress read{}, merged{};
     bool is_at_end = false;
     std::deque<queued_event> events{}; ///< two only for a changed key
-    std::deque<end_marker> ends{};
-    end_marker last_passed_end{};
-    std::uint64_t commit_ms = 0; ///< the highest of its ends
+    std::optional<std::int64_t> first_open_offset{};
+    bool is_recounting = false; ///< it reads records that the chain has
+    source_position last_recounted{};
+    std::deque<queued_marker> marker_queue{};
+    queued_marker last_passed{};
+    std::uint64_t commit_ms = 0; ///< the highest of its markers
   };
   struct transaction_state {
     std::optional<std::uint64_t> expected{}; ///< events of our tables
-    std::uint64_t merged = 0, begins = 0, written_ms = 0, commit_ms = 0;
+    std::uint64_t merged = 0, written_ms = 0, commit_ms = 0;
+    /// The producer's attempts, by the time of writing: their begin markers, the counts of
+    /// their end markers, and the events that were read, with repeats.
+    std::set<std::uint64_t> begins{};
+    std::map<std::uint64_t, std::uint64_t> ends{}, events{};
     std::set<std::size_t> tables{};
     bool is_finished = false;
-    bool is_count_unknown = false; ///< the chain has some of its events already
-    bool has_marker = false;       ///< otherwise its end may have passed already
+    bool has_marker = false; ///< otherwise its end may have passed already
   };
   struct known_ends {
     std::vector<std::int64_t> offsets{};
@@ -116,12 +127,15 @@ private:
 
   void add_marker(partition_state& partition, const record& received, const event& marker);
   void add_change(partition_state& partition, const record& received, event change);
+  void count_event(const event& change, std::uint64_t written_ms);
+  void recount(partition_state& partition, const record& received, const event& change);
   void raise_doubt(std::size_t table, std::string why);
 
   bool has_read(const known_ends& ends) const;
   bool is_settled_after(std::uint64_t written_ms) const;
 
   bool has_producer_passed(const transaction_state& transaction) const;
+  static bool has_whole_attempt(const transaction_state& transaction);
   bool is_complete(const transaction_state& transaction) const;
   bool close_transactions(bool has_earlier_event);
   bool has_stream_passed(std::uint64_t written_ms, std::uint64_t commit_ms) const;
@@ -131,6 +145,7 @@ private:
   std::optional<merged_event> end_snapshot();
 
   partition_state* first_in_order();
+  void open_transaction(const partition_state& partition, const queued_event& taken);
   void take(partition_state& partition, merged_event& out);
   std::optional<merged_event> merge_truncate(partition_state& partition);
   std::optional<merged_event> merge_key_change(partition_state& partition);
@@ -142,7 +157,7 @@ private:
   std::size_t kept_transactions_ = 0; ///< by the last clean-up
   std::set<std::string> open_;        ///< transactions with merged events and no commit
   source_position open_position_{};   ///< the highest of those events
-  bool has_markers_ = false, has_uncommitted_ = false, is_in_transaction_;
+  bool has_markers_ = false, has_uncommitted_ = false;
   /// When the newest merged event was written, and when it was committed.
   std::uint64_t stream_ms_ = 0, stream_commit_ms_ = 0;
   std::deque<merged_event> doubts_;

@@ -189,13 +189,7 @@ private:
 
 result<void> export_changes(const settings& file, const export_options& options) {
   TALLYMESH_TRY(auto node, connect_gateway(file));
-  exporter running(file, options, std::move(node));
-  auto done = running.run();
-  if (done || options.is_stopping())
-    running.send_report("stopped", "");
-  else if (done.error().code != errc::expired)
-    running.send_report("failing", done.error().context);
-  return done;
+  return run_and_report(exporter(file, options, std::move(node)), options);
 }
 
 std::vector<std::string> tables_among(const std::vector<std::string>& names) {

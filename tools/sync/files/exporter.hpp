@@ -14,6 +14,16 @@ struct export_options {
   std::function<void(const std::string&)> log;
 };
 
+/// Runs a target, and reports to the gateway how it has ended.
+result<void> run_and_report(auto&& target, const export_options& options) {
+  auto done = target.run();
+  if (done || options.is_stopping())
+    target.send_report("stopped", "");
+  else if (done.error().code != errc::expired)
+    target.send_report("failing", done.error().context);
+  return done;
+}
+
 /// Also reports to the gateway. Errors: also bad_config; conflict, if another process writes;
 /// expired, if it must be called again at once.
 result<void> export_changes(const settings& file, const export_options& options);

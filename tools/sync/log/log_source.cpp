@@ -450,14 +450,7 @@ public:
 private:
   template <class Work>
   std::invoke_result_t<Work> with_reader(const Work& work) {
-    if (!reader_) {
-      auto opened = std::make_unique<log_reader>(file_, plan_, local_, chain_);
-      TALLYMESH_CHECK(opened->open());
-      reader_ = std::move(opened);
-    }
-    auto done = work();
-    if (!done) reader_.reset();
-    return done;
+    return with_open(reader_, work, file_, plan_, local_, chain_);
   }
 
   const settings& file_;

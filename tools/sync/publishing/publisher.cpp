@@ -513,13 +513,7 @@ result<cursors> read_cursors(const settings& file, const client::session& self,
 
 result<void> publish_changes(const settings& file, const files::export_options& options) {
   TALLYMESH_TRY(auto node, connect_gateway(file));
-  publisher running(file, options, std::move(node));
-  auto done = running.run();
-  if (done || options.is_stopping())
-    running.send_report("stopped", "");
-  else if (done.error().code != errc::expired)
-    running.send_report("failing", done.error().context);
-  return done;
+  return files::run_and_report(publisher(file, options, std::move(node)), options);
 }
 
 result<std::size_t> give_up_lost_blocks(const settings& file) {

@@ -193,7 +193,7 @@ private:
     const auto name = partitions_[partition].to_text();
     if (progress && progress->next_offset > ends_[partition])
       return "Kafka has lost records of " + name + ", or the topic was created again";
-    if (first_offset > (progress ? progress->next_offset : 0))
+    if (first_offset > (progress ? progress->start_offset() : 0))
       return "Kafka has deleted records of " + name + " that the chain has not got";
     if (!progress && partitions_[partition].number > 0 && on_chain_[partition - 1])
       return "its topic has got more partitions, which can change the order of a row's events";
@@ -218,9 +218,13 @@ private:
       if (!gap.empty()) progress.next_offset = offsets[i];
       has_gap = has_gap || !gap.empty();
       if (!gap.empty() && offsets[i] < ends_[i]) after_gaps_.emplace(i, offsets[i]);
-      offsets[i] = progress.next_offset;
-      if (progress != on_chain_[i]) moves_.push_back({number_, 1, i, progress});
       starts.push_back({table_of_[i], progress});
+    }
+    for (std::size_t i = 0; i < starts.size(); ++i) {
+      auto& progress = starts[i].progress;
+      if (has_gap) progress.open_offsets = 0;
+      offsets[i] = progress.start_offset();
+      if (progress != on_chain_[i]) moves_.push_back({number_, 1, i, progress});
     }
     goal_ = first_ends_ = ends_;
     needs_start_ = !moves_.empty();
@@ -229,7 +233,7 @@ private:
       TALLYMESH_CHECK(catalog_.describe(binding.settings.local));
       collections.push_back(catalog_.collection_of(binding.settings.local));
     }
-    merger_.emplace(std::move(collections), starts, is_in_transaction && !has_gap);
+    merger_.emplace(std::move(collections), starts);
     merger_->note_ends(ends_, now_ms);
     TALLYMESH_TRY(const auto brokers, kafka::cluster::open(*file_.kafka, partitions_.size()));
     TALLYMESH_TRY(reader_, kafka::reader::open(brokers, partitions_, offsets));
@@ -639,14 +643,7 @@ private:
   template <class Work>
   std::invoke_result_t<Work> with_reader(const Work& work) {
     if (!plan_.can_send) return {};
-    if (!reader_) {
-      auto opened = std::make_unique<topic_reader>(file_, plan_, local_, chain_);
-      TALLYMESH_CHECK(opened->open());
-      reader_ = std::move(opened);
-    }
-    auto done = work();
-    if (!done) reader_.reset();
-    return done;
+    return with_open(reader_, work, file_, plan_, local_, chain_);
   }
 
   const settings& file_;
