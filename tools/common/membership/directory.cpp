@@ -62,8 +62,22 @@ private:
     auto* const raw = reinterpret_cast<sockaddr*>(&address);
     if (::bind(probe.get(), raw, size) != 0 || ::getsockname(probe.get(), raw, &size) != 0)
       return std::nullopt;
+    reserve(probe, address);
     sockets_.push_back(std::move(probe));
     return ntohs(address.sin_port);
+  }
+
+  /// Leaves a connection in TIME_WAIT. For a minute, no other search finds the port, but a
+  /// server with SO_REUSEADDR can bind it. A failure only loses that protection.
+  static void reserve(const file_descriptor& probe, sockaddr_in address) {
+    const int yes = 1;
+    ::setsockopt(probe.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    const file_descriptor client(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    if (::listen(probe.get(), 1) != 0
+        || ::connect(client.get(), reinterpret_cast<sockaddr*>(&address), sizeof address) != 0)
+      return;
+    const file_descriptor closed_first(::accept4(probe.get(), nullptr, nullptr, SOCK_CLOEXEC));
   }
 
   static constexpr int min_ = 10'000;

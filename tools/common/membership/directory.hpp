@@ -10,7 +10,7 @@ namespace fs = std::filesystem;
 
 constexpr const char* first_account = "admin";
 
-/// Errors: unavailable.
+/// No other call returns them within a minute, also in another process. Errors: unavailable.
 result<std::vector<std::uint16_t>> find_free_ports(std::size_t count);
 /// True if a process of this machine listens on the port.
 bool is_listening(std::uint16_t port);

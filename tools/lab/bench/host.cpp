@@ -1,5 +1,6 @@
 #include "tools/lab/bench/host.hpp"
 
+#include "tools/common/membership/directory.hpp"
 #include "tools/common/processes.hpp"
 
 #include <algorithm>
@@ -110,16 +111,7 @@ double allocated_bytes(const fs::path& directory) {
 }
 
 std::uint16_t free_port() {
-  // Below the ports that the kernel gives to outgoing connections.
-  static unsigned next = ::getpid() * 64u;
-  for (int attempt = 0; attempt < 1000; ++attempt) {
-    const auto address = loopback(10'000 + next++ % 20'000);
-    const int probe = ::socket(AF_INET, SOCK_STREAM, 0);
-    const int failed =
-        ::bind(probe, reinterpret_cast<const sockaddr*>(&address), sizeof address);
-    ::close(probe);
-    if (!failed) return ntohs(address.sin_port);
-  }
+  if (const auto ports = membership::find_free_ports(1)) return ports->front();
   fail("no free port");
 }
 
