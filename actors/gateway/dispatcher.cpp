@@ -148,9 +148,11 @@ screened dispatcher::decide(const request& head, route_match& match,
                 {std::move(*sender), trail, is_session && !head.reveals},
                 std::move(token)};
   if (is_session)
-    accepted.restriction = [&api = api_, caller = accepted.caller](const operation& sent) {
+    accepted.restriction = [&api = api_, caller = accepted.caller,
+                            is_recent =
+                                sessions_->is_recent(accepted.token)](const operation& sent) {
       return sent.contract == "mesh" ? console::check_administration(api.query_as(caller), sent)
-                                     : console::check_session_operation(sent);
+                                     : console::check_session_operation(sent, is_recent);
     };
   return accept(*found, std::move(accepted));
 }

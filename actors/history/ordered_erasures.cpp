@@ -22,10 +22,16 @@ public:
                const execution& result)
       : rules_(rules), tables_(tables), height_(result.height) {
     for (const auto& order : contracts::erasure::orders_in(result))
-      if (!order.only_row) own_[{order.table, order.key}] = order.position;
+      if (!order.only_row) own_[{order.table, order.key}] = order;
   }
 
   bool covers(const change& changed) const {
+    const auto own = own_.find({changed.table, changed.key});
+    if (own != own_.end()
+        && changed.created.height == height_ // anonymised, and not erased since
+        && std::ranges::binary_search(own->second.spared, changed.created)
+        && !covers(changed.table, changed.key, UINT32_MAX, true))
+      return contracts::row_keys::is_erased(rules_, tables_, changed).value_or(false);
     return contracts::row_keys::is_erased(rules_, tables_, changed)
         .value_or(covers(changed.table, changed.key, changed.position, true));
   }
@@ -36,7 +42,7 @@ public:
         contracts::erased_height(rules_, nothing_, tables_, table, key, only_whole);
     const auto own = own_.find({table, key});
     return height > height_
-           || (height == height_ && own != own_.end() && position <= own->second);
+           || (height == height_ && own != own_.end() && position <= own->second.position);
   }
 
 private:
@@ -44,7 +50,7 @@ private:
   const contracts::table_source& tables_;
   const contracts::overlay nothing_{};
   const block_height height_;
-  std::map<std::pair<std::string, bytes>, std::uint32_t> own_; ///< with their positions
+  std::map<std::pair<std::string, bytes>, erasure> own_;
 };
 
 /// Adds the operations whose arguments must go, too.

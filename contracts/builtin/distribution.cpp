@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/engine.hpp"
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
 
 #include <algorithm>
@@ -320,23 +321,47 @@ static result<void, refusal> move_position(transaction& tx, const value_map& arg
                                  {"position", *find(arguments, "to")}}));
 }
 
-static result<void, refusal> report_writer(transaction& tx, value_map row) {
-  constexpr std::string_view table = "distribution.writers";
+static result<void, refusal> report_sync(transaction& tx, value_map row) {
   const auto& facts = tx.facts();
-  if (!facts.caller.empty()) return refuse(outcome::forbidden, "report_writer");
+  if (!facts.caller.empty()) return refuse(outcome::forbidden, "report_sync");
   const value node = std::string(facts.author.node),
               account = std::string(facts.author.account);
+  const auto& name = text_in(row, "name");
+  if (!is_name(name, true)) return refuse(outcome::out_of_range, "name");
   if (*find(row, "state") == value("removed"))
-    return tx.remove(table, {node, account, *find(row, "name")});
-  constexpr std::size_t max_writers = 8; // of an account; every synchronisation reads them all
-  TALLYMESH_TRY(auto others, tx.range(table, {node, account}, max_writers));
-  std::erase_if(
-      others, [&](const auto& each) { return text_in(each, "name") == text_in(row, "name"); });
-  if (others.size() == max_writers) return refuse(outcome::refused_by_contract, "too_many");
+    return tx.remove(syncs_table, {node, account, name});
+  constexpr std::size_t max_syncs = 8; // of an account; every synchronisation reads them all
+  TALLYMESH_TRY(auto others, tx.range(syncs_table, {node, account}, max_syncs));
+  std::erase_if(others, [&](const auto& other) { return text_in(other, "name") == name; });
+  if (others.size() == max_syncs) {
+    const auto gone = std::ranges::find_if(
+        others, [](const auto& other) { return find(other, "signed_off_by") != nullptr; });
+    if (gone == others.end()) return refuse(outcome::refused_by_contract, "too_many");
+    TALLYMESH_CHECK(tx.remove(syncs_table, {node, account, text_in(*gone, "name")}));
+  }
   put(row, "node", node);
   put(row, "account", account);
   put(row, "time_ms", facts.time_ms);
-  return tx.put(table, row);
+  put(row, "signed_off_by", value());
+  return tx.put(syncs_table, row);
+}
+
+static result<void, refusal> sign_off_sync(transaction& tx, const value_map& arguments) {
+  const auto& facts = tx.facts();
+  if (!facts.caller.empty() || !facts.author.is_admin)
+    return refuse(outcome::forbidden, "sign_off_sync");
+  TALLYMESH_TRY(auto row, tx.get(syncs_table,
+                                 {std::string(facts.author.node), text_in(arguments, "account"),
+                                  text_in(arguments, "name")}));
+  if (!row) return refuse(outcome::not_found, "syncs");
+  put(*row, "signed_off_by", std::string(facts.author.account));
+  return tx.put(syncs_table, *row);
+}
+
+bool reads_table(std::string_view tables, std::string_view table) {
+  return std::ranges::any_of(names_listed_in(tables), [&](const std::string& name) {
+    return name == table || name == table.substr(0, table.find('.'));
+  });
 }
 
 static result<void, refusal> perform(transaction& tx, std::string_view action,
@@ -345,7 +370,8 @@ static result<void, refusal> perform(transaction& tx, std::string_view action,
   if (action == "hand_over") return hand_over(tx, arguments);
   if (action == "end_transaction") return end_transaction(tx, arguments);
   if (action == "move_position") return move_position(tx, arguments);
-  if (action == "report_writer") return report_writer(tx, arguments);
+  if (action == "report_sync") return report_sync(tx, arguments);
+  if (action == "sign_off_sync") return sign_off_sync(tx, arguments);
   return refuse(outcome::unknown_action, action);
 }
 

@@ -58,6 +58,10 @@ inline constexpr const char* inboxes_table = "distribution.inboxes";
 /// Deliveries that one operation can hand over, or one page can contain.
 constexpr std::int64_t max_at_once = 1000;
 
+constexpr std::string_view syncs_table = "distribution.syncs";
+/// `tables`: of a row of `syncs_table`. `table`: "contract.table".
+bool reads_table(std::string_view tables, std::string_view table);
+
 builtin contract();
 
 } // namespace tallymesh::contracts::distribution

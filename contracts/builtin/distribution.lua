@@ -5,7 +5,8 @@ local everyone = { "anyone" }
 local node = text{max=64, min=1}
 local number = int64{min=0}
 local stream, position = text{max=64, min=1}, text{max=4096, min=1}
-local contracts, writer_state = text{max=4096}, one_of{"running", "paused", "stopped", "removed"}
+local contracts, tables = text{max=4096}, text{max=8192} -- names, with spaces between them
+local sync_state = one_of{"running", "paused", "stopped", "removed"}
 
 return {
   contract = "distribution", version = 1,
@@ -48,15 +49,22 @@ return {
       fields = { node = node, account = text{max=64}, stream = stream, position = position },
       read = { node_in("node") },
     },
-    -- What the processes of `tally sync` that write to contracts have last said about themselves.
-    writers = {
+    -- What the processes of `tally sync` have last said about themselves.
+    syncs = {
       key = { "node", "account", "name" },
-      fields = { node = node, account = text{max=64}, name = stream, contracts = contracts, state = writer_state, time_ms = number },
+      fields = { node = node, account = text{max=64}, name = stream, state = sync_state, time_ms = number,
+                 contracts = contracts, -- that it writes to
+                 tables = tables, -- that it reads; the name of a contract stands for all of its tables
+                 erased_through = number, -- it has carried out the erasures up to this height
+                 signed_off_by = optional(text{max=64}) }, -- the administrator who has said that it is gone
       read = everyone,
     },
   },
   actions = {
-    report_writer = { may = everyone, params = { name = stream, contracts = contracts, state = writer_state } },
+    report_sync = { may = everyone, params = {
+      name = stream, contracts = contracts, tables = tables, state = sync_state, erased_through = number } },
+    -- By an administrator of its node. Until it reports again, no erasure waits for it.
+    sign_off_sync = { may = everyone, params = { account = text{max=64}, name = stream } },
     -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.
     move_position = { may = everyone, params = { stream = stream, from = optional(position), to = position } },
     -- After all operations with this id in part_of have their outcome.

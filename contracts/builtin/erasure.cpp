@@ -6,6 +6,7 @@
 #include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
 #include "contracts/execution/row_keys.hpp"
+#include "contracts/rows/placeholder.hpp"
 #include "messages/encoding/encoding.hpp"
 
 #include <algorithm>
@@ -39,6 +40,50 @@ static transaction::separate_gas gas_for_work_of_others(transaction& tx) {
   return {tx, tx.gas_of_activation() - std::min(tx.gas_of_activation(), tx.gas_used())};
 }
 
+static bool has_rights_of_author(const table& table) {
+  const auto names_author = [](const std::vector<grantee>& list) {
+    return std::ranges::count(list, grantee::kind::author, &grantee::type) > 0;
+  };
+  return names_author(table.readers)
+         || std::ranges::any_of(
+             table.hidden, [&](const auto& hidden) { return names_author(hidden.second); });
+}
+
+static value anonymised_value(const table& table, const field& declared, const bytes& key) {
+  if (declared.optional) return {};
+  if (declared.is_encrypted) return placeholder_ciphertext();
+  const auto number = static_cast<field_number>(&declared - table.fields.data());
+  const bool is_unique = std::ranges::any_of(table.unique, [&](std::uint8_t index) {
+    return std::ranges::count(table.indexes[index], number) > 0;
+  });
+  return placeholder_of(declared, is_unique ? std::optional(hash(digest_kind::record, key))
+                                            : std::nullopt);
+}
+
+/// Replaces the row by one without these fields. As a new row, it has none of the history.
+/// Returns its place. `fields` gets those that the row had lost before.
+static result<change_place, refusal> anonymise(transaction& tx, const table& table,
+                                               const bytes& key, const held_row& held,
+                                               std::set<std::string>& fields) {
+  if (!held.row) return refuse(outcome::not_found, table.name);
+  if (has_rights_of_author(table)) { // they pass to the author of the new row
+    TALLYMESH_TRY(const bool is_creator, tx.is_creator_of(held));
+    if (!is_creator) return refuse(outcome::forbidden, "author");
+  }
+  for (auto& name : tx.anonymised_fields_of(table, held))
+    fields.insert(std::move(name));
+  TALLYMESH_TRY(const auto old_row, tx.decoded(*held.row));
+  value_map row;
+  for (const auto& declared : table.fields) {
+    const auto* old = find(old_row, declared.name);
+    row.emplace_back(declared.name, fields.contains(declared.name)
+                                        ? anonymised_value(table, declared, key)
+                                    : old ? *old
+                                          : value()); // null: not its default
+  }
+  return tx.replace(table, key, row);
+}
+
 namespace {
 
 enum class scope {
@@ -51,6 +96,7 @@ struct order_writer {
   transaction& tx;
   std::string_view reason;
   digest signers;
+  std::set<std::string> fields = {}; ///< the named row stays without these; none: it goes
 
   /// For the rows whose last key this is. They may have been deleted or retired before. Returns
   /// the key, encoded.
@@ -60,6 +106,9 @@ struct order_writer {
     TALLYMESH_TRY(const auto held, tx.held(table, row_key));
     if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key))
       return refuse(outcome::not_found, table.name);
+    // The order that has spared this row would contradict a second one.
+    if (held.row && tx.has_erased(table, row_key))
+      return refuse(outcome::wrong_state, table.name);
     if (held.row && rows == scope::deleted_rows) return refuse(outcome::conflict, table.name);
     TALLYMESH_TRY(const auto others, moved_on(table, row_key));
     std::vector<change_place> spared;
@@ -70,15 +119,20 @@ struct order_writer {
       spared.push_back(other.created);
     }
     std::ranges::sort(spared);
-    if (held.row) TALLYMESH_CHECK(tx.remove(table, key));
+    value_map more;
+    if (!fields.empty()) {
+      TALLYMESH_TRY(more, keep_anonymised(table, row_key, held, spared));
+    } else if (held.row) {
+      TALLYMESH_CHECK(tx.remove(table, key));
+    }
+    if (!spared.empty()) put(more, "spared", encode(spared));
     tx.note_erased(table, row_key);
     TALLYMESH_CHECK(
         tx.put(erased_rows_table, make_row({{"row", erased_row_id(table.full_name, row_key)},
                                             {"height", height()},
                                             {"whole_height", height()}})));
     tx.count(&effect_counts::erased);
-    TALLYMESH_CHECK(order(
-        table, row_key, spared.empty() ? value_map() : make_row({{"spared", encode(spared)}})));
+    TALLYMESH_CHECK(order(table, row_key, more));
     return row_key;
   }
 
@@ -99,12 +153,31 @@ struct order_writer {
     const auto row = reconciliation::attached_row(key);
     TALLYMESH_TRY(const auto attached, tx.range(attachments.full_name, {subject.full_name, row},
                                                 tx.rules().mesh().nodes.size()));
+    const order_writer whole_rows{tx, reason, signers};
     for (const auto& each : attached)
-      TALLYMESH_CHECK(order_key(attachments, {subject.full_name, row, text_in(each, "node")}));
+      TALLYMESH_CHECK(
+          whole_rows.order_key(attachments, {subject.full_name, row, text_in(each, "node")}));
     return {};
   }
 
 private:
+  /// Adds the new row to `spared`, and returns what the order says about it.
+  result<value_map, refusal> keep_anonymised(const table& table, const bytes& key,
+                                             const held_row& held,
+                                             std::vector<change_place>& spared) const {
+    auto all_fields = fields;
+    TALLYMESH_TRY(const auto created, anonymise(tx, table, key, held, all_fields));
+    spared.push_back(created);
+    std::string names;
+    for (const auto& name : all_fields)
+      names += (names.empty() ? "" : " ") + name;
+    TALLYMESH_CHECK(
+        tx.put(anonymised_rows_table, make_row({{"created_height", height()},
+                                                {"created_index", std::int64_t{created.index}},
+                                                {"fields", names}})));
+    return make_row({{"fields", names}});
+  }
+
   result<std::vector<row_keys::earlier_key>, refusal> moved_on(const table& table,
                                                                const bytes& key) const {
     const auto budget = gas_for_work_of_others(tx);
@@ -143,9 +216,10 @@ private:
 
 static result<void, refusal> erase_under_all_keys(transaction& tx, const table& table,
                                                   const value_list& key,
-                                                  std::string_view reason, scope rows) {
+                                                  std::string_view reason, scope rows,
+                                                  const std::set<std::string>& fields) {
   TALLYMESH_TRY(const auto signers, record_signers(tx));
-  const order_writer orders{tx, reason, signers};
+  const order_writer orders{tx, reason, signers, fields};
   TALLYMESH_CHECK(tx.allow_long_work());
   TALLYMESH_TRY(const auto row_key, orders.order_key(table, key, rows));
   TALLYMESH_CHECK(tx.charge(prices.walk));
@@ -162,11 +236,12 @@ static result<void, refusal> erase_under_all_keys(transaction& tx, const table& 
 
 static result<void, refusal> erase_or_rewind(transaction& tx, const table& table,
                                              const value_list& key, std::string_view reason,
-                                             scope rows) {
+                                             scope rows,
+                                             const std::set<std::string>& fields = {}) {
   if (reason.empty() || reason.size() > max_reason_bytes)
     return refuse(outcome::out_of_range, "reason");
   const auto before = tx.mark();
-  auto done = erase_under_all_keys(tx, table, key, reason, rows);
+  auto done = erase_under_all_keys(tx, table, key, reason, rows, fields);
   if (!done) tx.rewind(before); // the calling action may continue
   return done;
 }
@@ -176,11 +251,30 @@ result<void, refusal> erase(transaction& tx, const table& table, const value_lis
   return erase_or_rewind(tx, table, key, reason, scope::named_row);
 }
 
+static result<std::set<std::string>, refusal> fields_named(const table& table,
+                                                           const value& given) {
+  const auto* names = given.as<value_list>();
+  if (names == nullptr || names->empty() || names->size() > table.fields.size())
+    return refuse(outcome::malformed_arguments, "fields");
+  std::set<std::string> fields;
+  for (const auto& name : *names) {
+    const auto* text = name.as<std::string>();
+    if (text == nullptr) return refuse(outcome::malformed_arguments, "fields");
+    const auto* declared = table.find_field(*text);
+    if (declared == nullptr) return refuse(outcome::unknown_field, *text);
+    if (std::ranges::count(table.key, declared - table.fields.data()) > 0)
+      return refuse(outcome::malformed_arguments, *text);
+    fields.insert(*text);
+  }
+  return fields;
+}
+
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
                               const value_map& given) {
   const bool expects_absent =
       !given.empty() && given[0].first == "expect" && given[0].second == value("absent");
-  const auto arguments = std::span(given).subspan(expects_absent ? 1 : 0);
+  const bool has_fields = !given.empty() && given[0].first == "fields";
+  const auto arguments = std::span(given).subspan(expects_absent || has_fields ? 1 : 0);
   if (arguments.size() != 3 || arguments[0].first != "key" || arguments[1].first != "reason"
       || arguments[2].first != "table")
     return refuse(outcome::malformed_arguments, "");
@@ -195,8 +289,10 @@ result<void, refusal> perform(transaction& tx, const contracts::contract& contra
   TALLYMESH_CHECK(tx.charge_rights(table->erasers));
   if (!may_erase(*table, acting(tx.facts()), owners_in(*table, *key)))
     return refuse(outcome::forbidden, table->name);
+  TALLYMESH_TRY(const auto fields,
+                has_fields ? fields_named(*table, given[0].second) : std::set<std::string>());
   return erase_or_rewind(tx, *table, *key, *reason,
-                         expects_absent ? scope::deleted_rows : scope::named_row);
+                         expects_absent ? scope::deleted_rows : scope::named_row, fields);
 }
 
 tallymesh::erasure order_of(const value_map& row) {

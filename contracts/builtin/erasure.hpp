@@ -15,8 +15,10 @@ constexpr std::string_view attestations_table = "erasure.attestations";
 /// The indexes of `orders_table`.
 constexpr std::uint8_t by_state = 0, by_height = 1, by_id = 2;
 
-/// The native action, with arguments {key: list, reason: text, table: text}. Refusals:
-/// malformed_arguments, unknown_table, forbidden, and those of `erase`.
+/// The native action, with arguments {key: list, reason: text, table: text}. With {fields: list
+/// of text}, it anonymises: a new row takes the place of the erased one, and lacks only these.
+/// Refusals: malformed_arguments, unknown_table, unknown_field, forbidden, and those of `erase`
+/// and of a store.
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
                               const value_map& arguments);
 

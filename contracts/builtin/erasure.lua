@@ -5,6 +5,8 @@ local everyone = { "anyone" }
 local name = text{max=64, min=1}
 local number = int64{min=0}
 local order = { id = bytes{max=16, min=16}, node = name, number = number }
+local fields = text{max=32768, min=1} -- names, with spaces between them
+local syncs = text{max=4096, min=1} -- a line for each synchronisation of the node that reads the table
 
 return {
   contract = "erasure", version = 1,
@@ -19,7 +21,9 @@ return {
                  signers = bytes{max=32, min=32}, -- a row of mesh.signers
                  -- If row_key is an earlier key: the change that has created the erased row.
                  created_height = optional(number), created_index = optional(number),
-                 spared = optional(bytes{max=12004}) }, -- the rows that have left row_key for another key
+                 -- The rows that have left row_key for another key, and the anonymised one.
+                 spared = optional(bytes{max=12016}),
+                 fields = optional(fields) }, -- if the row stays without these
       index = { {"state", "node", "author", "height", "position", "number"},
                 {"height"}, {"id"}, {"table"} },
       read = everyone,
@@ -28,7 +32,7 @@ return {
     attestations = {
       key = { "id", "node", "number", "by" },
       fields = { id = order.id, node = order.node, number = order.number, by = name,
-                 signature = bytes{max=64, min=64}, attested_ms = number },
+                 signature = bytes{max=64, min=64}, attested_ms = number, syncs = optional(syncs) },
       index = { {"id"} },
       read = everyone,
     },
@@ -37,6 +41,12 @@ return {
       key = { "row" },
       fields = { row = bytes{max=32, min=32}, height = number,
                  whole_height = optional(number) }, -- the last one that was not of an earlier key
+      read = {},
+    },
+    -- By the change that has created the row anew.
+    anonymised_rows = {
+      key = { "created_height", "created_index" },
+      fields = { created_height = number, created_index = number, fields = fields },
       read = {},
     },
     -- The keys of each row whose key has changed, and the change by which it has left each.
@@ -50,10 +60,10 @@ return {
     },
   },
   actions = {
-    -- By a node itself, once it has erased. Done when every voter and observer has.
+    -- By a node itself, once it and its synchronisations have erased. Done when every voter and observer has.
     attest = { may = everyone, params = {
       id = order.id, node = order.node, number = order.number,
-      signature = bytes{max=64, min=64} } },
+      signature = bytes{max=64, min=64}, syncs = optional(syncs) } },
     -- By a voter, when the last node that had not confirmed was removed.
     finish = { may = everyone, params = { id = order.id, node = order.node, number = order.number } },
   },

@@ -22,4 +22,29 @@ block_height erased_height(const contract_set& rules, const overlay& over,
       number_in(stored_row(*found.row), only_whole ? "whole_height" : "height"));
 }
 
+std::vector<std::string> anonymised_fields(const contract_set& rules, const overlay& over,
+                                           const table_source& below, const table& table,
+                                           change_place created) {
+  std::vector<std::string> names;
+  const auto* anonymised = rules.find_table(anonymised_rows_table);
+  if (anonymised == nullptr) return names;
+  const std::array<value, 2> place{static_cast<std::int64_t>(created.height),
+                                   std::int64_t{created.index}};
+  const auto found =
+      over.row(anonymised_rows_table, encode_key(*anonymised, anonymised->key, place), below);
+  if (!found.row) return names;
+  for (const auto& name : names_listed_in(text_in(stored_row(*found.row), "fields")))
+    if (const auto* declared = table.find_renamed(name)) names.push_back(declared->name);
+  return names;
+}
+
+std::vector<std::string> names_listed_in(std::string_view text) {
+  std::vector<std::string> names;
+  while (!text.empty()) {
+    const auto& name = names.emplace_back(text.substr(0, text.find(' ')));
+    text.remove_prefix(std::min(name.size() + 1, text.size()));
+  }
+  return names;
+}
+
 } // namespace tallymesh::contracts

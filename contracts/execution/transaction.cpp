@@ -573,6 +573,7 @@ result<bool, refusal> transaction::put(opened_row at, given_row row, same_values
   // Also with the same values: `write_again` is for authors who must not learn that.
   if (to.is_append_only && at.exists()) return refuse(outcome::wrong_state, to.name);
   if (after.size() > limits::max_row_bytes) return refuse(outcome::too_large, to.name);
+  TALLYMESH_CHECK(check_stays_anonymised(to, at.before, row_view(after)));
   TALLYMESH_CHECK(may_change(to, at.key));
   TALLYMESH_CHECK(check_constraints(to, at.key, after));
   auto moved = merged.entries_moved(at.key);
@@ -595,6 +596,37 @@ result<void, refusal> transaction::remove(const table& table, std::span<const va
   if (const auto unused = check_referrers(table, at.row()); !unused)
     TALLYMESH_CHECK(refuse_or_defer(unused.error(), {table.full_name, at.key, at.before.row}));
   return write_deletion(std::move(at));
+}
+
+result<change_place, refusal> transaction::replace(const table& table, const bytes& key,
+                                                   const value_map& row) {
+  TALLYMESH_TRY(auto at, opened(table, key));
+  TALLYMESH_CHECK(write_deletion(std::move(at)));
+  const auto created = next_place();
+  TALLYMESH_CHECK(put(table, row));
+  return created;
+}
+
+std::vector<std::string> transaction::anonymised_fields_of(const table& table,
+                                                           const held_row& stored) const {
+  if (!stored.row || table.erasers.empty()) return {};
+  return anonymised_fields(rules(), over_, below_, table, stored.created);
+}
+
+result<void, refusal> transaction::check_stays_anonymised(const table& table,
+                                                          const held_row& before,
+                                                          const row_view& after) const {
+  if (migration_) return {};
+  for (const auto& name : anonymised_fields_of(table, before))
+    if (after.has(name) && after.value_of(name) != row_view(*before.row).value_of(name))
+      return refuse(outcome::wrong_state, name);
+  return {};
+}
+
+result<bool, refusal> transaction::is_creator_of(const held_row& stored) {
+  TALLYMESH_CHECK(charge(authorship_gas));
+  const auto creator = over_.authorship_of(stored.created, below_).author;
+  return creator.name == facts_.author.account && creator.home == home_of(facts_.author);
 }
 
 result<node_index, refusal> transaction::creator_of(const held_row& stored) {
@@ -632,6 +664,11 @@ result<void, refusal> transaction::write_deletion(opened_row at) {
   return {};
 }
 
+static value_map without_nulls(value_map row) {
+  std::erase_if(row, [](const auto& cell) { return cell.second.is_null(); });
+  return row;
+}
+
 result<void, refusal> transaction::rekey(const table& table, std::span<const value> key,
                                          value_map row) {
   TALLYMESH_TRY(const auto old_key, key_of(table, key));
@@ -648,6 +685,9 @@ result<void, refusal> transaction::rekey(const table& table, std::span<const val
     if (old != nullptr && field.is_encrypted) return refuse(outcome::missing_field, field.name);
     tallymesh::put(row, field.name, old != nullptr ? *old : value()); // null: not its default
   }
+  if (!anonymised_fields_of(table, before).empty())
+    TALLYMESH_CHECK(
+        check_stays_anonymised(table, before, row_view(encode(without_nulls(row)))));
   TALLYMESH_CHECK(remove(table, key));
   moving_row moving{std::move(row), before.created, over_.changes() - 1, 0,
                     deferring_step_.value_or(0)};

@@ -176,6 +176,17 @@ public:
   /// Later stores of this row are refused (wrong_state), because the erasure covers all changes
   /// of this operation.
   void note_erased(const table& table, bytes key) { erased_.emplace(&table, std::move(key)); }
+  bool has_erased(const table& table, const bytes& key) const {
+    return erased_.contains({&table, key});
+  }
+  /// Deletes the row, even if others refer to it, and stores `row` as a new one with its key.
+  /// Returns the place of that change. Refusals: those of the guards, and of `put`.
+  result<change_place, refusal> replace(const table& table, const bytes& key,
+                                        const value_map& row);
+  /// The fields that the row has lost by an erasure. `put` and `rekey` refuse to give them a
+  /// value again (wrong_state).
+  std::vector<std::string> anonymised_fields_of(const table& table,
+                                                const held_row& stored) const;
   /// S33.8: refuses a deferred operation if the row was erased while it waited (wrong_state).
   result<void, refusal> check_not_erased(const table& table, bytes_view key);
   /// Why `check_not_erased` has failed. This holds even if the calling action continues.
@@ -191,6 +202,8 @@ public:
 
   /// The node whose account has created the row, which must exist.
   result<node_index, refusal> creator_of(const held_row& stored);
+  /// Whether that account is the author of the operation.
+  result<bool, refusal> is_creator_of(const held_row& stored);
   /// Deletes the row even if it is settled; or instead, a row that refers to it and to which no
   /// other refers. Refusals: block_full; forbidden, if one of these rows is frozen or has
   /// another creator, or if the references are a cycle or more than 1,000 deep.
@@ -369,6 +382,8 @@ private:
   result<std::optional<referring_row>, refusal>
   find_referrer(const table& table, const row_view& row, const bytes* own_key = nullptr);
   result<void, refusal> check_referrers(const table& table, const row_view& row);
+  result<void, refusal> check_stays_anonymised(const table& table, const held_row& before,
+                                               const row_view& after) const;
   /// Without any check.
   result<void, refusal> write_deletion(opened_row at);
   /// A write that has broken `unique` or `references`.

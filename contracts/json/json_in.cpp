@@ -450,6 +450,8 @@ private:
         table = &member.value();
       else if (name == "expect" && out_.action != "distribute")
         expect_ = &member.value();
+      else if (name == "fields" && out_.action == "erase")
+        continue; // see read_erased_fields
       else if (name == "add" && out_.action == "store" && !is_set())
         add_ = &member.value();
       else if (at != others.end())
@@ -718,6 +720,29 @@ private:
       return make_refusal(outcome::malformed_arguments,
                           "\"reason\" must be a text of 1 to 1000 characters");
     put(typed_, "reason", std::string(std::string_view(*text)));
+    const auto* fields = arguments_->if_contains("fields");
+    return fields != nullptr ? read_erased_fields(*fields) : result<void>();
+  }
+
+  result<void> read_erased_fields(const json::value& given) {
+    const auto* names = given.if_array();
+    if (!names || names->empty() || names->size() > table_->fields.size()
+        || find(typed_, "expect") || !std::ranges::all_of(*names, &json::value::is_string))
+      return make_refusal(outcome::malformed_arguments,
+                          R"("fields" must be a list of names, and cannot have "expect")");
+    value_list fields;
+    for (const auto& entry : *names) {
+      const std::string name(std::string_view(entry.get_string()));
+      const auto* declared = table_->find_field(name);
+      if (declared == nullptr)
+        return make_refusal(outcome::unknown_field,
+                            table_->full_name + " has no field " + in_quotes(name));
+      if (std::ranges::count(table_->key, declared - table_->fields.data()) > 0)
+        return make_refusal(outcome::malformed_arguments,
+                            in_quotes(name) + " is in the key, which stays on the chain");
+      fields.emplace_back(name);
+    }
+    put(typed_, "fields", std::move(fields));
     return {};
   }
 

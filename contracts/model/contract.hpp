@@ -171,12 +171,14 @@ struct row_conversion {
 
 using name_map = std::map<std::string, std::string, std::less<>>;
 
-/// What a table is called in databases, and how it is used there. Only `tally sync` uses it.
+/// What a table is called in databases, and how it is used there. Execution ignores it.
 struct sql_names {
   std::string table = {};  ///< empty: as in the contract
   name_map columns = {};   ///< by field, those that are not named like it
   std::string serial = {}; ///< the field whose values the database generates
   bool is_cleaned = false; ///< its application deletes many rows regularly
+  /// Foreign keys that the databases enforce, and the chain does not. They have no index.
+  std::vector<reference> references = {};
 };
 
 /// How long the rows of a table stay (S42).

@@ -44,10 +44,13 @@ struct erase_event {
   std::optional<key_values> earlier_key;
   /// True if rows have left this key for another one. Their changes are not erased
   std::optional<bool> spares_rows;
+  /// The fields that were erased, if the row stays without them. The two changes before this
+  /// event have deleted the row, and stored it again. The key is in `earlier_key`
+  std::optional<std::vector<std::string>> anonymised;
 };
 BOOST_DESCRIBE_STRUCT(erase_event, (),
-                      (table, key, reason, author, operation, time_ms, earlier_key,
-                       spares_rows))
+                      (table, key, reason, author, operation, time_ms, earlier_key, spares_rows,
+                       anonymised))
 
 struct delivery_event {
   std::int64_t number = 0; ///< In this node's inbox

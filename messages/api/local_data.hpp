@@ -68,8 +68,15 @@ struct sync_entry {
   std::string status, reason, table;
   std::string version; ///< Changes with each decision
   row_or_null row;     ///< Null if the account may not read it
+  /// What the local row had before, in the fields that the entry changes
+  std::optional<row_or_null> before;
+  std::optional<std::string> action;   ///< Such as store or delete
+  std::optional<std::int64_t> time_ms; ///< When the application made the change
+  std::optional<std::uint64_t> rows;   ///< If it stands for the paused deletes of its table
 };
-BOOST_DESCRIBE_STRUCT(sync_entry, (), (number, status, reason, table, version, row))
+BOOST_DESCRIBE_STRUCT(sync_entry, (),
+                      (number, status, reason, table, version, row, before, action, time_ms,
+                       rows))
 
 /// What should happen to one version of an entry.
 struct sync_choice {

@@ -10,6 +10,10 @@ namespace tallymesh::api {
 using label_texts = named<std::string>;
 
 struct table_summary {
+  struct reference {
+    std::vector<std::string> fields; ///< In the order of the other table's key
+    std::string table;
+  };
   struct retention {
     std::string by; ///< A date or time in the key
     std::uint64_t after_days = 0;
@@ -33,11 +37,14 @@ struct table_summary {
   /// By field, then by language; those of values and members by a path such as state.new
   std::optional<named<label_texts>> labels;
   std::optional<retention> retire; ///< Absent if the table keeps its rows for ever
+  /// Its foreign keys, also those that only the databases enforce. Absent if it has none
+  std::optional<std::vector<reference>> references;
 };
+BOOST_DESCRIBE_STRUCT(table_summary::reference, (), (fields, table))
 BOOST_DESCRIBE_STRUCT(table_summary::retention, (), (by, after_days, floor))
 BOOST_DESCRIBE_STRUCT(table_summary, (),
                       (table, readable, all_rows, records, key, fields, defaults, indexes,
-                       hidden, label, labels, retire))
+                       hidden, label, labels, retire, references))
 
 using table_list = std::vector<table_summary>;
 

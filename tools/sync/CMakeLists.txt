@@ -58,6 +58,7 @@ add_library(tallymesh_sync STATIC
   adoption/next_version.cpp
   adoption/table_drafts.cpp
   chain.cpp
+  chain_reports.cpp
   feed.cpp
   inbox/applier_driver.cpp
   inbox/comparison.cpp
@@ -110,7 +111,6 @@ tallymesh_subprogram(sync SOURCES
   commands/screens.cpp
   commands/status.cpp
   commands/topic_target.cpp
-  commands/writers.cpp
   publishing/publisher.cpp
   LINK tallymesh_sync_files Threads::Threads)
 tallymesh_allocator(tally_sync)

@@ -120,7 +120,19 @@ result<std::set<row_key>> ordered_erasures(client::connection& node) {
   std::set<row_key> keys;
   TALLYMESH_CHECK(
       node.each_row("erasure.erasures", {{"state", "ordered"}}, [&](const client::row& order) {
-        keys.insert({order.text("table"), order.text("row_key")});
+        if (order.text("fields").empty())
+          keys.insert({order.text("table"), order.text("row_key")});
+        return true;
+      }));
+  return keys;
+}
+
+result<std::set<std::string>> anonymised_keys(client::connection& node,
+                                              const std::string& table) {
+  std::set<std::string> keys;
+  TALLYMESH_CHECK(
+      node.each_row("erasure.erasures", {{"table", table}}, [&](const client::row& order) {
+        if (!order.text("fields").empty()) keys.insert(order.text("row_key"));
         return true;
       }));
   return keys;

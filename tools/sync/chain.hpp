@@ -68,6 +68,9 @@ result<void> each_change(client::connection& node, const contracts::table& decla
 
 /// The rows that are being erased. Their history shows this only a moment later.
 result<std::set<row_key>> ordered_erasures(client::connection& node);
+/// As row_key::hex. Another row can have such a key by now.
+result<std::set<std::string>> anonymised_keys(client::connection& node,
+                                              const std::string& table);
 
 /// By row_key::hex, the height of the last erasure of each key that has had one.
 result<std::map<std::string, std::uint64_t>> erasure_heights(client::connection& node,

@@ -44,7 +44,8 @@ result<block_run> change_feed::read(const std::set<std::string>& tables,
         chain_.node.poll_events(
             {.table = selected, .kinds = "change,erase,contract,block", .after = next_}, wait));
     for (auto& received : page.events) {
-      TALLYMESH_TRY(unfinished_.emplace_back(), event_of(std::move(received)));
+      TALLYMESH_TRY(auto event, event_of(std::move(received)));
+      unfinished_.push_back(std::move(event));
     }
     next_ = page.next;
     const auto end =
@@ -75,12 +76,27 @@ result<chain_event> change_feed::event_of(client::event received) {
               .time_ms = erased.time_ms};
     if (erased.earlier_key) change.key.json = erased.earlier_key->json;
     if (erased.earlier_key || erased.spares_rows) TALLYMESH_CHECK(find_erased_changes(event));
+    if (erased.anonymised) mark_anonymised(event);
   } else if (event.kind == "contract") {
     TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
     event.contract = installed.contract;
     event.version = installed.version;
   }
   return event;
+}
+
+/// Its two changes are the last ones of the row, and the same block has them.
+void change_feed::mark_anonymised(chain_event& erasure) {
+  erasure.spares_row = true; // also if a later erasure has covered the new row
+  std::size_t marked = 0;
+  for (auto event = unfinished_.rbegin();
+       event != unfinished_.rend() && event->height() == erasure.height() && marked < 2;
+       ++event)
+    if (event->kind == "change" && event->operation == erasure.operation
+        && event->table == erasure.table && event->key.json == erasure.key.json) {
+      event->is_anonymised = true;
+      ++marked;
+    }
 }
 
 /// The history of the key names the blocks. Only their events have places.

@@ -80,6 +80,7 @@ api::event_data published(chain_event event) {
                 .operation = erased.operation.hex(),
                 .time_ms = event.time_ms,
                 .spares_rows = if_set(erased.spares_rows)};
+            if (!erased.anonymised.empty()) out.anonymised = erased.anonymised;
             if (const auto* key = erased.key.as<value_list>(); key && erased.is_earlier_key)
               out.earlier_key = api::key_values{*key};
             return out;

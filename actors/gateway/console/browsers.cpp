@@ -146,7 +146,7 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
   return std::nullopt;
 }
 
-result<void> check_session_operation(const operation& sent) {
+result<void> check_session_operation(const operation& sent, bool has_recent_login) {
   static constexpr std::string_view allowed[] = {
       "distribution.hand_over", "reconciliation.answer", "reconciliation.close",
       "reconciliation.link",    "reconciliation.take",   "reconciliation.withdraw",
@@ -157,6 +157,8 @@ result<void> check_session_operation(const operation& sent) {
   if (!sent.contract.empty() && contracts::find_builtin(sent.contract) == nullptr
       && !is_native_action(sent.action))
     return {};
+  if (sent.action == "erase" && map_view(sent.arguments).has("fields"))
+    return has_recent_login ? result<void>() : login_too_old();
   const auto name = sent.contract + "." + sent.action;
   if (sent.action == "store" || std::ranges::count(allowed, std::string_view(name)) > 0)
     return {};

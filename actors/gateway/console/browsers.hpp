@@ -24,7 +24,7 @@ std::optional<screened> screen_browser(const backend& node, sessions& known,
 
 /// Refuses operations that the console does not send, which limits what a stolen session can
 /// do. Those of the contract `mesh` go to check_administration instead.
-result<void> check_session_operation(const operation& sent);
+result<void> check_session_operation(const operation& sent, bool has_recent_login);
 
 // Errors: unavailable, if there are too many sessions.
 result<response> start_session(sessions& known, const call& handled, const principal& account,

@@ -89,10 +89,7 @@ result<principal> managed_account(sessions& known, const call& handled) {
   if (account->is_admin)
     return make_error(errc::forbidden,
                       "a session cannot change an administrator; send a bearer token");
-  const auto session = known.cookies.find(handled.token.substr(known.prefix.size()));
-  if (!session || secrets::clock::now() - session->created > sessions::recent_login)
-    return error{errc::forbidden, "this needs a login of the last 10 minutes; log in again",
-                 "login_too_old"};
+  if (!known.is_recent(handled.token)) return login_too_old();
   return *account;
 }
 

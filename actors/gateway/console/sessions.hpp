@@ -71,14 +71,25 @@ private:
   std::map<digest, entry> all_; ///< by digest, so the time of a search reveals no secret
 };
 
+inline error login_too_old() {
+  return {errc::forbidden, "this needs a login of the last 10 minutes; log in again",
+          "login_too_old"};
+}
+
 struct sessions {
   static constexpr std::chrono::seconds link_lifetime{3600};
-  /// For so long after its login, the session of an administrator can invite.
+  /// For so long after its login, a session can anonymise, and that of an administrator invite.
   static constexpr std::chrono::minutes recent_login{10};
   static constexpr std::size_t max_waiting_logins = 64, max_login_bytes = 8192;
 
   explicit sessions(configs::login_config chosen = {}, login::password_settings stored = {})
       : config(std::move(chosen)), passwords(std::move(stored)) {}
+
+  /// `token`: with the prefix.
+  bool is_recent(std::string_view token) {
+    const auto session = cookies.find(token.substr(prefix.size()));
+    return session && secrets::clock::now() - session->created <= recent_login;
+  }
 
   const configs::login_config config;
   secrets cookies{config.idle, config.lifetime};

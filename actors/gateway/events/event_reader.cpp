@@ -3,6 +3,7 @@
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/protocol/row_set.hpp"
 #include "messages/results/action_result.hpp"
@@ -270,9 +271,12 @@ void event_reader::read_erasure(const change& changed) {
   const auto seen =
       visible_in(changed.table)->fields({changed.key, changed.created}, *changed.after);
   if (!seen || find(*seen, "row_key") == nullptr) return;
+  // Subscribers that know no anonymising must not take it for the end of the row.
+  const auto* fields = find(*seen, "fields");
   add(erase_event{order.table, key_or_null(*table, order.key), order.reason,
-                  order.author + "@" + order.node, order.id, order.only_row.has_value(),
-                  !order.spared.empty()},
+                  order.author + "@" + order.node, order.id, order.only_row || fields,
+                  !order.spared.empty(),
+                  contracts::names_listed_in(fields ? fields->to_text() : "")},
       order.reason.size());
 }
 

@@ -41,6 +41,7 @@ struct erase_event {
   operation_id operation;
   bool is_earlier_key = false; ///< see erasure::only_row
   bool spares_rows = false;
+  std::vector<std::string> anonymised{};
 };
 struct delivery_event {
   std::int64_t number = 0;

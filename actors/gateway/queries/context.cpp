@@ -6,6 +6,7 @@
 #include "contracts/execution/conversion.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/json/json_in.hpp"
+#include "contracts/rows/placeholder.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/unicode.hpp"
 #include "storage/ledger/ledger.hpp"
@@ -128,6 +129,8 @@ value query_context::clear_value(const contracts::table& declared, const contrac
   const auto* ciphertext = stored.as<bytes>();
   if (ciphertext == nullptr || !is_ciphertext_size(type, ciphertext->size()))
     return unreadable(invalid);
+  if (static const auto erased = contracts::placeholder_ciphertext(); *ciphertext == erased)
+    return contracts::placeholder_of(type);
   const auto& found = data_key_of(*ciphertext);
   if (!found) return unreadable(no_key);
   const place where{node.chain, declared.full_name, type.name, key};

@@ -197,6 +197,11 @@ result<api::table_list> get_tables(const call& handled) {
                     .labels = part_labels_of(table.labels)});
     for (const auto& index : table.indexes)
       list.back().indexes.push_back(names_of(index));
+    for (const auto* references : {&table.references, &table.sql.references})
+      for (const auto& reference : *references) {
+        if (!list.back().references) list.back().references.emplace();
+        list.back().references->push_back({names_of(reference.fields), reference.table});
+      }
     if (table.retire)
       list.back().retire = {list.back().key[table.retire->key_position], table.retire->days,
                             if_set(summary.floor)};

@@ -5,6 +5,7 @@
 #include "actors/maintenance/stores/erasure_round.hpp"
 #include "actors/runtime/log.hpp"
 #include "actors/runtime/messaging/background.hpp"
+#include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/execution/members.hpp"
@@ -244,7 +245,8 @@ duty background_work(node::context& context) {
       .name = "stores",
       .tables = {std::string(erasure::orders_table), std::string(erasure::attestations_table),
                  std::string(contracts::members_table), std::string(contracts::epochs_table),
-                 std::string(contracts::horizon_table)},
+                 std::string(contracts::horizon_table),
+                 std::string(contracts::distribution::syncs_table)},
       .look = std::bind_front(&background_driver::look, state),
       .resume_at_ms = std::bind_front(&background_driver::resume_at_ms, state),
       .has_local_work = true,

@@ -2,6 +2,7 @@
 
 #include "actors/contract_executor/erasure_index.hpp"
 #include "actors/maintenance/stores/erasure_round.hpp"
+#include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/members.hpp"
 #include "messages/results/erasure_place.hpp"
@@ -108,6 +109,47 @@ std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh, const std::strin
                             &contracts::mesh_facts::node::role);
 }
 
+std::vector<local_sync> local_syncs(const node::context& context) {
+  const auto rules = context.in_force.look();
+  const auto& table = *rules->find_table(contracts::distribution::syncs_table);
+  const value node = context.config.node;
+  const auto keys = contracts::keys_with(contracts::encode_key(table, table.key, {&node, 1}));
+  std::vector<local_sync> syncs;
+  const auto add = [&](bytes_view, const storage::stored_row& stored) {
+    if (!stored.row) return true;
+    const auto row = contracts::stored_row(*stored.row);
+    const auto* signed_off_by = find(row, "signed_off_by");
+    if (!contracts::text_in(row, "tables").empty())
+      syncs.push_back({contracts::text_in(row, "account"), contracts::text_in(row, "name"),
+                       contracts::text_in(row, "tables"),
+                       signed_off_by ? signed_off_by->to_text() : "",
+                       static_cast<block_height>(contracts::number_in(row, "erased_through"))});
+    return true;
+  };
+  if (const auto read =
+          context.ledger->tables.walk_rows(table.full_name, {keys.from, keys.to}, add);
+      !read)
+    node::end_process(read.error(), "ledger");
+  return syncs;
+}
+
+/// A line for each one that reads the table. Nothing while one has not carried out the order.
+std::optional<std::string> syncs_text(std::span<const local_sync> syncs, const erasure& order) {
+  constexpr std::size_t max_text_bytes = 3800; // erasure.lua, less the longest line
+  std::string text;
+  std::size_t left_out = 0;
+  for (const auto& sync : syncs) {
+    if (!contracts::distribution::reads_table(sync.tables, order.table)) continue;
+    const bool is_done = sync.erased_through >= order.height;
+    if (!is_done && sync.signed_off_by.empty()) return std::nullopt;
+    if (text.size() > max_text_bytes)
+      ++left_out;
+    else
+      text += sync.account + "/" + sync.name + (is_done ? "" : " " + sync.signed_off_by) + "\n";
+  }
+  return left_out == 0 ? text : text + "+" + std::to_string(left_out) + "\n";
+}
+
 /// Finds the orders that this node cannot confirm yet, because its files have an operation that
 /// names the row and was deferred beyond the order (S33.8).
 class deferred_writes {
@@ -161,12 +203,12 @@ public:
   /// It keeps the key of an order in `postponed` from when deferred writes delay it, until
   /// this node has confirmed it.
   confirmer(const node::context& context, block_height cleared_through,
-            std::set<bytes>& postponed)
+            std::set<bytes>& postponed, std::span<const local_sync> syncs)
       : context_(context), ledger_(*context.ledger), rules_(context.in_force.look()),
         self_(context.config.node),
         orders_(*rules_->find_table(contracts::erasure::orders_table)),
         attestations_(*rules_->find_table(contracts::erasure::attestations_table)),
-        deferred_(ledger_, cleared_through), postponed_(postponed) {}
+        deferred_(ledger_, cleared_through), postponed_(postponed), syncs_(syncs) {}
 
   /// For the orders that this node has not confirmed yet, and those that wait only for removed
   /// nodes.
@@ -184,12 +226,14 @@ public:
       order.request = contracts::erasure::order_of(order.row);
       TALLYMESH_TRY(const auto mine, has_attested(order, self_));
       if (!mine) {
+        const auto syncs = syncs_text(syncs_, order.request);
+        if (!syncs) continue; // their next report begins a new search
         const auto remain = deferred_.remain_of(order.request);
         if (!remain && !storage::is_archived(remain.error())) return remain.error();
         const bool must_wait = has_unsearched || !remain || *remain;
         if (must_wait || was_postponed) postponed_.insert(key);
         if (must_wait) continue;
-        TALLYMESH_TRY(auto attestation, attestation_of(order));
+        TALLYMESH_TRY(auto attestation, attestation_of(order, *syncs));
         found.push_back(std::move(attestation));
       }
       if (mine && may_finish) {
@@ -248,13 +292,16 @@ private:
     return other.height == x.request.height && other.position == x.request.position;
   }
 
-  result<owed> attestation_of(const order& x) const {
+  result<owed> attestation_of(const order& x, const std::string& syncs) const {
     const auto number = contracts::number_in(x.row, "number");
     TALLYMESH_TRY(const auto has_previous, has_sibling(x, number - 1));
     TALLYMESH_TRY(const auto has_next, has_sibling(x, number + 1));
-    const auto keys =
-        erasure_place{number, !has_previous, !has_next}.bind(signer_for(context_, x.row));
+    const auto* fields = find(x.row, "fields");
+    const erasure_place place{number, !has_previous, !has_next, fields ? fields->to_text() : "",
+                              syncs};
+    const auto keys = place.bind(signer_for(context_, x.row));
     auto out = operation_on(x, "attest");
+    if (!syncs.empty()) put(out.arguments, "syncs", syncs);
     put(out.arguments, "signature", contracts::raw_value(attest(keys, x.request).signed_by));
     return out;
   }
@@ -267,6 +314,7 @@ private:
   const contracts::table& attestations_;
   deferred_writes deferred_;
   std::set<bytes>& postponed_;
+  const std::span<const local_sync> syncs_;
   std::size_t awaited_ = 0; ///< checked first, because most orders wait for the same node
 };
 
@@ -277,7 +325,7 @@ erasure_confirmations::~erasure_confirmations() = default;
 
 bool erasure_confirmations::is_searching(const node::context& context,
                                          block_height cleared_through) const {
-  return searched_through_ != cleared_through
+  return searched_through_ != cleared_through || syncs_ != local_syncs(context)
          || removed_nodes_
                 != removed_nodes(context.in_force.look()->mesh(), context.config.node);
 }
@@ -285,13 +333,15 @@ bool erasure_confirmations::is_searching(const node::context& context,
 result<std::vector<owed>> erasure_confirmations::due(const node::context& context,
                                                      block_height cleared_through,
                                                      std::size_t limit) {
-  if (const auto removed = removed_nodes(context.in_force.look()->mesh(), context.config.node);
-      std::exchange(removed_nodes_, removed) != removed) {
+  const auto removed = removed_nodes(context.in_force.look()->mesh(), context.config.node);
+  if (auto syncs = local_syncs(context); removed != removed_nodes_ || syncs != syncs_) {
+    removed_nodes_ = removed;
+    syncs_ = std::move(syncs);
     *open_ = {};
     searched_through_.reset();
   }
   if (limit == 0) return std::vector<owed>{};
-  confirmer orders(context, cleared_through, postponed_);
+  confirmer orders(context, cleared_through, postponed_, syncs_);
   TALLYMESH_TRY(auto found,
                 orders.unattested(std::vector<bytes>(postponed_.begin(), postponed_.end())));
   if (found.size() > limit / 2) found.erase(std::next(found.begin(), limit / 2), found.end());

@@ -8,6 +8,13 @@
 
 namespace tallymesh::maintenance {
 
+/// A synchronisation of this node that reads tables. The node confirms an erasure after it.
+struct local_sync {
+  std::string account, name, tables, signed_off_by;
+  block_height erased_through = 0;
+  bool operator==(const local_sync&) const = default;
+};
+
 class erasure_confirmations {
 public:
   erasure_confirmations();
@@ -16,7 +23,8 @@ public:
   /// As duty::look, for the orders up to `cleared_through`.
   result<std::vector<owed>> due(const node::context& context, block_height cleared_through,
                                 std::size_t limit);
-  /// True until all open orders were checked since the last rewrite or change of nodes.
+  /// True until all open orders were checked since the last rewrite, or change of nodes or of
+  /// this node's synchronisations.
   bool is_searching(const node::context& context, block_height cleared_through) const;
   /// Some orders wait for deferred operations, and so for a later rewrite.
   bool has_postponed() const { return !postponed_.empty(); }
@@ -27,7 +35,9 @@ private:
   std::vector<bytes> page_;                      ///< the orders that are being confirmed
   std::set<bytes> postponed_;                    ///< of earlier pages
   std::optional<block_height> searched_through_; ///< `open_` has no more up to this height
-  std::ptrdiff_t removed_nodes_ = 0;             ///< when `open_` began
+  // When `open_` began:
+  std::ptrdiff_t removed_nodes_ = 0;
+  std::vector<local_sync> syncs_;
 };
 
 } // namespace tallymesh::maintenance

@@ -37,6 +37,10 @@ struct sync_state {
     std::string status, reason, table;
     value_map row;
     std::string version; ///< changes with each decision; empty if the process takes none
+    value_map before{};
+    std::string action{};
+    std::int64_t time_ms = 0;
+    std::uint64_t rows = 0; ///< if it stands for the paused deletes of its table
   };
   static constexpr std::size_t max_entries = 20;
 

@@ -86,7 +86,7 @@ private:
   std::vector<field_numbers> read_indexes(const table& into, const std::string& path);
   std::uint8_t index_over(table& into, const field_numbers& fields, const std::string& path);
   void read_unique(table& into, const std::string& path);
-  void read_references(table& into, const std::string& contract_name, const std::string& path);
+  void read_references(table& into, std::vector<reference>& list, const std::string& path);
   void read_hidden(table& into, const std::string& path);
   void read_migration(table& into, const std::string& path);
   /// A field that can have a default, be a counter or get another name.
@@ -333,7 +333,8 @@ void declaration_parser::read_unique(table& into, const std::string& path) {
   }
 }
 
-void declaration_parser::read_references(table& into, const std::string& contract_name,
+/// `list`: those of the table, or of its SQL names.
+void declaration_parser::read_references(table& into, std::vector<reference>& list,
                                          const std::string& path) {
   static constexpr char example[] =
       "references = { { fields = {\"province\"}, table = \"provinces\" } }";
@@ -348,7 +349,7 @@ void declaration_parser::read_references(table& into, const std::string& contrac
     with("fields", [&] { reference.fields = read_key(into, here + ".fields", use::fields); });
     with("table", [&] {
       std::string to(lua_type(lua_, -1) == LUA_TSTRING ? text_at(lua_, -1) : "");
-      if (to.find('.') == std::string::npos) to = contract_name + "." + to;
+      if (to.find('.') == std::string::npos) to = std::string(into.contract_name()) + "." + to;
       const auto dot = to.find('.');
       if (!is_identifier(std::string_view(to).substr(0, dot), false)
           || !is_identifier(std::string_view(to).substr(dot + 1), false))
@@ -356,8 +357,8 @@ void declaration_parser::read_references(table& into, const std::string& contrac
                               "\"provinces\"");
       reference.table = std::move(to);
     });
-    reference.index = index_over(into, reference.fields, here);
-    into.references.push_back(std::move(reference));
+    if (&list == &into.references) reference.index = index_over(into, reference.fields, here);
+    list.push_back(std::move(reference));
     lua_pop(lua_, 1);
   }
 }
@@ -720,7 +721,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   with("key", [&] { table.key = read_key(table, path + ".key", use::key); });
   with("index", [&] { table.indexes = read_indexes(table, path + ".index"); });
   with("unique", [&] { read_unique(table, path + ".unique"); });
-  with("references", [&] { read_references(table, contract_name, path + ".references"); });
+  with("references", [&] { read_references(table, table.references, path + ".references"); });
   with("check", [&] {
     table.has_check = read_function(path + ".check", "check = function(row) return … end");
     if (table.has_check) table.check_code = code_digest(lua_, digest_budget_bytes_);
@@ -891,7 +892,8 @@ void declaration_parser::read_sql_names(table& into, const std::string& path) {
       "sql = { table = \"Orders\", serial = \"id\", columns = { name = \"名称\" } }";
   if (lua_isnil(lua_, -1)) return;
   need_table(path, example);
-  only(path, {"table", "serial", "columns", "cleaned"}, example);
+  only(path, {"table", "serial", "columns", "cleaned", "references"}, example);
+  with("references", [&] { read_references(into, into.sql.references, path + ".references"); });
   with("cleaned", [&] { into.sql.is_cleaned = read_flag(path + ".cleaned"); });
   with("table", [&] { into.sql.table = read_sql_name(path + ".table"); });
   with("serial", [&] { into.sql.serial = read_sql_name(path + ".serial"); });

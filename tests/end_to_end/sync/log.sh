@@ -210,6 +210,20 @@ the_log_brings_no_erased_row_back() {
   app_gives 'select id, name from items' '2|b' '3|new'
 }
 
+scenario the_log_brings_no_anonymised_value_back postgresql
+the_log_brings_no_anonymised_value_back() {
+  db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'b', 2, 0)"
+  share_log
+  anonymise app.items 1 name
+  db 'update items set quantity = 7'
+  once 1
+  out_satisfies '.entries | map(.reason) == ["anonymised"]'
+  app_gives 'select id, name, quantity from items' '1||1.00' '2|b|7.00'
+  db 'update items set name = null where id = 1' # as the status advises
+  once
+  app_gives 'select id, name, quantity from items' '1||7.00' '2|b|7.00'
+}
+
 scenario an_erased_row_does_not_return_under_another_key postgresql
 an_erased_row_does_not_return_under_another_key() {
   db "create table calls (month int, id int, name text, primary key (month, id)) partition by list (month);

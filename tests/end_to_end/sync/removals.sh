@@ -185,6 +185,79 @@ an_erasure_names_what_it_cannot_clear_and_cannot_be_discarded() {
   db_gives 'select count(*) from items' 0
 }
 
+# --- Anonymising, and certificates
+
+# anonymise CONTRACT.TABLE KEY FIELDS: sets `erasure`.
+anonymise() { expect 0 "$tally" erase "$1" "$2" --anonymise "$3" --reason asked -o json && erasure=$(out_value .id); }
+certificate_is() { { "$tally" erase --certificate "$erasure" --to certificate -o json || true; } | json_satisfies ".[0] | $1"; }
+is_certified_with() { certificate_is ".missing == [] and .synchronisations == $1"; }
+
+scenario a_customer_with_an_invoice_is_anonymised
+a_customer_with_an_invoice_is_anonymised() {
+  local schema='create table people (id int primary key, name varchar(20) not null, phone varchar(20) not null unique, mail varchar(20), city varchar(9));
+    create table bills (id int primary key, person int not null, foreign key (person) references people (id) on delete cascade)'
+  db "$schema; insert into people values (1, 'SECRET a', 'SECRET 1', 'SECRET@', 'old'), (2, 'SECRET b', 'SECRET 2', null, 'x'); insert into bills values (7, 1)"
+  expect 0 "$tally" sync adopt --db "$("${database}_target")" --contract app --as erp --capture triggers --writers hq --encrypt people.name
+  change_contract propose app.lua
+  once
+  new_database partner
+  at_partner db "$schema"
+  expect 0 "$tally" account add partner --scope "$all_scopes" --save
+  expect 0 "$tally" sync join app --file partner.toml --db "$(at_partner "${database}_target")" --as partner
+  at_partner once
+  db "update people set city = 'new' where id = 1" # the partner gets it only when its history is erased
+  once
+
+  expect 1 "$tally" erase app.people 1 --reason asked
+  out_has app.bills 7
+  err_has --anonymise
+  anonymise app.people 2 name,phone
+  anonymise app.people 1 name,phone,mail
+  soon certificate_is '.missing == ["hq"] and .anonymised == ["mail", "name", "phone"] and any(.synchronisations[]; .name == "partner/partner" and (.done | not))'
+  at_partner once
+  at_partner db_gives "select id, name, substr(phone, 1, 3), coalesce(mail, 'none'), city from people order by id" '1|***|***|none|new' '2|***|***|none|x'
+  at_partner db_gives 'select id from bills' 7
+  at_partner our_tables_lack SECRET
+  once_any
+  soon certificate_is '.missing == [] and all(.synchronisations[]; .done)'
+  ! search_data -q SECRET "$mesh/hq/data" || fail 'the node still has the values'
+  expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters
+  out_has 'partner/partner at hq has erased it'
+}
+
+scenario anonymised_values_are_not_sent_again
+anonymised_values_are_not_sent_again() {
+  create_items
+  db "insert into items values (1, 'SECRET', 1, 5)"
+  init 0 --both-ways items=trade.items
+  once
+  db "update items set name = 'SECRET too' where id = 1"
+  anonymise trade.items 1 name
+  once_any
+  once
+  db_gives "select coalesce(name, 'none'), quantity, cost from items" 'none|1|5'
+  our_tables_lack SECRET
+  db 'update items set quantity = 2'
+  once
+  chain_has items '. == [{id: "1", quantity: "2"}]'
+  soon is_certified_with '[{node: "hq", name: "erp/sync", done: true}]'
+}
+
+scenario a_synchronisation_that_is_gone_is_signed_off sqlite
+a_synchronisation_that_is_gone_is_signed_off() {
+  put items '{"id":1,"name":"SECRET"}'
+  init 0 --mirror trade.items
+  once
+  anonymise trade.items 1 name
+  expect 1 "$tally" erase --sign-off erp/sync --as erp
+  expect 0 "$tally" erase --sign-off erp/sync
+  soon is_certified_with '[{node: "hq", name: "erp/sync", done: false, signed_off_by: "admin"}]'
+  sed 's/ admin\\n/\\n/' certificate > forged
+  expect 2 "$tally" verify forged --mesh "$mesh/genesis.toml" --allow-few-voters
+  once
+  db_gives "select id, coalesce(name, 'none') from trade_items" '1|none'
+}
+
 scenario an_erasure_does_not_pause
 an_erasure_does_not_pause() {
   share_twenty_items

@@ -150,4 +150,72 @@ BOOST_AUTO_TEST_CASE(a_contract_can_erase_rows_and_test_it) {
 
 BOOST_AUTO_TEST_SUITE_END()
 
+BOOST_AUTO_TEST_CASE(anonymising) {
+  auto tests = test_runner::make(R"(
+local all = {"anyone"}
+local function ada(t)
+  t.as("clerk@hq", "level1")
+  t.store("persons", { id = 1, name = "Ada", code = "A-1", mail = "ada@x", born = "1815-12-10", city = "London" })
+  t.store("bills", { id = 7, person = 1 })
+end
+local function order(name, fields) return { table = name, key = { 1 }, fields = fields, reason = "asked" } end
+return { contract = "people", version = 1, tables = {
+  persons = { key = {"id"}, unique = { {"code"} }, defaults = { mail = "none" }, read = all, store = all, delete = all, erase = {"level1"},
+    fields = { id = int64, name = text{max=40, min=3}, code = text{max=12}, mail = optional(text{max=40}), born = date, city = text{max=9} } },
+  bills = { key = {"id"}, fields = { id = int64, person = int64 }, references = { { fields = {"person"}, table = "persons" } },
+    append_only = true, read = all, store = all },
+  notes = { key = {"id"}, fields = { id = int64, body = text{max=9} }, read = {"author"}, store = all, erase = all } },
+  tests = {
+    ["a referenced row stays without the fields"] = function(t)
+      ada(t)
+      t.run("erase", order("persons", { "name", "mail", "born" }))
+      local row = t.get("persons", 1)
+      assert(row.name == "***" and row.mail == nil and row.born == "1970-01-01" and row.city == "London")
+    end,
+    ["unique fields get distinct placeholders"] = function(t)
+      ada(t)
+      t.store("persons", { id = 2, name = "Bob", code = "B-2", born = "1900-01-01", city = "York" })
+      t.run("erase", order("persons", { "code" }))
+      t.run("erase", { table = "persons", key = { 2 }, fields = { "code" }, reason = "asked" })
+      assert(t.get("persons", 1).code ~= "A-1" and t.get("persons", 2).code ~= "B-2")
+    end,
+    ["the fields take no value again, also after a second order"] = function(t)
+      ada(t)
+      t.run("erase", order("persons", { "mail" }))
+      t.run("erase", order("persons", { "name" }))
+      t.refused("wrong_state", "store", { table = "persons", row = { id = 1, mail = "ada@x" } })
+      t.refused("wrong_state", "store", { table = "persons", row = { id = 1, name = "Ada" } })
+      t.store("persons", { id = 1, name = "***", city = "Paris" })
+    end,
+    ["a new key brings no value back"] = function(t)
+      t.as("clerk@hq", "level1")
+      t.store("persons", { id = 1, name = "Ada", code = "A-1", born = "1815-12-10", city = "London" })
+      t.run("erase", order("persons", { "name" }))
+      t.refused("wrong_state", "rekey", { table = "persons", key = { 1 }, row = { id = 2, name = "Ada" } })
+      t.run("rekey", { table = "persons", key = { 1 }, row = { id = 2 } })
+      t.refused("wrong_state", "store", { table = "persons", row = { id = 2, name = "Ada" } })
+    end,
+    ["it needs the right to erase, and fields outside of the key"] = function(t)
+      ada(t)
+      t.refused("malformed_arguments", "erase", order("persons", { "id" }))
+      t.refused("unknown_field", "erase", order("persons", { "phone" }))
+      t.as("clerk@coop", "level2")
+      t.refused("forbidden", "erase", order("persons", { "name" }))
+    end,
+    ["it does not take over the rights of the author"] = function(t)
+      t.as("clerk@hq", "level1")
+      t.store("notes", { id = 1, body = "mine" })
+      t.as("other@hq", "level1")
+      t.refused("forbidden", "erase", order("notes", { "body" }))
+      t.as("clerk@hq", "level1")
+      t.run("erase", order("notes", { "body" }))
+    end } })",
+                                 "people");
+  BOOST_TEST_REQUIRE(tests.has_value(), tests.error().context);
+  for (const auto& sentence : (*tests)->declared().tests) {
+    const auto ended = (*tests)->run(sentence);
+    BOOST_TEST(ended.ok(), sentence << ": " << ended.text);
+  }
+}
+
 } // namespace erasure_tests

@@ -245,8 +245,13 @@ void add_rows(priced_mesh& mesh, examples& all) {
   add(all, "distribution.confirm", {{"last", n(1)}}, "node");
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
   add(all, "distribution.move_position", {{"stream", "log"}, {"to", "1"}});
-  add(all, "distribution.report_writer",
-      {{"name", "sync"}, {"contracts", "shop"}, {"state", "paused"}});
+  add(all, "distribution.report_sync",
+      {{"name", "sync"},
+       {"contracts", "shop"},
+       {"state", "paused"},
+       {"tables", "shop.items"},
+       {"erased_through", n(1)}});
+  add(all, "distribution.sign_off_sync", {{"account", "admin"}, {"name", "sync"}});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "erasure.attest",
       {{"id", erased}, {"node", me}, {"number", n(0)}, {"signature", bytes(64, 1)}}, "node");

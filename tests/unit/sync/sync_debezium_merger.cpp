@@ -135,6 +135,8 @@ private:
     do
       send(*rest++);
     while (rest->second.type == kind::tombstone);
+    // An end without events, which is read before its begin, looks like that of other tables.
+    if (rest + 1 == records.end()) rest->first = records.front().first;
     while (has_records_on_their_way())
       deliver(random_() % partitions);
     now_ms_ += 3000;
@@ -296,7 +298,7 @@ BOOST_FIXTURE_TEST_CASE(a_producer_that_crashes_after_an_outage_has_not_gone_on,
   wait_until(3'600'000);
   BOOST_TEST(merged == "c");
   update(2, 3'600'000, "1");
-  wait_until(3'600'001);
+  wait_until(3'602'000);
   BOOST_TEST(merged == "cc;");
 }
 

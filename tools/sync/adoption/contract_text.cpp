@@ -132,6 +132,15 @@ std::string declarations_of(const table_draft& table, const std::string& head) {
   if (!table.sql.serial.empty()) sql.push_back("serial = " + lua_string(table.sql.serial));
   if (table.sql.is_cleaned) sql.emplace_back("cleaned = true");
   if (!table.sql.columns.empty()) sql.push_back("columns = " + lua_map(table.sql.columns));
+  name_list references;
+  for (const auto& [referring, parent] : table.references)
+    if (std::ranges::all_of(referring, [&](const std::string& name) {
+          return std::ranges::any_of(
+              table.fields, [&](const field_draft& field) { return field.type.name == name; });
+        }))
+      references.push_back("{ fields = " + lua_list(referring)
+                           + ", table = " + lua_string(parent) + " }");
+  if (!references.empty()) sql.push_back("references = { " + joined(references) + " }");
   add("dropped", table.is_dropped, "true");
   add("label", table.labels.contains(""),
       table.labels.contains("") ? lua_map(table.labels.at("")) : "");
@@ -216,6 +225,9 @@ table_draft draft_of(const contracts::table& declared) {
   for (std::size_t i = 0; i < declared.indexes.size(); ++i)
     (std::ranges::count(declared.unique, i) > 0 ? table.unique : table.indexes)
         .push_back(names(declared.indexes[i]));
+  for (const auto& reference : declared.sql.references)
+    table.references.push_back(
+        {names(reference.fields), reference.table.substr(reference.table.find('.') + 1)});
   return table;
 }
 

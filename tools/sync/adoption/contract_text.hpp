@@ -14,6 +14,13 @@ struct field_draft {
   std::string comment{};
 };
 
+/// A foreign key that only the databases enforce.
+struct reference_draft {
+  name_list fields;  ///< in the order of the other table's key
+  std::string table; ///< without the contract
+  bool operator==(const reference_draft&) const = default;
+};
+
 /// Like contracts::table, but it names its fields, so that they can come and go.
 struct table_draft {
   std::string name;
@@ -26,6 +33,8 @@ struct table_draft {
   bool is_append_only = false, is_dropped = false;
   bool has_owner = false; ///< the first field of the key says who writes a row
   name_list comments{};
+  std::vector<reference_draft> references{}; ///< in place of those in `sql`
+  std::string source{}; ///< the SQL name of the local table, if it is known
 
   /// Null if there is none.
   field_draft* find(std::string_view field);

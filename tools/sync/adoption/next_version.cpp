@@ -205,7 +205,7 @@ draft_changes(const settings& file, const contracts::contract& contract,
   TALLYMESH_TRY(auto keys, local.sql().foreign_keys(local.session()));
   const version_drafter drafter{
       account, choices, std::move(state), {local.session().kind(), std::move(keys)}};
-  std::vector<table_draft> tables;
+  std::vector<table_draft> tables, unchanged;
   name_list taken, owners; // the columns that say who writes a row
   if (!choices.owner.empty()) owners.push_back(choices.owner);
   TALLYMESH_TRY(auto new_tables, unlisted_tables(file, local));
@@ -227,7 +227,8 @@ draft_changes(const settings& file, const contracts::contract& contract,
     if (present.columns.empty() || !is_listed || !listed->sends() || !listed->map.empty())
       continue;
     TALLYMESH_TRY(auto next, drafter.next_of(*listed, present, declared));
-    if (next) tables.push_back(std::move(*next));
+    if (next) tables.emplace_back(std::move(*next)).source = present.sql_name;
+    if (!next) unchanged.emplace_back(draft_of(declared)).source = present.sql_name;
   }
   for (const auto& name : new_tables) {
     if (choices.except.has(name) || !takes_new_tables) continue;
@@ -246,6 +247,9 @@ draft_changes(const settings& file, const contracts::contract& contract,
                                               + ". To keep it local, add --except " + name);
     taken.push_back(tables.emplace_back(std::move(*table)).name);
   }
+  auto parents = tables;
+  append(parents, std::move(unchanged));
+  draft_references(tables, parents, drafter.catalog);
   return tables;
 }
 

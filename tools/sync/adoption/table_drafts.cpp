@@ -113,6 +113,7 @@ public:
         numbered_name(name.empty() ? "table_" + std::to_string(taken.size() + 1) : name,
                       [&](const auto& other) { return std::ranges::count(taken, other) > 0; });
     if (table_.name != present_.name) table_.sql.table = present_.name;
+    table_.source = present_.sql_name;
     table_.sql.is_cleaned = choices_.cleaned.has(present_.name);
     if (auto rest = add_label(table_, "", present_.name, present_.comment); !rest.empty())
       table_.comments.push_back(std::move(rest));
@@ -277,6 +278,43 @@ result<void> column_choices::check_used() const {
   TALLYMESH_CHECK(encrypted.check_used("--encrypt"));
   TALLYMESH_CHECK(cleaned.check_used("--cleaned"));
   return counters.check_used("--counters");
+}
+
+static std::string column_of(const table_draft& table, const std::string& field) {
+  const auto named = table.sql.columns.find(field);
+  return named == table.sql.columns.end() ? field : named->second;
+}
+
+/// Empty unless the columns are shared, and the parent's are its key.
+static name_list referring_fields(const foreign_key& key, const table_draft& child,
+                                  const table_draft& parent) {
+  name_list fields;
+  for (const auto& key_field : parent.key)
+    for (const auto& part : key.parts)
+      for (const auto& field : child.fields)
+        if (part.parent == column_of(parent, key_field)
+            && part.child == column_of(child, field.type.name) && !field.type.is_encrypted)
+          fields.push_back(field.type.name);
+  return fields.size() == parent.key.size() && fields.size() == key.parts.size() ? fields
+                                                                                 : name_list();
+}
+
+void draft_references(std::span<table_draft> tables, std::span<const table_draft> parents,
+                      const catalog_view& catalog) {
+  constexpr std::size_t max_references = 8; // of a contract's table
+  for (auto& table : tables) {
+    if (table.source.empty()) continue;
+    table.references.clear();
+    for (const auto& key : catalog.foreign_keys) {
+      if (key.child_table != table.source) continue;
+      const auto parent = std::ranges::find(parents, key.parent_table, &table_draft::source);
+      if (parent == parents.end()) continue;
+      reference_draft reference{referring_fields(key, table, *parent), parent->name};
+      if (!reference.fields.empty() && table.references.size() < max_references
+          && std::ranges::count(table.references, reference) == 0) // one for each partition
+        table.references.push_back(std::move(reference));
+    }
+  }
 }
 
 std::string lower_name_for(const std::string& name) {

@@ -67,6 +67,10 @@ result<table_draft> draft_table(const local_table& present, const name_list& tak
                                 const catalog_view& catalog, const column_choices& choices,
                                 const std::string& owner);
 
+/// Gives each of `tables` its foreign keys that lead to the key of one of `parents`.
+void draft_references(std::span<table_draft> tables, std::span<const table_draft> parents,
+                      const catalog_view& catalog);
+
 /// What the name of a table suggests, if it should rather stay local. Empty for most.
 std::string local_content_of(const local_table& table);
 

@@ -493,6 +493,7 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
     notes.add(present, *table);
     taken.push_back(tables.emplace_back(std::move(*table)).name);
   }
+  draft_references(tables, tables, catalog);
   TALLYMESH_CHECK(options.tables.check_used("--tables"));
   // The choices for a table that waits for a decision may not have been looked at.
   TALLYMESH_CHECK(found.decisions.empty() ? choices.check_used() : result<void>());

@@ -1,12 +1,12 @@
 #include "tools/sync/commands/commands.hpp"
 
+#include "tools/sync/chain_reports.hpp"
 #include "tools/sync/commands/adoption.hpp"
 #include "tools/sync/commands/file_target.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/topic_target.hpp"
-#include "tools/sync/commands/writers.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/log/slot.hpp"
 #include "tools/sync/outbox/decisions.hpp"
@@ -686,7 +686,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
     std::ignore = node->remove_sync(file.name);
     chain_view chain(std::move(*node));
     if (chain.refresh())
-      std::ignore = writer_reporter().report(file, chain, writer_state::removed);
+      std::ignore = chain_reporter().report(file, chain, writer_state::removed);
   }
   if (args.json()) print_json(json::object{{"steps", done}});
   return exit_code::ok;

@@ -1,9 +1,9 @@
 #include "tools/sync/commands/process.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/chain_reports.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/screens.hpp"
-#include "tools/sync/commands/writers.hpp"
 #include "tools/sync/files/exporter.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
 #include "tools/sync/inbox/comparison.hpp"
@@ -114,6 +114,7 @@ public:
                                                : open_outbox(file_, plan_, local_, chain_));
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
+    std::ignore = reporter_.report(file_, chain_, std::nullopt); // before it has any row
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
 
     TALLYMESH_CHECK(send_initial_load());
@@ -145,6 +146,8 @@ public:
     if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
     if (applier_) {
       TALLYMESH_CHECK(local_.while_idle([&] { return applier_->drain_inbox(); }));
+      // An anonymised row is done only now that the local one has followed.
+      if (!plan_.reads_log()) TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
     }
     TALLYMESH_TRY(const auto state, local_.state());
     for (const auto* binding : tables_to_compare(file_, plan_, state, 0, false)) {
@@ -267,10 +270,30 @@ private:
   void report_to_partners(process_state state) {
     if (state == process_state::failing && plan_.can_send) return;
     const bool is_paused = last_status_.holds_local_changes() || !plan_.can_send;
-    std::ignore = writer_.report(file_, chain_,
-                                 is_paused                         ? writer_state::paused
-                                 : state == process_state::stopped ? writer_state::stopped
-                                                                   : writer_state::running);
+    const auto erased_through = erased_height();
+    std::ignore = reporter_.report(file_, chain_,
+                                   is_paused                         ? writer_state::paused
+                                   : state == process_state::stopped ? writer_state::stopped
+                                                                     : writer_state::running,
+                                   erased_through ? *erased_through : 0);
+  }
+
+  /// Up to which the database has carried out all erasures; 0 if that is not certain.
+  result<std::uint64_t> erased_height() {
+    for (const auto& binding : plan_.tables) {
+      const auto& table = binding.settings;
+      // It learns of no erasure, or leaves the local row to a person.
+      if (table.receives() && !table.is_mirror()
+          && (!binding.receives
+              || ((binding.rules.is_keyless || binding.sends_by_log)
+                  && last_status_.unverified.contains(table.local))))
+        return 0;
+    }
+    TALLYMESH_TRY(const auto state, local_.state());
+    TALLYMESH_TRY(const bool is_waiting, local_.ours().exists("has_waiting_erasures"));
+    return is_waiting
+               ? 0
+               : std::min({state.height, state.local_height.value_or(0), state.erased_through});
   }
 
   void report_if_due(process_state state) {
@@ -515,7 +538,7 @@ private:
   std::vector<api::sync_report::outcome> outcomes_; ///< for the next report
   std::optional<progress> load_bar_;
   std::string loading_, delay_, last_news_;
-  writer_reporter writer_;
+  chain_reporter reporter_;
   bool is_continuous_ = false;
   std::string surveyed_version_;
   steady::duration maintenance_time_{};

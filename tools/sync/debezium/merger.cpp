@@ -344,7 +344,8 @@ void merger::pass_markers(partition_state& partition) {
     if (open_.contains(marker.transaction)) return;
     const auto found = transactions_.find(marker.transaction);
     const bool is_needed = found != transactions_.end() && !found->second.is_finished
-                           && found->second.merged < found->second.expected.value_or(1);
+                           && (found->second.merged < found->second.expected.value_or(1)
+                               || found->second.begins.size() > 1);
     // A full queue makes room, because not each producer gives its markers the time of commit.
     const auto commit_ms = queue.size() < max_queued_markers ? marker.commit_ms : 0;
     if (is_needed && !has_stream_passed(marker.written_ms, commit_ms)) return;

@@ -1,5 +1,7 @@
 #include "tools/sync/files/exporter.hpp"
 
+#include "tools/sync/chain_reports.hpp"
+
 namespace tallymesh::tally::sync::files {
 
 namespace {
@@ -27,7 +29,7 @@ public:
          !options_.is_once || lowest_height() < first_head_;) {
       TALLYMESH_CHECK(read_pages());
       if (steady::now() - committed >= commit_interval()) {
-        TALLYMESH_CHECK(commit(readable_));
+        TALLYMESH_CHECK(commit_all());
         committed = steady::now();
       }
       if (steady::now() - checked < report_interval) continue;
@@ -36,7 +38,7 @@ public:
       TALLYMESH_CHECK(check_rules());
       checked = steady::now();
     }
-    return commit(readable_);
+    return commit_all();
   }
 
   /// A report that fails is left out: the gateway notices the silence. So is that of a second
@@ -75,6 +77,7 @@ private:
     TALLYMESH_TRY(rules_, rules_version(chain_, file_.files->tables));
     TALLYMESH_TRY(const auto names, store_.reader().list(""));
     TALLYMESH_CHECK(check_target(file_, chain_, store_.reader(), names));
+    std::ignore = reporter_.report(file_, chain_, std::nullopt); // before it has any row
     for (const auto& table : file_.files->tables) {
       TALLYMESH_TRY(const auto contract, chain_.contract_of(table));
       auto& writer = writers_.emplace_back(*file_.files, store_, table,
@@ -133,6 +136,16 @@ private:
     return {};
   }
 
+  result<void> commit_all() {
+    TALLYMESH_CHECK(commit(readable_));
+    const bool misses_erasures = std::ranges::any_of(writers_, [](const table_writer& writer) {
+      return !writer.is_readable() && writer.has_lost_changes();
+    });
+    std::ignore =
+        reporter_.report(file_, chain_, std::nullopt, misses_erasures ? 0 : lowest_height());
+    return {};
+  }
+
   /// One page for each table, so a table that is written again does not hold up the others.
   result<void> read_pages() {
     TALLYMESH_CHECK(store_.keep_alive());
@@ -176,6 +189,7 @@ private:
   const export_options& options_;
   chain_view chain_;
   change_feed feed_{chain_};
+  chain_reporter reporter_;
   leased_store store_;
   std::deque<table_writer> writers_;
   std::vector<table_writer*> readable_;

@@ -46,6 +46,8 @@ std::optional<row_change> local_change_in(const table_binding& binding,
                     .transaction = event.author + " " + event.operation,
                     .identities = ids_of(binding.identities, *key_parts)};
   const bool is_delete = event.action == "delete";
+  if (event.is_anonymised && is_delete)
+    return std::nullopt; // others may refer to the local row
   if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
   change.ends_rekey = event.old_key.has_value();
   if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
@@ -71,6 +73,7 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (was_ours && old_row) change.before = binding.project(*old_row);
   if (is_delete) change.action = change_action::remove;
   if (change.is_new) change.fields = binding.shared_fields(); // also those without a value
+  if (event.is_anonymised) change.fields.insert(anonymised_mark);
   if (!is_ours || !new_row || !binding.decryption_problem(*new_row).empty()) return change;
   change.action = change_action::upsert;
   change.values = binding.project(*new_row);

@@ -170,6 +170,9 @@ private:
   /// L7
   result<void> read_erasures() {
     TALLYMESH_TRY(const auto orders, erasure_heights(chain_.node, declared_.full_name));
+    TALLYMESH_TRY(anonymised_, orders.empty()
+                                   ? std::set<std::string>()
+                                   : anonymised_keys(chain_.node, declared_.full_name));
     for (const auto& [hex, height] : orders) {
       const row_key key{declared_.full_name, hex};
       if (!hex.empty()) ever_erased_.insert(hex);
@@ -257,6 +260,8 @@ private:
                                                              : row_key();
     if (!is_new && (erased_.contains(row.key.hex) || ever_erased_.contains(origin.hex)))
       return writer_.machine().hold(row.key, streaming::erased_row(origin));
+    if (theirs && held == nullptr && anonymised_.contains(row.key.hex))
+      return writer_.machine().hold(row.key, streaming::anonymised_row());
     auto change = store_of(binding_, std::move(row), is_new);
     // Only a row that the chain has can be erased meanwhile, so the others need no condition.
     if (!theirs && origin.empty()) change.request.expect = {};
@@ -324,7 +329,7 @@ private:
       on_chain_; ///< by key; without those that are matched
   row_counts counts_;
   std::set<std::string> erased_; ///< absent rows whose last change is an erasure
-  std::set<std::string> ever_erased_, moved_;
+  std::set<std::string> ever_erased_, anonymised_, moved_;
   std::string floor_;
   std::uint64_t rows_ = 0, missing_ = 0;
 };

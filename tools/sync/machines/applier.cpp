@@ -133,7 +133,8 @@ void applier::fold(row_change later) {
   auto& row = place->second;
   row.order = ++batch_.folded;
   row.catches_up = row.catches_up || later.action == catch_up;
-  row.has_erasure = row.has_erasure || later.action == erase;
+  row.has_erasure =
+      row.has_erasure || later.action == erase || later.fields.contains(anonymised_mark);
   if (!later.transaction.empty()) row.transactions.insert(later.transaction);
   follow_move(row, later);
   if (is_first) return;

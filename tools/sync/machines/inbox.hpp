@@ -35,6 +35,9 @@ constexpr auto names_of(inbox_status) {
 enum class consent { none, many, cascade };
 constexpr auto names_of(consent) { return std::array{"none", "many", "cascade"}; }
 
+/// Among the fields of a change: the values that it replaces are erased (R4.2).
+inline constexpr char anonymised_mark[] = "*anonymised";
+
 struct row_change {
   row_key key;
   change_action action = change_action::refresh;

@@ -37,6 +37,15 @@ held_row erased_row(row_key origin) {
           std::move(origin), true};
 }
 
+held_row anonymised_row() {
+  return {entry_status::refused,
+          anonymised_reason,
+          "the chain has anonymised this row, and takes no other values in these fields; give "
+          "them the values that `tally get` shows",
+          {},
+          true};
+}
+
 streamer::streamer(options settings, log_position position, std::uint64_t slot_lsn,
                    held_rows held, delete_meter deletes)
     : options_(std::move(settings)), position_(std::move(position)), passed_lsn_(slot_lsn),
@@ -249,6 +258,7 @@ void streamer::follow_held_parent(transaction& whole, logged_change& change) {
     if (key == held_links_.end()) continue;
     const auto& parent = held_.at(key->second);
     if (parent.is_blocking && parent.reason != erased_reason
+        && parent.reason != anonymised_reason
         && (parent.status == entry_status::refused || parent.status == entry_status::waiting))
       return hold_transaction(whole, change, {entry_status::waiting});
   }
@@ -556,6 +566,9 @@ void streamer::explain(transaction& whole, logged_change& cause,
   } else if (receipt.result == outcome::conflict && cause.request.action == entry_action::store
              && cause.request.expect == value("not_erased")) {
     drop(whole, cause, erased_row());
+  } else if (const auto* row = cause.request.arguments.as<value_map>();
+             receipt.reason == "wrong_state" && row && find(*row, receipt.detail) != nullptr) {
+    drop(whole, cause, anonymised_row());
   } else if (!whole.repair && (lacks_row || (needs_order && whole.is_split))) {
     drop(whole, cause,
          {.status = entry_status::pending, .is_blocking = true}); // only a repair knows why

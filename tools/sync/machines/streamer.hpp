@@ -51,11 +51,13 @@ struct held_row {
   bool operator==(const held_row&) const = default;
 };
 using held_rows = std::map<row_key, held_row>;
-inline const std::string erased_reason = "erased";
+inline const std::string erased_reason = "erased", anonymised_reason = "anonymised";
 /// K7: its values are to be read from the database.
 inline const std::string compared_reason = "compared";
 /// L7. `origin`: the key under which it was erased, if that is another one.
 held_row erased_row(row_key origin = {});
+/// L7, for a row that has values which the chain has erased.
+held_row anonymised_row();
 
 struct operation {
   log_position from, to;

@@ -17,7 +17,7 @@ struct erasure {
   std::uint64_t height = 0;
   std::set<std::string> operations; ///< own ones that have changed the row, and the order
 
-  bool is_earlier_key = false;
+  bool is_earlier_key = false, is_anonymised = false;
   bool has_other_row = false; ///< the local row with this key has come after the erased one
   std::uint64_t first = 0, last = height; ///< the blocks in which the erased row had the key
 };
@@ -51,6 +51,16 @@ result<void> read_history(local_database& local, chain_view& chain, const plan& 
   order.first = *heights.begin();
   order.last = *heights.rbegin();
   return {};
+}
+
+/// Until the local row is anonymised too, each change of it copies the values into the outbox.
+result<bool> can_get_old_values(local_database& local, const plan& planned,
+                                const sync_state& state, const erasure& order) {
+  const auto* receiver = planned.receiver_of(order.key.table);
+  if (receiver != nullptr && receiver->settings.sends() && state.local_height < order.height)
+    return true;
+  return local.exists("has_unfinished_anonymising",
+                      {{"key", local.sql().text(order.key.to_text())}});
 }
 
 /// R1.4: a row that one of these entries has moved stays, whatever delete waits for its key.
@@ -161,7 +171,8 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
           orders.push_back({{order.text("table"), order.text("row_key")},
                             height,
                             {order.text("id")},
-                            member(order.fields, "created_height") != nullptr});
+                            member(order.fields, "created_height") != nullptr,
+                            !order.text("fields").empty()});
         return true;
       }));
   if (through == 0) return {};
@@ -169,15 +180,20 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
     TALLYMESH_CHECK(read_history(local, chain, planned, order));
   }
   // These get their outcome later, so the erasures must be applied again then.
-  TALLYMESH_TRY(const bool is_incomplete,
+  TALLYMESH_TRY(bool is_incomplete,
                 planned.reads_log() ? false : local.exists("has_open_outcomes"));
+  for (const auto& order : orders)
+    if (order.is_anonymised && !is_incomplete && !planned.reads_log()) {
+      TALLYMESH_TRY(is_incomplete, can_get_old_values(local, planned, state, order));
+    }
   TALLYMESH_CHECK(local.execute("forget_trigger_values"));
   const auto purge_entries = [&](const auto& part) -> result<void> {
     const auto is_entry = [&](const erasure& order) {
-      return sql.fill(order.has_other_row ? "is_of_earlier_row" : "is_of_erased_row",
-                      {{"key", sql.text(order.key.to_text())},
-                       {"height", order.height},
-                       {"last", order.last}});
+      return sql.fill(
+          order.has_other_row ? "is_of_earlier_row" : "is_of_erased_row",
+          {{"key", sql.text(order.key.to_text())},
+           {"height", order.is_anonymised ? std::uint64_t{INT64_MAX} : order.height},
+           {"last", order.last}});
     };
     TALLYMESH_CHECK(give_up_and_purge(local, planned, join(part, is_entry, " or ")));
     std::set<std::string> operations;

@@ -2,6 +2,7 @@
 
 #include "messages/base/clock.hpp"
 #include "messages/encoding/encoding.hpp"
+#include "tools/sync/chain_reports.hpp"
 #include "tools/sync/debezium/encoder.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
@@ -150,7 +151,8 @@ private:
     const auto before = has_before ? row_in(schema, event.before.json) : key,
                after = row_in(schema, event.after.json);
     if (!has_after) return send('d', &before, nullptr, origin);
-    return send(has_before ? 'u' : 'c', has_before ? &before : nullptr, &after, origin);
+    return send(has_before || event.is_anonymised ? 'u' : 'c', has_before ? &before : nullptr,
+                &after, origin);
   }
 
   kafka::producer& producer_;
@@ -174,6 +176,7 @@ public:
           "their changes: "
               + joined(lost) + ". Save what you need, and run `tally sync discard " + file_.path
               + " --lost`. Until then no change is sent, and no erasure");
+    std::ignore = reporter_.report(file_, chain_, std::nullopt); // before it has any row
     TALLYMESH_CHECK(open_writers());
     options_.on_started();
     for (auto& writer : writers_) {
@@ -360,7 +363,10 @@ private:
       stored.topics.emplace_back(cursor).topic = topic;
     TALLYMESH_CHECK(producer_.send(cursor_topic(file_), 1, "cursors", api::to_json(stored)));
     committed_ = steady::now();
-    return producer_.commit();
+    TALLYMESH_CHECK(producer_.commit());
+    if (!is_loading_)
+      std::ignore = reporter_.report(file_, chain_, std::nullopt, lowest_height());
+    return {};
   }
 
   /// Errors: also bad_config, for a topic of another producer.
@@ -457,6 +463,7 @@ private:
   const files::export_options& options_;
   std::vector<std::string> tables_;
   chain_view chain_;
+  chain_reporter reporter_;
   change_feed feed_{chain_};
   file_descriptor lock_;
   kafka::cluster brokers_;

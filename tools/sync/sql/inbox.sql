@@ -22,6 +22,9 @@ select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 -- The local row with this key is still the one that the chain has moved or erased.
 select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erased = 1 or action = 'erase') limit 1
 
+-- name: has_waiting_erasures
+select 1 from {tally_inbox} where was_erased = 1 or action = 'erase' or fields like '%*anonymised%' limit 1
+
 -- name: inbox_moves
 -- With a range, the index serves it.
 select row_key, origin_key from {tally_inbox} where origin_key > ''

@@ -237,6 +237,10 @@ action = 'call' and operation_id in {operations}
 -- name: has_open_outcomes
 select 1 from {tally_outbox} where {is_unsent} and (operation_id is not null or decision is not null) limit 1
 
+-- name: has_unfinished_anonymising
+select 1 from {tally_outbox} where {is_unsent} and coalesce(row_key, {key}) = {key}
+union all select 1 from {tally_inbox} where row_key = {key} and fields like '%*anonymised%' limit 1
+
 -- name: purge_entries
 update {tally_outbox}
 set arguments = null, expect = null, request = null, chain_row = null, detail = null, links = null, reason = 'erased',

@@ -1,8 +1,10 @@
 #include "tools/tally/certificates/erasure.hpp"
 
+#include "contracts/execution/erased_rows.hpp"
 #include "messages/results/erasure_place.hpp"
 
 #include <algorithm>
+#include <sstream>
 
 namespace tallymesh::tally {
 
@@ -19,8 +21,24 @@ json::object order_json(const json::value& row) {
     out[number] = number_at(row, number);
   for (const auto* number : {"created_height", "created_index"})
     if (member(row, "created_height") != nullptr) out[number] = number_at(row, number);
-  if (member(row, "spared") != nullptr) out["spared"] = text_at(row, "spared");
+  for (const auto* text : {"spared", "fields"})
+    if (!text_at(row, text).empty()) out[text] = text_at(row, text);
   return out;
+}
+
+json::value attestation_json(std::string_view node, const json::value& row) {
+  json::object out{{"node", node}, {"signature", text_at(row, "signature")}};
+  if (!text_at(row, "syncs").empty()) out["syncs"] = text_at(row, "syncs");
+  return out;
+}
+
+/// Each line has a name, and then the administrator who has signed it off, if one has.
+void add_syncs(const json::value& attestation, std::vector<erasing_sync>& syncs) {
+  std::istringstream lines{std::string(text_at(attestation, "syncs"))};
+  for (std::string line; std::getline(lines, line);)
+    if (const auto words = contracts::names_listed_in(line); !words.empty())
+      syncs.push_back({std::string(text_at(attestation, "node")), words.front(),
+                       words.size() == 1, words.size() == 1 ? "" : words.back()});
 }
 
 result<erasure> order_of(const json::value& document) {
@@ -71,12 +89,14 @@ erasure_place place_in(std::span<const json::value> orders, std::size_t index) {
            && number_at(earlier, "number") + 1 == number_at(later, "number");
   };
   return {number_at(order, "number"), index == 0 || !is_sibling(orders[index - 1], order),
-          index + 1 == orders.size() || !is_sibling(order, orders[index + 1])};
+          index + 1 == orders.size() || !is_sibling(order, orders[index + 1]),
+          std::string(text_at(order, "fields"))};
 }
 
-result<signer_list::signer> attester_of(const erasure& erasure, const erasure_place& place,
+result<signer_list::signer> attester_of(const erasure& erasure, erasure_place place,
                                         const json::value& node, const signer_list& asked) {
   TALLYMESH_TRY(auto out, asked.signer_at(node));
+  place.syncs = text_at(node, "syncs");
   TALLYMESH_CHECK(asked.check(
       out, [&](node_index signer, const signature& signature, const credentials& keys) {
         return tallymesh::check(erasure, signer, signature, place.bind(keys));
@@ -101,8 +121,7 @@ json::value signed_part(const json::value& order) {
   auto out = order_json(order);
   auto& nodes = out["nodes"].emplace_array();
   for (const auto& each : list_at(order, "nodes"))
-    nodes.push_back(
-        {{"node", text_at(each, "node")}, {"signature", text_at(each, "signature")}});
+    nodes.push_back(attestation_json(text_at(each, "node"), each));
   return out;
 }
 
@@ -119,6 +138,10 @@ result<proven_erasure> prove(const json::value& document, const erasure_place& p
   }
   proven_erasure out{erasure, {}, {}, {}};
   TALLYMESH_TRY(out.basis, asked->basis(all, erasure.height, erasure.time_ms));
+  out.fields = contracts::names_listed_in(place.fields);
+  for (const auto& attestation : list_at(document, "nodes"))
+    if (out.basis.counts(std::string(text_at(attestation, "node"))))
+      add_syncs(attestation, out.syncs);
   for (const auto& each : asked->nodes)
     (out.basis.counts(each.name) ? out.erased_by : out.missing).push_back(each.name);
   return out;
@@ -141,8 +164,7 @@ result<json::value> certificate_of(const trust_anchor& anchor, const json::value
       if (text_at(each, "node") != text_at(order, "node")
           || number_at(each, "number", -1) != number_at(order, "number", -2))
         continue;
-      const json::value node{{"node", text_at(each, "by")},
-                             {"signature", text_at(each, "signature")}};
+      const auto node = attestation_json(text_at(each, "by"), each);
       if (attester_of(erasure, place_in(orders, all.size()), node, *asked))
         nodes.push_back(node);
     }
@@ -150,6 +172,20 @@ result<json::value> certificate_of(const trust_anchor& anchor, const json::value
     all.push_back(std::move(out));
   }
   return file_json(anchor, std::move(all), members);
+}
+
+result<std::vector<proven_erasure>> unsigned_orders(const json::value& file,
+                                                    const trust_anchor& anchor) {
+  TALLYMESH_TRY(const auto lists, read_signers(*member(file, "members"), anchor));
+  std::vector<proven_erasure> orders;
+  for (const auto& entry : list_at(file, "erasures")) {
+    TALLYMESH_TRY(orders.emplace_back().order, order_of(entry));
+    TALLYMESH_TRY(const auto asked, signers_of(entry, lists));
+    for (const auto& node : asked->nodes)
+      orders.back().missing.push_back(node.name);
+    orders.back().fields = contracts::names_listed_in(text_at(entry, "fields"));
+  }
+  return orders;
 }
 
 result<std::vector<proven_erasure>> check_certificate(const json::value& file,

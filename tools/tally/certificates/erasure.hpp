@@ -14,17 +14,29 @@ result<json::value> certificate_of(const trust_anchor& anchor, const json::value
                                    const std::vector<json::value>& orders,
                                    const std::vector<json::value>& attestations);
 
+/// A synchronisation that reads the table of an erasure.
+struct erasing_sync {
+  std::string node, name; ///< "account/name"; or "+12" for so many more
+  bool is_done = true;
+  std::string signed_off_by{}; ///< an administrator of its node; it is not done then
+};
+
 /// The verified content of a certificate.
 struct proven_erasure {
   erasure order;
   std::vector<std::string> erased_by; ///< nodes, by their numbers
   std::vector<std::string> missing;   ///< nodes that have not signed
   proof_basis basis;
+  std::vector<std::string> fields{}; ///< if the row stays without them
+  std::vector<erasing_sync> syncs{}; ///< of the nodes that have signed
 };
 
 /// Fails if any part is invalid, left out or added. Errors: malformed, conflict (another mesh
 /// or history), bad_signature, forbidden (see read_signers), not_found (no voter has signed).
 result<std::vector<proven_erasure>> check_certificate(const json::value& file,
                                                       const trust_anchor& anchor);
+/// The orders in a result of `certificate_of` that nobody has signed. They prove nothing.
+result<std::vector<proven_erasure>> unsigned_orders(const json::value& file,
+                                                    const trust_anchor& anchor);
 
 } // namespace tallymesh::tally

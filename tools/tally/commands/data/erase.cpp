@@ -1,4 +1,5 @@
 // `tally erase`: orders erasures, and saves their certificates.
+#include "contracts/builtin/distribution.hpp"
 #include "contracts/rows/row.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/tables/source/rows.hpp"
@@ -15,12 +16,103 @@ namespace {
 
 struct erase_options {
   place where;
-  std::string table, key, reason, certificate, to;
-  bool only_deleted = false;
+  std::string table, key, reason, certificate, to, anonymise, sign_off;
+  bool only_deleted = false, is_confirmed = false;
   trust_options trust{.allows_few_voters = true};
 };
 
 // --- order
+
+/// The rows of one table that refer to a row.
+struct referring_rows {
+  std::string table;
+  std::vector<std::string> keys{}; ///< the first ones
+  bool has_more = false;
+  bool may_have_others = false; ///< the account cannot read all rows, or not these fields
+};
+
+/// The node selects rows only by the first fields of the key or of an index.
+bool can_select_by(const api::table_summary& table, const std::vector<std::string>& fields) {
+  const auto begins_with_them = [&](const std::vector<std::string>& index) {
+    return index.size() >= fields.size()
+           && std::is_permutation(fields.begin(), fields.end(), index.begin());
+  };
+  return begins_with_them(table.key) || std::ranges::any_of(table.indexes, begins_with_them);
+}
+
+/// `values`: of the fields, as the node writes them.
+result<referring_rows> rows_with(client::connection& client, const api::table_summary& table,
+                                 const std::vector<std::string>& fields,
+                                 const std::vector<std::string>& values) {
+  constexpr std::size_t max_keys = 5;
+  const bool is_hidden = std::ranges::any_of(table.hidden, [&](const auto& hidden) {
+    return std::ranges::count(fields, hidden.first) > 0;
+  });
+  referring_rows found{.table = table.table,
+                       .may_have_others = !table.readable || !table.all_rows || is_hidden};
+  if (!table.readable) return found;
+  client::parameters conditions;
+  for (std::size_t i = 0; i < fields.size() && !is_hidden && can_select_by(table, fields); ++i)
+    conditions.emplace_back(fields[i], values[i]);
+  progress bar("searching " + table.table, 0);
+  std::uint64_t rows = 0;
+  TALLYMESH_CHECK(client.each_row(table.table, conditions, [&](const client::row& row) {
+    bar.update(++rows);
+    for (std::size_t i = 0; i < fields.size() && conditions.empty(); ++i)
+      if (row.text(fields[i]) != values[i]) return true;
+    found.has_more = found.keys.size() == max_keys;
+    if (found.has_more) return false;
+    auto& key = found.keys.emplace_back();
+    for (const auto& field : table.key)
+      contracts::append_key_part(key, &field == table.key.data(), row.text(field));
+    return true;
+  }));
+  return found;
+}
+
+/// By the references of contracts, and by the foreign keys that only the databases enforce.
+result<std::vector<referring_rows>> referrers_of(client::connection& client,
+                                                 const erase_options& options) {
+  TALLYMESH_TRY(const auto tables, client.tables());
+  std::vector<referring_rows> found;
+  const auto parent = std::ranges::find(tables, options.table, &api::table_summary::table);
+  auto key = key_parts(options.key);
+  if (parent == tables.end() || parent->key.size() != key.size()) return found;
+  if (const auto row = client.find_row(options.table, key); row && *row)
+    std::ranges::transform(parent->key, key.begin(),
+                           [&](const std::string& field) { return (*row)->text(field); });
+  else if (row && parent->all_rows)
+    return found; // it was deleted already
+  for (const auto& table : tables)
+    for (const auto& reference :
+         table.references.value_or(std::vector<api::table_summary::reference>())) {
+      if (reference.table != options.table || reference.fields.size() != key.size()) continue;
+      TALLYMESH_TRY(auto rows, rows_with(client, table, reference.fields, key));
+      if (!rows.keys.empty() || rows.may_have_others) found.push_back(std::move(rows));
+    }
+  return found;
+}
+
+void print_referrers(const std::vector<referring_rows>& referrers, std::ostream& out) {
+  std::vector<std::vector<cell>> lines;
+  for (auto rows : referrers) {
+    if (rows.has_more) rows.keys.emplace_back("and more");
+    if (rows.may_have_others)
+      rows.keys.emplace_back("perhaps rows that this account cannot read");
+    lines.push_back({rows.table, joined(rows.keys)});
+  }
+  print_table(out, {{"refers to the row"}, {"keys"}}, lines);
+}
+
+/// Ciphertexts are random, so their digests confirm nothing.
+result<std::vector<std::string>> unencrypted_among(client::connection& client,
+                                                   const table_name& name,
+                                                   std::vector<std::string> fields) {
+  TALLYMESH_TRY(const auto contract, contract_in_force(client, name.contract));
+  if (const auto* table = contract.find_table(name.table))
+    std::erase_if(fields, [&](const auto& field) { return table->find_encrypted(field); });
+  return fields;
+}
 
 exit_code run_order(const erase_options& options, const invocation& args) {
   const auto table = table_name::from_text(options.table);
@@ -37,12 +129,50 @@ exit_code run_order(const erase_options& options, const invocation& args) {
   json::object arguments{
       {"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}};
   if (options.only_deleted) arguments["expect"] = "absent";
+  const auto fields =
+      options.anonymise.empty() ? std::vector<std::string>() : key_parts(options.anonymise);
+  if (!fields.empty()) arguments["fields"] = json::value_from(fields);
+  const auto gateway = find_gateway(options.where);
+  if (!gateway) return report(gateway.error());
+  client::connection client(gateway->target);
+  const auto referrers = options.only_deleted || options.is_confirmed
+                             ? std::vector<referring_rows>()
+                             : referrers_of(client, options);
+  if (!referrers) return report(referrers.error());
+  if (!referrers->empty()) print_referrers(*referrers, args.json() ? std::cerr : std::cout);
+  if (!referrers->empty() && fields.empty()) {
+    report(
+        make_error(errc::refused,
+                   "nothing was erased, because the row is referenced. To keep it without "
+                   "some fields, add --anonymise FIELD,FIELD. Or delete those rows first. With "
+                   "--yes, databases that have them wait for a person"));
+    return exit_code::differs;
+  }
   const auto done = act(options.where, table->contract, "erase", std::move(arguments), args);
-  if (done == exit_code::ok && !args.json())
-    std::cout << "the row is unreadable now, and the nodes remove it from their files; see who "
-                 "has finished: tally erase "
-                 "TABLE KEY --certificate OPERATION\n";
+  if (done != exit_code::ok || args.json()) return done;
+  std::cout << (fields.empty() ? "the row is unreadable now, and the nodes remove it"
+                               : "the row stays without " + printable(joined(fields))
+                                     + ", and the nodes remove its history")
+            << " from their files; see who has finished: tally erase TABLE KEY --certificate "
+               "OPERATION\n";
+  if (const auto guessable =
+          fields.empty() ? fields : unencrypted_among(client, *table, fields);
+      guessable && !guessable->empty())
+    std::cout << "not encrypted: " << printable(joined(*guessable))
+              << ". Whoever has the files of a node can still check a guess of these values "
+                 "against a digest\n";
   return done;
+}
+
+exit_code run_sign_off(const erase_options& options, const invocation& args) {
+  const auto slash = options.sign_off.find('/');
+  if (slash == std::string::npos)
+    return report(make_error(errc::bad_config,
+                             "--sign-off needs ACCOUNT/NAME, as --certificate shows it"));
+  return act(options.where, "distribution", "sign_off_sync",
+             {{"account", options.sign_off.substr(0, slash)},
+              {"name", options.sign_off.substr(slash + 1)}},
+             args);
 }
 
 // --- certificate
@@ -100,6 +230,36 @@ result<void> check_answer(client::connection& client, const std::vector<proven_e
                                         + options.table + (key ? " " + options.key : ""));
 }
 
+/// Those of the nodes that have not signed are known only from the chain.
+result<void> add_reported_syncs(client::connection& client, std::vector<proven_erasure>& all) {
+  TALLYMESH_TRY(const auto reports, list_table(client, contracts::distribution::syncs_table));
+  for (auto& proven : all)
+    for (const auto& sync : reports) {
+      const std::string node(text_at(sync, "node"));
+      if (std::ranges::count(proven.missing, node) == 0
+          || !contracts::distribution::reads_table(text_at(sync, "tables"), proven.order.table))
+        continue;
+      const bool is_done =
+          std::cmp_greater_equal(number_at(sync, "erased_through"), proven.order.height);
+      proven.syncs.push_back(
+          {node,
+           std::string(text_at(sync, "account")) + "/" + std::string(text_at(sync, "name")),
+           is_done, std::string(is_done ? "" : text_at(sync, "signed_off_by"))});
+    }
+  return {};
+}
+
+bool is_awaited(const erasing_sync& sync) {
+  return !sync.is_done && sync.signed_off_by.empty();
+}
+
+cell state_of(const erasing_sync& sync) {
+  const auto name = sync.name + " at " + sync.node;
+  if (sync.is_done) return {name + " has erased it", colour::green};
+  if (is_awaited(sync)) return {name + " has not erased it yet", colour::red};
+  return {name + " is gone, says " + sync.signed_off_by + "@" + sync.node, colour::yellow};
+}
+
 bool is_complete(const std::vector<proven_erasure>& all) {
   return std::all_of(all.begin(), all.end(),
                      [](const proven_erasure& each) { return each.missing.empty(); });
@@ -122,6 +282,14 @@ json::array as_json(const std::vector<proven_erasure>& all) {
                                {"erased_by", std::move(erased_by)},
                                {"missing", std::move(missing)}});
     if (proven.order.only_row) out.back().get_object()["earlier_key"] = true;
+    if (!proven.fields.empty())
+      out.back().get_object()["anonymised"] = json::value_from(proven.fields);
+    auto& syncs = out.back().get_object()["synchronisations"].emplace_array();
+    for (const auto& sync : proven.syncs) {
+      json::object entry{{"node", sync.node}, {"name", sync.name}, {"done", sync.is_done}};
+      if (!sync.signed_off_by.empty()) entry["signed_off_by"] = sync.signed_off_by;
+      syncs.push_back(std::move(entry));
+    }
     proven.basis.add_to(out.back().get_object());
   }
   return out;
@@ -142,7 +310,11 @@ void print(const std::vector<proven_erasure>& all) {
          cell(proven.erased_by.empty() ? "-" : joined(proven.erased_by), colour::green)},
         {"missing", cell(proven.missing.empty() ? "-" : joined(proven.missing),
                          proven.missing.empty() ? colour::none : colour::red)}};
-    proven.basis.add_to(lines);
+    if (!proven.fields.empty())
+      lines.insert(lines.begin() + 3, {"row stays without", joined(proven.fields)});
+    for (const auto& sync : proven.syncs)
+      lines.push_back({"synchronisation", state_of(sync)});
+    if (!proven.erased_by.empty()) proven.basis.add_to(lines);
     print_table(std::cout, {{"what"}, {"value"}}, lines);
   }
 }
@@ -155,9 +327,13 @@ result<std::vector<proven_erasure>> fetch(const erase_options& options,
   TALLYMESH_TRY(const auto at, find_gateway(options.where));
   client::connection client(at.target);
   TALLYMESH_TRY(const auto file, certificate_from(client, options, anchor));
-  TALLYMESH_TRY(auto proven, check_certificate(file, anchor));
+  const auto checked = check_certificate(file, anchor);
+  const bool is_unsigned = !checked && checked.error().code == errc::not_found;
+  TALLYMESH_TRY(auto proven, is_unsigned ? unsigned_orders(file, anchor) : checked);
   TALLYMESH_CHECK(check_answer(client, proven, options));
-  if (!options.to.empty())
+  if (!is_complete(proven)) TALLYMESH_CHECK(add_reported_syncs(client, proven));
+  if (is_unsigned && std::ranges::none_of(proven.front().syncs, is_awaited)) return checked;
+  if (!options.to.empty() && !is_unsigned)
     TALLYMESH_CHECK(write_certificate(options.to, json::serialize(file) + "\n"));
   return proven;
 }
@@ -192,8 +368,26 @@ void print_progress(const place& where) {
                "how far they are\n";
 }
 
+/// Returns whether there are any.
+bool print_awaited_syncs(const std::vector<proven_erasure>& all) {
+  std::set<std::pair<std::string, std::string>> awaited;
+  for (const auto& proven : all)
+    for (const auto& sync : proven.syncs)
+      if (is_awaited(sync)) awaited.emplace(sync.node, sync.name);
+  for (const auto& [node, name] : awaited)
+    std::cout << printable(node + " signs after " + name
+                           + ". Run it there, and see `tally sync status`. If it is gone, an "
+                             "administrator of "
+                           + node + " runs `tally erase --sign-off " + name + "`")
+              << '\n';
+  return !awaited.empty();
+}
+
 exit_code run_erase(const erase_options& options, const invocation& args) {
-  if (options.certificate.empty() ? options.table.empty() : !options.reason.empty())
+  if (!options.sign_off.empty() && options.table.empty() && options.certificate.empty())
+    return run_sign_off(options, args);
+  if (!options.sign_off.empty()
+      || (options.certificate.empty() ? options.table.empty() : !options.reason.empty()))
     return report(
         make_error(errc::bad_config, "expected TABLE and KEY with --reason, or --certificate"));
   if (options.certificate.empty()) return run_order(options, args);
@@ -201,7 +395,8 @@ exit_code run_erase(const erase_options& options, const invocation& args) {
   if (!anchor) return report(anchor.error());
   const auto proven = fetch(options, *anchor);
   const auto code = show(proven, args);
-  if (proven && !is_complete(*proven) && !args.json()) print_progress(options.where);
+  if (proven && !is_complete(*proven) && !args.json() && !print_awaited_syncs(*proven))
+    print_progress(options.where);
   return code;
 }
 
@@ -218,10 +413,12 @@ void add_erase(command& program) {
       "erase",
       "Erase a row and its complete history on all nodes.\nOnly digests, the key and the "
       "reason remain, so the chain can still be verified. The account\nneeds the right `erase` "
-      "for the table. Each node signs when it has erased the data. The\ncertificate contains "
-      "these signatures and can be verified with a trust file; the\nexit code is 1 "
+      "for the table. Each node signs when it and its synchronisations have\nerased the data. "
+      "The certificate contains "
+      "these signatures and can be verified with a trust\nfile; the exit code is 1 "
       "while signatures are missing.",
       {"tally erase people.persons P-17 --reason \"customer request, ticket 4711\"",
+       "tally erase shop.customers 17 --anonymise name,phone --reason \"ticket 4712\"",
        "tally erase --certificate 01932f6c1a2b3c4d5e6f708192a3b4c5 --to erased.json",
        "tally verify erased.json --trust mesh.trust"});
   erase.optional_argument("TABLE", options->table, "contract.table");
@@ -229,6 +426,13 @@ void add_erase(command& program) {
       "KEY", options->key,
       "Key of the row; separate its parts by commas, and write \\, for a comma");
   erase.option("--reason", options->reason, "Reason; stays on the chain permanently");
+  erase.option("--anonymise", options->anonymise,
+               "Keep the row without these fields, separated by commas; required ones get a "
+               "placeholder");
+  erase.flag("--yes", options->is_confirmed, "Do not look for rows that refer to this one");
+  erase.option("--sign-off", options->sign_off,
+               "ACCOUNT/NAME of a synchronisation of this node that is gone; no erasure waits "
+               "for it any more");
   erase.flag("--only-deleted", options->only_deleted,
              "Erase the deleted rows of KEY, although its last row lives on under a new key");
   erase.option(

@@ -1,0 +1,151 @@
+#include "tools/sync/chain_reports.hpp"
+
+#include "contracts/builtin/distribution.hpp"
+#include "messages/base/clock.hpp"
+#include "tools/sync/operation_text.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using contracts::distribution::syncs_table;
+
+constexpr std::int64_t report_interval_ms = 600'000;
+
+/// Those that it has adopted or joined, and sends to.
+std::string written_contracts(const settings& file) {
+  constexpr std::size_t max_contracts = 60;
+  std::set<std::string> names;
+  for (const auto& table : file.tables)
+    if (auto name = table.chain.substr(0, table.chain.find('.'));
+        table.sends() && names.size() < max_contracts
+        && std::ranges::count(file.adopted, name) + std::ranges::count(file.joined, name) > 0)
+      names.insert(std::move(name));
+  return join(names, std::identity(), " ");
+}
+
+/// Their contracts instead, if the list is too long for the chain.
+std::string received_tables(const settings& file) {
+  constexpr std::size_t max_bytes = 8192;
+  std::set<std::string> tables, whole_contracts;
+  if (file.files) tables.insert(file.files->tables.begin(), file.files->tables.end());
+  for (const auto& table : file.tables)
+    if (table.receives()) tables.insert(table.chain);
+  for (const auto& table : tables)
+    whole_contracts.insert(table.substr(0, table.find('.')));
+  const auto text = join(tables, std::identity(), " ");
+  return text.size() <= max_bytes ? text : join(whole_contracts, std::identity(), " ");
+}
+
+/// Any account can claim to write. Its tier and its roles are not known here.
+bool could_write(const contracts::table& declared, const std::string& node,
+                 const std::string& account) {
+  using kind = contracts::grantee::kind;
+  return std::ranges::any_of(declared.storers, [&](const contracts::grantee& writer) {
+    return writer.type == kind::node ? writer.name == node
+                                     : writer.type != kind::account || writer.name == account;
+  });
+}
+
+} // namespace
+
+result<void> chain_reporter::read_last_report(const settings& file, chain_view& chain) {
+  const auto stored =
+      chain.node.row_details(syncs_table, {chain.self.home, chain.self.name, file.name}, {});
+  if (!stored && !is_absent_or_forbidden(stored.error())) return stored.error();
+  state_ = writer_state::removed;
+  if (!stored) return {};
+  const auto& row = stored->row.json;
+  state_ = enum_named<writer_state>(text_at(row, "state"));
+  contracts_ = text_at(row, "contracts");
+  // One that was signed off must say that it is back.
+  tables_ = member(row, "signed_off_by") ? "?" : text_at(row, "tables");
+  time_ms_ = number_at(row, "time_ms");
+  erased_through_ = checked_through_ =
+      static_cast<std::uint64_t>(number_at(row, "erased_through"));
+  return {};
+}
+
+result<bool> chain_reporter::has_new_erasures(chain_view& chain, std::uint64_t through) {
+  if (tables_.empty() || through <= checked_through_) return false;
+  bool is_found = false;
+  chain.node.read_after(through);
+  TALLYMESH_CHECK(chain.node.each_row(
+      "erasure.erasures", {{"height.gt", checked_through_}}, [&](const client::row& order) {
+        if (std::cmp_greater(number_at(order.fields, "height"), through)) return false;
+        is_found = contracts::distribution::reads_table(tables_, order.text("table"));
+        return !is_found;
+      }));
+  if (!is_found) checked_through_ = through;
+  return is_found;
+}
+
+result<void> chain_reporter::report(const settings& file, chain_view& chain,
+                                    std::optional<writer_state> new_state,
+                                    std::uint64_t erased_through) {
+  const auto written = written_contracts(file), tables = received_tables(file);
+  if (!state_) TALLYMESH_CHECK(read_last_report(file, chain));
+  const bool is_listed = state_ != writer_state::removed;
+  if (!new_state && tables.empty()) return {};
+  const auto state = new_state == writer_state::removed || (written.empty() && tables.empty())
+                         ? writer_state::removed
+                     : written.empty()
+                         ? writer_state::running // no partner depends on it
+                         : new_state.value_or(is_listed ? *state_ : writer_state::running);
+  if (state == writer_state::removed && !is_listed) return {};
+  const bool has_changed = state != state_ || written != contracts_ || tables != tables_;
+  const bool is_old =
+      new_state && !written.empty() && wall_clock_ms() >= time_ms_ + report_interval_ms;
+  TALLYMESH_TRY(const bool is_due,
+                has_changed || is_old ? true : has_new_erasures(chain, erased_through));
+  if (!is_due) return {};
+  erased_through = std::max(erased_through, erased_through_);
+  const step call{entry_action::call, "distribution.report_sync",
+                  value_map{{"contracts", written},
+                            {"erased_through", static_cast<std::int64_t>(erased_through)},
+                            {"name", file.name},
+                            {"state", name_of(state)},
+                            {"tables", tables}}};
+  TALLYMESH_TRY(const auto responses,
+                submit_lines(chain.node, operation_text(client::new_operation_id(), {&call}), 1,
+                             {{"wait", "finalized"}, {"timeout_ms", 2000}}));
+  if (receipt_in(responses.front()).result == sending::receipt::outcome::unknown) return {};
+  state_ = state;
+  contracts_ = written;
+  tables_ = tables;
+  time_ms_ = wall_clock_ms();
+  erased_through_ = checked_through_ = erased_through;
+  return {};
+}
+
+result<std::map<std::string, std::string>> idle_writers(const plan& planned,
+                                                        chain_view& chain) {
+  constexpr std::size_t max_rows = 10'000;
+  std::map<std::string, std::string> found;
+  std::size_t rows = 0;
+  if (planned.receivers.empty()) return found;
+  TALLYMESH_CHECK(chain.node.each_row(syncs_table, {}, [&](const client::row& writer) {
+    const auto node = writer.text("node"), account = writer.text("account") + "@" + node;
+    const auto contracts = words_in(writer.text("contracts"));
+    const bool is_ours = std::ranges::any_of(planned.tables, [&](const table_binding& binding) {
+      return binding.receives && contracts.contains(binding.contract->name)
+             && could_write(*binding.declared, node, account);
+    });
+    const auto age_ms =
+        std::max<std::int64_t>(wall_clock_ms() - number_at(writer.fields, "time_ms"), 0);
+    const auto state = enum_named<writer_state>(writer.text("state"));
+    const auto age = duration_text(std::chrono::milliseconds(age_ms));
+    if (is_ours && account != chain.self.account) {
+      if (state == writer_state::stopped)
+        found[account] = "has stopped; its last report is " + age + " old";
+      else if (age_ms > 2 * report_interval_ms)
+        found[account] = "has not reported for " + age;
+      else if (state == writer_state::paused)
+        found[account] = "has paused: changes wait for a person there";
+    }
+    return ++rows < max_rows;
+  }));
+  return found;
+}
+
+} // namespace tallymesh::tally::sync

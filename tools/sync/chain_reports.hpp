@@ -1,0 +1,36 @@
+// What synchronisations say about themselves on the chain: writers for the status of their
+// partners, and readers for the certificates of erasures. Reports to a gateway would not reach
+// other nodes. Errors are those of the gateway. One thread.
+#pragma once
+
+#include "tools/sync/survey.hpp"
+
+namespace tallymesh::tally::sync {
+
+enum class writer_state { running, paused, stopped, removed };
+constexpr auto names_of(writer_state) {
+  return std::array{"running", "paused", "stopped", "removed"};
+}
+
+/// Writes to the chain only if something has changed; for a writer also every ten minutes.
+class chain_reporter {
+public:
+  /// `erased_through`: the target has carried out all erasures up to this height. Without a
+  /// state, it stays what it was.
+  result<void> report(const settings& file, chain_view& chain,
+                      std::optional<writer_state> state, std::uint64_t erased_through = 0);
+
+private:
+  result<void> read_last_report(const settings& file, chain_view& chain);
+  result<bool> has_new_erasures(chain_view& chain, std::uint64_t through);
+
+  std::optional<writer_state> state_; ///< removed: the chain has no report
+  std::string contracts_, tables_;
+  std::int64_t time_ms_ = 0;
+  std::uint64_t erased_through_ = 0, checked_through_ = 0;
+};
+
+/// By account, what is wrong with the writers of the tables that receive.
+result<std::map<std::string, std::string>> idle_writers(const plan& planned, chain_view& chain);
+
+} // namespace tallymesh::tally::sync
