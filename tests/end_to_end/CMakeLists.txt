@@ -268,7 +268,14 @@ script_test(client_kills ${CMAKE_CURRENT_SOURCE_DIR}/client_kills
   $<TARGET_FILE_DIR:tallyd> ${clients}/libraries/shop.lua ${java_classes}:${jars} ${kills})
 set_tests_properties(end_to_end_client_javac PROPERTIES FIXTURES_SETUP java_classes)
 set_tests_properties(end_to_end_client_vectors end_to_end_client_kills PROPERTIES FIXTURES_REQUIRED java_classes)
-extended(end_to_end_client_javac end_to_end_client_vectors end_to_end_client_kills)
+script_test(client_javadoc javadoc -quiet -Xdoclint:all -Werror -cp ${jars} -d ${CMAKE_CURRENT_BINARY_DIR}/javadoc
+  -sourcepath ${CMAKE_SOURCE_DIR}/tools/client/java/src/main/java tallymesh)
+extended(end_to_end_client_javac end_to_end_client_javadoc end_to_end_client_vectors end_to_end_client_kills)
+if(DEFINED ENV{TALLYMESH_FULL_TESTS})
+  script_test(client_packages ${CMAKE_CURRENT_SOURCE_DIR}/client_packages
+    $<TARGET_FILE_DIR:tallyd> ${clients}/libraries/shop.lua ${CMAKE_CURRENT_BINARY_DIR}/maven)
+  extended(end_to_end_client_packages)
+endif()
 
 # What others generate from the OpenAPI document and the WSDL.
 mesh_test(clients ${modules} EXTENDED)

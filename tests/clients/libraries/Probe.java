@@ -29,8 +29,14 @@ public final class Probe {
   }
 
   private static Operation step(String contract, String action, Map<String, Object> arguments) {
-    if (!Arrays.asList("store", "delete", "rekey").contains(action)) return Operation.call(contract, action, arguments);
+    if (!Arrays.asList("store", "delete", "rekey", "erase").contains(action)) return Operation.call(contract, action, arguments);
     String table = contract + "." + arguments.get("table");
+    if (action.equals("erase")) {
+      List<Object> key = Json.list(arguments, "key");
+      String reason = Json.text(arguments, "reason");
+      return !arguments.containsKey("fields") ? Operation.erase(table, key, reason)
+          : Operation.erase(table, key, reason, Json.list(arguments, "fields").stream().map(String.class::cast).collect(Collectors.toList()));
+    }
     Operation made = action.equals("rekey") ? Operation.rekey(table, Json.list(arguments, "key"), Json.map(arguments.get("row")))
         : arguments.containsKey("row") ? Operation.store(table, Json.map(arguments.get("row")))
         : arguments.containsKey("key") ? Operation.delete(table, Json.list(arguments, "key").toArray())
@@ -78,13 +84,21 @@ public final class Probe {
     if (call.containsKey("close_after_ms")) new Timer(true).schedule(new TimerTask() { @Override public void run() { stream.close(); } }, call.getLong("close_after_ms"));
     Object end = answer(() -> {
       for (Event each : stream) {
-        seen.add(Row.of("id", each.id(), "kind", each.kind(), "data", each.data(), "key", each.key(), "after", each.after()));
+        seen.add(Row.of("id", each.id(), "kind", each.kind(), "data", each.data(), "key", each.key(), "after", each.after(),
+            "earlier_key", each.earlierKey(), "anonymised", each.anonymised()));
         if (Long.valueOf(seen.size()).equals(call.get("count"))) break;
       }
       return null;
     });
     stream.close();
     return Row.of("events", seen, "last_id", stream.lastId(), "end", end);
+  }
+
+  private static Row described(Change change) {
+    return Row.of("key", change.key(), "height", change.height(), "time", change.time(), "operation_id", change.operationId(), "author", change.author(),
+        "action", change.action(), "before", change.before().orElse(null), "after", change.after().orElse(null), "erased", change.erased(),
+        "migration", change.migration().map(each -> Row.of("contract", each.contract(), "version", each.version(), "proposal", each.proposal())).orElse(null),
+        "old_key", change.oldKey().orElse(null), "new_key", change.newKey().orElse(null));
   }
 
   private static Object perform(Row call) throws Exception {
@@ -96,6 +110,9 @@ public final class Probe {
       case "events": return events(call);
       case "receipt": return client.receipt(call.getString("id")).map(Receipt::result).orElse(null);
       case "get": return client.get(table, Json.list(call, "key").toArray()).orElse(null);
+      case "history":
+        return client.history(table, Json.list(call, "key").toArray()).follow((Boolean) call.getOrDefault("follow", true)).pageChanges(2)
+            .stream().map(Probe::described).collect(Collectors.toList());
       case "id":
         Operation any = Operation.call("shop", "order", Row.of());
         return (call.containsKey("given") ? any.withId(call.getString("given")) : any).id();

@@ -66,17 +66,28 @@ def page(numbers, cursor, **more):
     return reply({"rows": [{"key": [str(each)], "row": {"id": str(each)}} for each in numbers], "next": cursor, **more})
 
 
+ENTRY = {"height": 5, "time_ms": 1793867400123, "operation": ID, "author": "li-na@hq", "action": "store", "before": None, "after": {"id": "1"}}
+
+
+def history(cursor, *entries):
+    return reply({"changes": [{**ENTRY, **entry} for entry in entries], "next": cursor})
+
+
 class Gateway(http.server.ThreadingHTTPServer):
     """Publishes the types of the vectors. Gives other requests the `answers` in turn, and then the last one again."""
 
     def __init__(self, answers, tls=None):
         super().__init__(("127.0.0.1", 0), Handler)
-        self.answers, self.requests = list(answers), []
+        self.answers, self.requests, self.connections = list(answers), [], 0
         self.published = {name: VECTORS[name] for name in ("tables", "contracts", "session")}
         self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         threading.Thread(target=self.serve_forever, args=[0.005], daemon=True).start()
+
+    def get_request(self):
+        self.connections += 1
+        return super().get_request()
 
     def handle_error(self, *_):
         if not isinstance(sys.exc_info()[1], OSError):  # otherwise the client has left
@@ -133,6 +144,15 @@ class WithProbe:
     def connect(self, *gateways, signs=False, timeout_ms=20000, retry_for_ms=0, **options):
         self.assertIsNone(self.ask("connect", gateways=[[each.url, "token"] for each in gateways], key_file=self.key_file if signs else None,
                                    timeout_ms=timeout_ms, retry_for_ms=retry_for_ms, **options))
+
+    def certificate(self):
+        """A new one for 127.0.0.1: its file, and the context of a server."""
+        key, certificate = str(self.scratch / "tls.key"), str(self.scratch / "tls.pem")
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", key, "-out", certificate,
+                        "-subj", "/CN=hq", "-addext", "subjectAltName=IP:127.0.0.1"], check=True, capture_output=True)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(certificate, key)
+        return certificate, tls
 
     def assertFails(self, answer, error, code=None):
         self.assertIsInstance(answer, dict)
@@ -276,6 +296,26 @@ class Faults(WithProbe):
             self.assertFails(self.ask("submit", operation=SECRET), error)
         self.assertEqual(guest.requests, [])
 
+    def test_a_value_that_only_another_gateway_cannot_decrypt_is_an_error(self):
+        key, row = ["", "secret"], {"phone": {"encrypted": "no_key"}}
+        for call, answer in [("get", reply({"key": key, "row": row})), ("rows", reply({"rows": [{"key": key, "row": row}], "next": None})),
+                             ("history", history(None, {"after": row})), ("history", history(None, {"after": row, "after_form": {"changed": ["phone"]}})),
+                             ("events", stream(change("4-1", 1, table="shop.notes", key=key, after=row)))]:
+            with self.subTest(call):
+                self.connect(self.gateway(raw(b"")), self.gateway(answer))
+                failure = self.ask(call, table="shop.notes", key=key, after="0-0", count=1)
+                if call == "events":
+                    self.assertEqual((failure["events"], failure["last_id"]), ([], "0-0"))
+                    failure = failure["end"]
+                self.assertFails(failure, "Unavailable", "cannot_decrypt")
+                self.assertIn("no key to decrypt shop.notes.phone", failure["message"])
+
+    def test_a_client_returns_to_the_gateway_that_can_decrypt(self):
+        def note(phone):
+            return reply({"key": ["", "secret"], "row": {"phone": phone}})
+        self.connect(self.gateway(raw(b""), note("138"), note({"encrypted": "no_key"})), self.gateway(note({"encrypted": "no_scope"}), note({"encrypted": "no_key"})))
+        self.assertEqual([self.ask("get", table="shop.notes", key=["", "secret"]).get("phone") for _ in range(3)], ["Encrypted(no_scope)", "138", "Encrypted(no_key)"])
+
     def test_a_read_at_another_gateway_waits_for_the_own_write(self):
         self.connect(self.gateway(reply(RECEIPT), raw(b"")), other := self.gateway(problem(404, "not_found")))
         self.ask("submit", operation=STORE)
@@ -331,6 +371,36 @@ class Faults(WithProbe):
                 self.connect(self.gateway(first, raw(b"")), self.gateway(second))
                 self.assertFails(self.ask("rows", table="shop.samples"), "Unavailable")
 
+    def test_a_history_has_typed_changes_of_all_pages(self):
+        migration = {"contract": "shop", "version": 2, "proposal": ID}
+        migrated = {"migration": migration, "before": {"id": "1", "count": "007"}, "before_form": {"changed": ["count"]}, "after": {"id": "1", "count": "7"}}
+        self.connect(node := self.gateway(history("a", migrated, {"old_key": ["2"]}), history("b"),
+                                          history(None, {"key": ["2"], "new_key": ["1"], "action": "delete", "after": None, "erased": True})))
+        plain = {"key": [1], "height": 5, "time": "2026-11-05T08:30:00.123Z", "operation_id": ID, "author": "li-na@hq", "action": "store",
+                 "before": None, "after": {"id": 1}, "erased": False, "migration": None, "old_key": None, "new_key": None}
+        self.assertEqual(self.ask("history", table="shop.samples", key=[1]), [
+            {**plain, "migration": migration, "before": {"id": 1, "count": "007"}, "after": {"id": 1, "count": 7}}, {**plain, "old_key": [2]},
+            {**plain, "key": [2], "new_key": [1], "action": "delete", "after": None, "erased": True}])
+        self.assertEqual(node.parameter("before"), [None, "a", "b"])
+
+    def test_a_history_that_cannot_continue_fails(self):
+        for name, second, error in [("broken", raw(b""), "Unavailable"), ("in a circle", history("a", {}), "Unavailable"), ("no end", reply({"changes": []}), "Unavailable"),
+                                    ("a short key", history(None, {"key": []}), "Unavailable"), ("gone", problem(404, "not_found"), "Request")]:
+            with self.subTest(name):
+                self.connect(self.gateway(history("a", {}), second), self.gateway(history(None, {})))
+                self.assertFails(self.ask("history", table="shop.samples", key=[1]), error)
+
+    def test_an_erasure_of_fields_names_some_that_exist(self):
+        self.connect(node := self.gateway(reply(RECEIPT)))
+        for fields, code in ([], "malformed_arguments"), (["name", "nmae"], "unknown_field"):
+            self.assertFails(self.ask("submit", operation=step("erase", table="samples", key=[1], reason="asked", fields=fields)), "InvalidValue", code)
+        self.assertEqual(node.requests, [])
+
+    def test_an_anonymised_row_is_not_taken_for_an_erased_one(self):
+        self.connect(self.gateway(stream(change("4-1", 1, key=None, after=None, earlier_key=["1"], anonymised=["name"]).replace("change", "erase"))))
+        event = self.ask("events", table="shop.samples", after="0-0", count=1)["events"][0]
+        self.assertEqual((event["key"], event["earlier_key"], event["anonymised"]), (None, [1], ["name"]))
+
     def test_events_that_a_gateway_repeats_or_damages_come_once(self):
         first = self.gateway(stream("id: 4-0\n\n"), stream(change("4-1", 1) + change("4-2", 2) + change("4-3", 3)))
         second = self.gateway(stream(change("3-1", 0) + change("4-1", 1) + "id: 1-0\n\n" + change("4-2", "two") + change("4-3", 3)))
@@ -357,21 +427,30 @@ class Faults(WithProbe):
         self.assertEqual(self.ask("events", table="shop.samples", close_after_ms=100), {"events": [], "last_id": "4-0", "end": None})
 
     def test_tls_needs_the_authority_and_the_name(self):
-        key, certificate = str(self.scratch / "tls.key"), str(self.scratch / "tls.pem")
-        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", key, "-out", certificate,
-                        "-subj", "/CN=hq", "-addext", "subjectAltName=IP:127.0.0.1"], check=True, capture_output=True)
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        tls.load_cert_chain(certificate, key)
+        certificate, tls = self.certificate()
         self.connect(node := self.gateway(reply(RECEIPT), tls=tls), ca_file=certificate)
         self.assertEqual(self.ask("submit", operation=STORE)["result"], "done")
         self.connect(quiet := self.gateway(raw(OK + b"\r\nid: 4-0\n\n", b" ", 3600), tls=tls), ca_file=certificate, timeout_ms=400, retry_for_ms=20000)
         self.assertIsNone(self.ask("events", table="shop.samples", close_after_ms=1500)["end"])
         self.assertNotIn("4-0", quiet.parameter("after"), "a stream may be silent for longer than the timeout")
-        self.connect(node)
-        self.assertFails(self.ask("submit", operation=STORE), "Unavailable", "tls_failed")
-        node.url = node.url.replace("127.0.0.1", "localhost")
-        self.connect(node, ca_file=certificate)
-        self.assertFails(self.ask("submit", operation=STORE), "Unavailable", "tls_failed")
+        for host, options in ("127.0.0.1", {}), ("localhost", {"ca_file": certificate}):
+            node.url, node.connections = f"https://{host}:{node.server_port}", 0
+            self.connect(node, retry_for_ms=20000, **options)
+            self.assertFails(answer := self.ask("submit", operation=STORE), "BadCertificate", "bad_certificate")
+            self.assertIn(node.url + ": its certificate is not accepted", answer["message"])
+            self.assertEqual(node.connections, 1)
+
+    def test_a_gateway_with_a_bad_certificate_is_passed_over_and_takes_no_operation(self):
+        untrusted = self.gateway(reply(RECEIPT), tls=self.certificate()[1])
+        self.connect(untrusted, self.gateway(raw(b""), raw(b""), reply(RECEIPT)), retry_for_ms=20000)
+        self.assertEqual((self.ask("receipt", id=ID), untrusted.connections), ("done", 1))
+        self.assertFails(self.ask("submit", operation=STORE), "BadCertificate")
+
+    def test_a_broken_handshake_is_no_bad_certificate(self):
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            threading.Thread(target=lambda: listener.accept()[0].close(), daemon=True).start()
+            self.connect(type("Closing", (), {"url": f"https://127.0.0.1:{listener.getsockname()[1]}"}))
+            self.assertFails(self.ask("receipt", id=ID), "Unavailable")
 
     def test_a_token_cannot_add_a_header(self):
         self.assertFails(self.ask("connect", gateways=[["http://hq", "token\r\nX: y"]], timeout_ms=1, retry_for_ms=0), "InvalidValue")
@@ -432,6 +511,25 @@ class RealNodes(WithProbe):
             self.assertEqual(self.ask("rows", table="shop.notes", where={"folder": key[0], "title": key[1]}), [row])
         self.assertEqual([row["title"] for row in self.ask("rows", table="shop.notes", where={"folder": "a,b", "title.gte": ""}, descending=True)], ["history", "c/d", ""])
 
+    def test_a_history_follows_a_row_through_a_new_key_and_an_erasure(self):
+        def changes(key, *names, **options):
+            return [[entry[name] for name in names] for entry in self.ask("history", table="shop.samples", key=[key], **options)]
+        old = time.time_ns()  # both languages use the same mesh
+        new = old + 1
+        self.assertEqual(changes(old), [])
+        self.submit("store", table="samples", row={"id": old, "name": "李娜", "count": 3})
+        self.submit("rekey", table="samples", key=[old], row={"id": new})
+        self.assertEqual(changes(new, "action", "key", "old_key", "new_key"), [["store", [new], [old], None], ["delete", [old], None, [new]], ["store", [old], None, None]])
+        self.assertEqual(changes(new, "author", "after", follow=False), [["li-na@hq", {"id": new, "name": "李娜", "count": 3}]])
+
+        answer = self.submit("erase", table="samples", key=[new], reason="asked", fields=["name", "day"])
+        self.assertEqual(answer.get("result"), "done", answer)
+        self.assertEqual(changes(new, "after", "erased")[:3], [[{"id": new, "count": 3}, False], [None, True], [None, True]])
+        event = self.ask("events", table="shop.samples", after=f"{changes(new, 'height')[0][0]}-0", count=3)["events"][2]
+        self.assertEqual((event["kind"], event["key"], event["earlier_key"], event["anonymised"]), ("erase", None, [new], ["day", "name"]))
+        self.assertEqual(self.submit("erase", table="samples", key=[new], reason="asked").get("result"), "done")
+        self.assertIsNone(self.ask("get", table="shop.samples", key=[new]))
+
     def test_deliveries_come_from_the_own_node_until_they_are_acknowledged(self):
         def take(but=None, wait_ms=0):
             return self.ask("take", table="shop.samples", wait_ms=wait_ms, but=but)
@@ -453,6 +551,8 @@ class RealNodes(WithProbe):
         self.use(sys.argv[4])
         self.submit("order", lines=[{"product": "sim", "price": 1}])  # so that the read waits for the earlier block
         self.assertRegex(self.ask("get", table="shop.notes", key=["", "secret"])["phone"], r"^Encrypted\(")
+        self.ask("connect", gateways=[[self.gateway(raw(b"")).url, "token"], sys.argv[4].split("=", 1)], timeout_ms=30000, retry_for_ms=0)
+        self.assertFails(self.ask("get", table="shop.notes", key=["", "secret"]), "Unavailable", "cannot_decrypt")
 
 
 if __name__ == "__main__":

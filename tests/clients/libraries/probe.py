@@ -20,7 +20,7 @@ def operation(given):
     if "steps" in given:
         return Operation.transaction(map(operation, given["steps"]), id=given.get("id"))
     arguments, options = dict(given["arguments"]), {"id": given.get("id")}
-    if given["action"] not in ("store", "delete", "rekey"):
+    if given["action"] not in ("store", "delete", "rekey", "erase"):
         return Operation.call(given["contract"], given["action"], arguments, **options)
     table = given["contract"] + "." + arguments.pop("table")
     if "rows" in arguments:
@@ -79,6 +79,11 @@ class Probe:
                 self.receipt(call["meanwhile"])
         return listed
 
+    def history(self, call):
+        return [{**vars(change), "time": change.time.isoformat(timespec="milliseconds").replace("+00:00", "Z"),
+                 "migration": change.migration and vars(change.migration)}
+                for change in self.client.history(call["table"], call["key"], follow=call.get("follow", True), page_changes=2)]
+
     def take(self, call):
         taken = self.client.deliveries(call["table"], wait=call["wait_ms"] / 1000)
         self.client.acknowledge(each for each in taken if each.key[0] != call["but"])
@@ -89,7 +94,8 @@ class Probe:
         with self.client.events(call["table"], after=call.get("after")) as stream:
             if "close_after_ms" in call:
                 threading.Timer(call["close_after_ms"] / 1000, stream.close).start()
-            end = answer(lambda: seen.extend({"id": each.id, "kind": each.kind, "data": each.data, "key": each.key, "after": each.after}
+            end = answer(lambda: seen.extend({"id": each.id, "kind": each.kind, "data": each.data, "key": each.key, "after": each.after,
+                                              "earlier_key": each.earlier_key, "anonymised": each.anonymised}
                                              for each in itertools.islice(stream, call.get("count"))))
             return {"events": seen, "last_id": stream.last_id, "end": end}
 

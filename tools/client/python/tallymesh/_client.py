@@ -1,4 +1,4 @@
-"""Retries, fail-over, lists, events and deliveries."""
+"""Retries, fail-over, lists, histories, events and deliveries."""
 from __future__ import annotations
 
 import os
@@ -6,16 +6,25 @@ import random
 import re
 import threading
 import time
-from dataclasses import dataclass
 from typing import Any, Callable, Iterable, Iterator, Literal, Mapping, Sequence, TypeVar
 from urllib.parse import quote, urlencode
 from uuid import UUID
 
-from ._errors import (ConflictError, Error, InvalidValueError, OutcomeUnknownError, RefusedError, RequestError,
-                      UnavailableError, bad_response)
+from ._errors import (
+    BadCertificateError,
+    ConflictError,
+    Error,
+    InvalidValueError,
+    OutcomeUnknownError,
+    RefusedError,
+    RequestError,
+    UnavailableError,
+    bad_response,
+)
 from ._http import Endpoint, Exchange, Gateway, member, parse_json, talking_to
-from ._operation import Operation, Receipt, Request, Schema, Table, checked_id, load_key
-from ._values import canonical, native, text_of, type_of
+from ._operation import Operation, Receipt, Request, Schema, checked_id, listed, load_key
+from ._results import Change, Decoder, Delivery, Event, untyped_event
+from ._values import canonical, text_of, type_of
 
 T = TypeVar("T")
 _VALID_FOR_MS = 3_600_000
@@ -29,14 +38,20 @@ def _escaped(text: str) -> str:
     return quote(text, safe="") if text.strip(".") else text.replace(".", "%2E")  # proxies resolve "." and ".."
 
 
-def _row(table: Table, fields: Any, form: Any) -> dict[str, Any]:
-    """A value that had another type in an earlier version of the contract stays a text."""
-    return {name: each if form and (form.get("mixed") or name in form["changed"] or name not in table.fields)
-            else native(type_of(table.fields, name, table.name), each, f"{table.name}.{name}") for name, each in fields.items()}
+def _row_path(table: str, key_texts: list[str]) -> str:
+    return f"/v1/tables/{_escaped(table)}/rows/{','.join(map(_escaped, key_texts))}"
 
 
-def _key(table: Table, values: Any) -> tuple[Any, ...]:
-    return tuple(_row(table, dict(zip(table.key_fields, values)), None).values())
+def _key_texts(schema: Schema, table: str, key: Any) -> list[str]:
+    declared = schema.table(table)
+    return [text_of(value) for value in declared.values(declared.key_fields, listed(key), has_limits=False)]
+
+
+def _next_cursor(page: Any, cursor: str | None) -> str | None:
+    following = None if page["next"] is None else member(page, "next", str)
+    if following is not None and following in ("", cursor):
+        raise bad_response("it is not the next page")
+    return following
 
 
 def _require_home(endpoint: Endpoint, why: str) -> None:
@@ -53,9 +68,15 @@ class Client:
     to begin new rounds of the gateways, both in seconds. `ca_file` replaces the certificates of the system.
     """
 
-    def __init__(self, *gateways: Gateway, key_file: str | os.PathLike[str] | None = None,
-                 ca_file: str | os.PathLike[str] | None = None, timeout: float = 10, retry_for: float = 30,
-                 consistency: Literal["local", "bounded", "latest"] = "bounded") -> None:
+    def __init__(
+        self,
+        *gateways: Gateway,
+        key_file: str | os.PathLike[str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        timeout: float = 10,
+        retry_for: float = 30,
+        consistency: Literal["local", "bounded", "latest"] = "bounded",
+    ) -> None:
         if not gateways or timeout <= 0:
             raise InvalidValueError("bad_config", "a client needs a gateway, and a timeout above 0")
         self._endpoints = [Endpoint(gateway, ca_file, timeout) for gateway in gateways]
@@ -130,8 +151,8 @@ class Client:
             operation._deliveries.append(None)
             try:
                 answer = endpoint.request(f"/v1/operations?wait=finalized&timeout_ms={self._wait_ms}", body)
-            except (RequestError, UnavailableError) as failure:
-                if isinstance(failure, RequestError) or not failure.was_received:
+            except (BadCertificateError, RequestError, UnavailableError) as failure:
+                if not isinstance(failure, UnavailableError) or not failure.was_received:
                     operation._deliveries.pop()
                 raise
             receipt = Receipt._read(answer, operation.id)
@@ -154,26 +175,27 @@ class Client:
 
     def get(self, table: str, key: Any) -> dict[str, Any] | None:
         """The row with this key (one value, or a tuple), or None. Fields without a value are left out."""
+
         def attempt(endpoint: Endpoint) -> dict[str, Any] | None:
-            given = key if isinstance(key, (list, tuple)) else [key]
-            texts = self._with_schema(endpoint, lambda schema: [
-                text_of(each) for each in schema.table(table).values(schema.table(table).key_fields, given, has_limits=False)])
+            texts = self._with_schema(endpoint, lambda schema: _key_texts(schema, table, key))
 
             def read(entry: Any) -> dict[str, Any]:
                 if [str(each).lower() if isinstance(each, bool) else each for each in entry["key"]] != texts:
                     raise bad_response("it has another row")
-                return self._decoded(endpoint, table, lambda declared: _row(declared, entry["row"], entry.get("form")))
+                return self._decoded(endpoint, table, lambda decoder: decoder.row(entry["row"], entry.get("form")))
 
-            return self._find(endpoint, f"/v1/tables/{_escaped(table)}/rows/{','.join(map(_escaped, texts))}", read)
+            return self._find(endpoint, _row_path(table, texts), read)
 
         return self._retry(attempt)
 
-    def rows(self, table: str, where: Mapping[str, Any] | None = None, *, descending: bool = False,
-             page_rows: int = 1000) -> Iterator[dict[str, Any]]:
+    def rows(
+        self, table: str, where: Mapping[str, Any] | None = None, *, descending: bool = False, page_rows: int = 1000
+    ) -> Iterator[dict[str, Any]]:
         """`where` has the first fields of the key or of an index, the last perhaps as "day.gte", .gt, .lte or .lt.
 
         A list by key has the rows of one block, also if it moves to another gateway. A list by an index stays at its gateway.
         """
+
         def conditions(schema: Schema) -> dict[str, str]:
             fields, texts = schema.table(table).fields, {}
             for condition, given in (where or {}).items():
@@ -186,14 +208,17 @@ class Client:
 
         def next_page(endpoint: Endpoint) -> tuple[Endpoint, Any, list[tuple[Any, dict[str, Any]]]]:
             after = cursor if endpoint is source else None  # only its own node accepts a cursor
-            page = endpoint.request(self._read_path(f"/v1/tables/{_escaped(table)}/rows", {
-                **self._with_schema(endpoint, conditions), "limit": page_rows, "descending": "true" if descending else None,
-                "at": height, "after": after}))
-            page_height = member(page, "height", int) if "height" in page else None
-            if page["next"] is not None and member(page, "next", str) in ("", after) or height not in (None, page_height):
+            query = {"limit": page_rows, "descending": "true" if descending else None, "at": height, "after": after}
+            path = self._read_path(f"/v1/tables/{_escaped(table)}/rows", {**self._with_schema(endpoint, conditions), **query})
+            page = endpoint.request(path)
+            _next_cursor(page, after)
+            if height not in (None, member(page, "height", int) if "height" in page else None):
                 raise bad_response("it is not the next page")
-            return endpoint, page, self._decoded(endpoint, table, lambda declared: [
-                (member(entry, "key", list), _row(declared, entry["row"], page.get("form"))) for entry in member(page, "rows", list)])
+
+            def read(decoder: Decoder) -> list[tuple[Any, dict[str, Any]]]:
+                return [(member(entry, "key", list), decoder.row(entry["row"], page.get("form"))) for entry in member(page, "rows", list)]
+
+            return endpoint, page, self._decoded(endpoint, table, read)
 
         source = cursor = height = last_key = None
         is_repeating = False
@@ -211,6 +236,31 @@ class Client:
         if is_repeating:
             raise UnavailableError("interrupted", f"the list of {table} cannot continue, because its last row was erased; begin again")
 
+    def history(self, table: str, key: Any, *, follow: bool = True, page_changes: int = 100) -> Iterator[Change]:
+        """The changes of the row with this key, newest first; none if there never was such a row.
+
+        It follows the row to its earlier keys. With `follow=False`, it has all rows that have had this one key.
+        After the first page it stays at its gateway, because only that one accepts the cursor.
+        """
+
+        def next_page(endpoint: Endpoint) -> tuple[Endpoint, str | None, list[Change]]:
+            texts = self._with_schema(endpoint, lambda schema: _key_texts(schema, table, key))
+            query = {"limit": page_changes, "follow": None if follow else "false", "before": cursor}
+            try:
+                page = endpoint.request(self._read_path(_row_path(table, texts) + "/history", query))
+            except RequestError as failure:
+                if failure.code == "not_found" and cursor is None:
+                    return endpoint, None, []
+                raise
+            entries = member(page, "changes", list)
+            changes = self._decoded(endpoint, table, lambda decoder: [decoder.change(entry, texts) for entry in entries])
+            return endpoint, _next_cursor(page, cursor), changes
+
+        source = cursor = None
+        while source is None or cursor is not None:
+            source, cursor, changes = self._retry(next_page, source)
+            yield from changes
+
     def events(self, *tables: str, after: str | None = None, kinds: Sequence[str] = ("change", "erase")) -> EventStream:
         """The events of these tables, or of all. `after` is the id of the last event that you have processed;
         "0-0" begins with the first block, and None with the next one."""
@@ -219,14 +269,14 @@ class Client:
     def deliveries(self, table: str | None = None, *, wait: float = 0, limit: int = 100) -> list[Delivery]:
         """The oldest deliveries that the account may take, from its own node. They come again until you acknowledge them.
         Empty if there is none for `wait` seconds. After a grant of rights, older deliveries can take a minute to appear."""
+
         def next_page(endpoint: Endpoint) -> tuple[int, list[Delivery]]:
             _require_home(endpoint, "has the account's deliveries")
             wait_ms = min(max(int((end - time.monotonic()) * 1000), 0), self._wait_ms, 60_000)
             page = endpoint.request(self._read_path("/v1/deliveries", {"table": table, "limit": limit, "after": after, "wait_ms": wait_ms}))
-            return member(page, "next", int), [self._decoded(endpoint, member(each, "table", str), lambda declared: Delivery(
-                member(each, "number", int), declared.name, _key(declared, member(each, "key", list)),
-                None if each["row"] is None else _row(declared, each["row"], None), member(each, "author", str), each.get("deadline_ms")))
-                for each in member(page, "deliveries", list)]
+            entries = member(page, "deliveries", list)
+            taken = [self._decoded(endpoint, member(entry, "table", str), lambda decoder: decoder.delivery(entry)) for entry in entries]
+            return member(page, "next", int), taken
 
         end, short_pages = time.monotonic() + wait, 0
         after, expires = self._inbox_cursors.get(table, (None, 0.0))
@@ -249,22 +299,29 @@ class Client:
             part = [each - numbers[0] for each in numbers if each - numbers[0] < _MAX_HANDED_OVER]
             only = sum(1 << each for each in part).to_bytes(part[-1] // 8 + 1, "little")
             self.submit(Operation.call("distribution", "hand_over", {"first": numbers[0], "last": numbers[0] + part[-1], "only": only}))
-            del numbers[:len(part)]
+            del numbers[: len(part)]
 
-    def _retry(self, attempt: Callable[[Endpoint], T], only: Endpoint | None = None, deadline: float | None = None,
-               first: Endpoint | None = None) -> T:
+    def _retry(
+        self, attempt: Callable[[Endpoint], T], only: Endpoint | None = None, deadline: float | None = None, first: Endpoint | None = None
+    ) -> T:
         deadline = time.monotonic() + self._retry_for if deadline is None else deadline
         pause_s = 0.05
+        untrusted: dict[Endpoint, BadCertificateError] = {}  # this call does not try them again
         while True:
             start = self._endpoints.index(first or self._current)
-            failures: list[UnavailableError | RequestError] = []
+            failures: list[Error] = list(untrusted.values())
             refusal = None
             for endpoint in [only] if only else self._endpoints[start:] + self._endpoints[:start]:
+                if endpoint in untrusted:
+                    continue
                 try:
                     with talking_to(endpoint):
                         result = attempt(endpoint)
                     self._current = self._current if endpoint in (only, first) else endpoint
                     return result
+                except BadCertificateError as failure:
+                    untrusted[endpoint] = failure
+                    failures.append(failure)
                 except (UnavailableError, RequestError) as failure:
                     # Each gateway has its own token, and another node can stop admitting the account.
                     is_barred = failure.code == "forbidden" and endpoint is not self._endpoints[0]
@@ -278,7 +335,8 @@ class Client:
                 raise refusal or failures[0]
             wait_s = max(pause_s * random.uniform(0.5, 1), min(each.retry_after for each in temporary))
             if time.monotonic() + wait_s > deadline:
-                raise UnavailableError(temporary[0].code, "; ".join(map(str, failures))) from temporary[0]
+                cause = next((each for each in temporary if each.code == "cannot_decrypt"), temporary[0])
+                raise UnavailableError(cause.code, "; ".join(map(str, failures))) from cause
             time.sleep(wait_s)
             pause_s = min(2 * pause_s, 1)
 
@@ -318,36 +376,12 @@ class Client:
             return False
         return True
 
-    def _decoded(self, endpoint: Endpoint, table: str, decode: Callable[[Table], T]) -> T:
+    def _decoded(self, endpoint: Endpoint, table: str, decode: Callable[[Decoder], T]) -> T:
+        is_fallback = endpoint is not self._endpoints[0]
         try:
-            return self._with_schema(endpoint, lambda schema: decode(schema.table(table)))
+            return self._with_schema(endpoint, lambda schema: decode(Decoder(schema.table(table), is_fallback)))
         except InvalidValueError as problem:
             raise bad_response(problem) from None
-
-
-@dataclass(frozen=True)
-class Delivery:
-    """A row that a contract has distributed to this account or its node."""
-
-    number: int  # in the node's inbox, ascending
-    table: str
-    key: tuple[Any, ...]
-    row: dict[str, Any] | None  # as it is now; None if it was deleted
-    author: str
-    deadline_ms: int | None  # since 1970
-
-
-@dataclass(frozen=True)
-class Event:
-    """`data` is the event as the node has sent it. A change also has typed values, and an erasure a key."""
-
-    id: str
-    kind: str
-    data: dict[str, Any]
-    table: str | None = None
-    key: tuple[Any, ...] | None = None
-    before: dict[str, Any] | None = None
-    after: dict[str, Any] | None = None
 
 
 def _place(event_id: str) -> tuple[int, int]:
@@ -440,17 +474,13 @@ class EventStream(Iterator[Event]):
             raise UnavailableError(code, f"{detail} ({code})")
         if kind == "behind" or _place(event_id) <= self._place:
             return None
-
-        def typed(table: Table) -> Event:
-            key = data.get("key") and _key(table, data["key"])
-            before, after = (data.get(side) and _row(table, data[side], data.get(side + "_form")) for side in ("before", "after"))
-            return Event(event_id, kind, data, table.name, key, before, after)
-
         if kind == "contract":
             self._client._schema = None
         if kind == "change" or kind == "erase" and self._client._sees(exchange.endpoint, data["table"]):
-            event: Event | None = self._client._decoded(exchange.endpoint, data["table"], typed)
+            event: Event | None = self._client._decoded(
+                exchange.endpoint, data["table"], lambda decoder: decoder.event(event_id, kind, data)
+            )
         else:
-            event = Event(event_id, kind, dict(data), data.get("table")) if kind else None
+            event = untyped_event(event_id, kind, data) if kind else None
         self._place, self._last_id = _place(event_id), event_id
         return event

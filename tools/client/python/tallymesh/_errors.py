@@ -30,6 +30,10 @@ class RequestError(Error):
         self.status = status
 
 
+class BadCertificateError(Error):
+    """The TLS certificate of the gateway is not trusted, has expired, or is for another name. Nothing was sent."""
+
+
 class UnavailableError(Error):
     """No gateway has given a valid answer in time. Nothing was executed."""
 
@@ -54,8 +58,10 @@ class OutcomeUnknownError(Error):
     """The operation may have been executed, or may still be. Submit it again with the same id to find out."""
 
     def __init__(self, operation_id: str, cause: Error) -> None:
-        super().__init__("outcome_unknown", f"the outcome of operation {operation_id} is unknown; "
-                                            f"submit it again with the same id. The last problem: {cause}")
+        super().__init__(
+            "outcome_unknown",
+            f"the outcome of operation {operation_id} is unknown; " f"submit it again with the same id. The last problem: {cause}",
+        )
         self.operation_id = operation_id
 
 

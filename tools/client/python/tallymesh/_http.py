@@ -15,7 +15,7 @@ from decimal import Decimal
 from typing import Any, Iterator, TypeVar
 from urllib.parse import urlsplit
 
-from ._errors import Error, InvalidValueError, RequestError, UnavailableError, bad_response
+from ._errors import BadCertificateError, Error, InvalidValueError, RequestError, UnavailableError, bad_response
 
 T = TypeVar("T")
 MAX_RESPONSE_BYTES = 64 * 1024 * 1024
@@ -103,10 +103,12 @@ class Endpoint:
             connected = socket.create_connection((self.address.hostname, self._port), self.timeout_s)
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             return self._tls.wrap_socket(connected, server_hostname=self.address.hostname) if self._tls else connected
+        except ssl.SSLCertVerificationError as problem:
+            advice = "check the host name in the URL, ca_file, and that the certificate has not expired"
+            message = f"{self.gateway.url}: its certificate is not accepted ({problem.verify_message}); {advice}"
+            raise BadCertificateError("bad_certificate", message) from problem
         except OSError as problem:
-            is_tls = isinstance(problem, ssl.SSLError)
-            failure = UnavailableError("tls_failed" if is_tls else "unreachable",
-                                       f"cannot connect: {problem}" + ("; is ca_file right?" if is_tls else ""))
+            failure = UnavailableError("tls_failed" if isinstance(problem, ssl.SSLError) else "unreachable", f"cannot connect: {problem}")
             failure.was_received = False
             raise failure from problem
 
@@ -134,8 +136,10 @@ class Exchange:
 
     def send(self, path: str, body: bytes | None = None) -> None:
         """Raises an error unless the status is 200 or 202."""
-        head = (f"{'POST' if body else 'GET'} {path} HTTP/1.1\r\nHost: {self.endpoint.address.netloc}\r\n"
-                f"Authorization: Bearer {self.endpoint.gateway.token}\r\n")
+        head = (
+            f"{'POST' if body else 'GET'} {path} HTTP/1.1\r\nHost: {self.endpoint.address.netloc}\r\n"
+            f"Authorization: Bearer {self.endpoint.gateway.token}\r\n"
+        )
         if body:
             head += f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n"
         self._socket.settimeout(self.endpoint.timeout_s)

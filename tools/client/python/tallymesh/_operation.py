@@ -27,7 +27,7 @@ def checked_id(given: str | UUID) -> str:
     return str(given).lower().replace("-", "")
 
 
-def _listed(key: Any) -> list[Any]:
+def listed(key: Any) -> list[Any]:
     return list(key) if isinstance(key, (list, tuple)) else [key]
 
 
@@ -55,40 +55,60 @@ class Operation:
         return Operation(contract, action, {"table": name, **arguments}, id)
 
     @staticmethod
-    def store(table: str, row: Mapping[str, Any], *, expect: str | Mapping[str, Any] | None = None,
-              add: Mapping[str, Any] | None = None, id: str | UUID | None = None) -> Operation:
+    def store(
+        table: str,
+        row: Mapping[str, Any],
+        *,
+        expect: str | Mapping[str, Any] | None = None,
+        add: Mapping[str, Any] | None = None,
+        id: str | UUID | None = None,
+    ) -> Operation:
         """Inserts a row, or changes the given fields. None removes a value. `add` adds to numbers."""
         return Operation._on(table, "store", id, row=dict(row), expect=expect, add=add)
 
     @staticmethod
     def delete(table: str, key: Any, *, expect: str | Mapping[str, Any] | None = None, id: str | UUID | None = None) -> Operation:
-        return Operation._on(table, "delete", id, key=_listed(key), expect=expect)
+        return Operation._on(table, "delete", id, key=listed(key), expect=expect)
 
     @staticmethod
-    def rekey(table: str, key: Any, row: Mapping[str, Any], *, expect: str | Mapping[str, Any] | None = None,
-              id: str | UUID | None = None) -> Operation:
+    def rekey(
+        table: str, key: Any, row: Mapping[str, Any], *, expect: str | Mapping[str, Any] | None = None, id: str | UUID | None = None
+    ) -> Operation:
         """Gives a row the key in `row`. It keeps its other values, but `row` must have all encrypted ones."""
-        return Operation._on(table, "rekey", id, key=_listed(key), row=dict(row), expect=expect)
+        return Operation._on(table, "rekey", id, key=listed(key), row=dict(row), expect=expect)
+
+    @staticmethod
+    def erase(table: str, key: Any, reason: str, *, fields: Sequence[str] | None = None, id: str | UUID | None = None) -> Operation:
+        """Removes a row and the values in its history for good. With `fields`, the row stays without these: it is anonymised."""
+        return Operation._on(table, "erase", id, key=listed(key), reason=reason, fields=fields)
 
     @staticmethod
     def call(contract: str, action: str, arguments: Mapping[str, Any] | None = None, *, id: str | UUID | None = None) -> Operation:
         return Operation(contract, action, arguments or {}, id)
 
     @staticmethod
-    def store_rows(table: str, rows: Iterable[Mapping[str, Any]], *, atomic: bool = True,
-                   expect: str | Sequence[Any] | None = None, id: str | UUID | None = None) -> Operation:
+    def store_rows(
+        table: str,
+        rows: Iterable[Mapping[str, Any]],
+        *,
+        atomic: bool = True,
+        expect: str | Sequence[Any] | None = None,
+        id: str | UUID | None = None,
+    ) -> Operation:
         """Up to 1,000 rows with the same fields. `expect` is one word for all, or a condition for each."""
         rows = list(rows)
         fields = sorted(rows[0]) if rows else []
         if any(sorted(row) != fields for row in rows):
             raise InvalidValueError("malformed_arguments", "all rows of a set must have the same fields")
-        return Operation._on(table, "store", id, fields=fields, rows=[[row[name] for name in fields] for row in rows],
-                             atomic=atomic, expect=expect)
+        return Operation._on(
+            table, "store", id, fields=fields, rows=[[row[name] for name in fields] for row in rows], atomic=atomic, expect=expect
+        )
 
     @staticmethod
-    def delete_rows(table: str, keys: Iterable[Any], *, atomic: bool = True,
-                    expect: str | Sequence[Any] | None = None, id: str | UUID | None = None) -> Operation:
-        return Operation._on(table, "delete", id, keys=[_listed(key) for key in keys], atomic=atomic, expect=expect)
+    def delete_rows(
+        table: str, keys: Iterable[Any], *, atomic: bool = True, expect: str | Sequence[Any] | None = None, id: str | UUID | None = None
+    ) -> Operation:
+        return Operation._on(table, "delete", id, keys=[listed(key) for key in keys], atomic=atomic, expect=expect)
 
     @staticmethod
     def transaction(steps: Iterable[Operation], *, id: str | UUID | None = None) -> Operation:
@@ -119,8 +139,16 @@ class Receipt:
         if answer["status"] != "finalized" or ok != (result in ("done", "no_change")):
             raise ValueError("it is no receipt")
         groups = answer.get("returned", {}).get("refused", []) if result == "rows_refused" else []
-        return Receipt(operation_id, member(answer, "height", int), ok, result, member(answer, "detail", str), answer.get("step"),
-                       answer.get("returned"), {int(row): group["result"] for group in groups for row in group["rows"]})
+        return Receipt(
+            operation_id,
+            member(answer, "height", int),
+            ok,
+            result,
+            member(answer, "detail", str),
+            answer.get("step"),
+            answer.get("returned"),
+            {int(row): group["result"] for group in groups for row in group["rows"]},
+        )
 
 
 class Table:
@@ -132,8 +160,16 @@ class Table:
     def values(self, names: Sequence[str], given: Sequence[Any], has_limits: bool = True) -> list[Any]:
         if len(given) != len(names):
             raise InvalidValueError("malformed_arguments", f"{self.name} needs one value for each of: {', '.join(names)}")
-        return [canonical(type_of(self.fields, name, self.name), each, f"{self.name}.{name}", has_limits)
-                for name, each in zip(names, given)]
+        return [
+            canonical(type_of(self.fields, name, self.name), each, f"{self.name}.{name}", has_limits) for name, each in zip(names, given)
+        ]
+
+    def field_names(self, given: Any) -> list[str]:
+        if not isinstance(given, (list, tuple)) or not given or not all(isinstance(name, str) for name in given):
+            raise InvalidValueError("malformed_arguments", "fields must be a list with at least one name")
+        for name in given:
+            type_of(self.fields, name, self.name)
+        return list(given)
 
     def condition(self, given: Any) -> Any:
         if isinstance(given, (list, tuple)):
@@ -200,13 +236,15 @@ class Request:
             elif name == "expect":
                 typed[name] = table.condition(each)
             elif name == "key":
-                typed[name] = table.values(table.key_fields, _listed(each))
+                typed[name] = table.values(table.key_fields, listed(each))
+            elif name == "fields" and action == "erase":
+                typed[name] = table.field_names(each)
             elif name in ("rows", "keys"):
                 typed[name] = [table.values(given.get("fields", table.key_fields), row) for row in each]
         if "rows" in typed or "keys" in typed:
             typed.setdefault("independent", not typed.setdefault("atomic", True))
         rows = [dict(zip(typed["fields"], row)) for row in typed.get("rows", [])]
-        for row in [typed.get("row"), *_listed(typed.get("expect")), *rows]:
+        for row in [typed.get("row"), *listed(typed.get("expect")), *rows]:
             self._note_secrets(table.fields, row)
         return typed
 
@@ -218,11 +256,14 @@ class Request:
         """See "Digests" in messages/README.md."""
         operation = self._operation
         names = b"".join(sized(each.encode()) for each in (operation._contract, operation._action, session["name"]))
-        parts = (bytes.fromhex(session["chain"]),
-                 bytes.fromhex(operation.id) + names + struct.pack("<q", valid_until_ms) + session["home_index"].to_bytes(2, "little"),
-                 struct.pack("<I", len(self.encoding)) + hashlib.sha256(b"a\0" + self.encoding).digest())
-        return hashlib.blake2b(b"".join(struct.pack("<Q", len(part)) + part for part in parts),
-                               digest_size=32, salt=b"tm.parts", person=b"tm.author").digest()
+        parts = (
+            bytes.fromhex(session["chain"]),
+            bytes.fromhex(operation.id) + names + struct.pack("<q", valid_until_ms) + session["home_index"].to_bytes(2, "little"),
+            struct.pack("<I", len(self.encoding)) + hashlib.sha256(b"a\0" + self.encoding).digest(),
+        )
+        return hashlib.blake2b(
+            b"".join(struct.pack("<Q", len(part)) + part for part in parts), digest_size=32, salt=b"tm.parts", person=b"tm.author"
+        ).digest()
 
     def sign(self, key: SigningKey, session: Any, valid_until_ms: int) -> None:
         self.body.update(valid_until=valid_until_ms, signature=key.sign(self.digest(session, valid_until_ms)).signature.hex())

@@ -96,7 +96,7 @@ def _decimal(declared: Type, value: Any) -> Decimal | str:
     units = Fraction(number) * 10**scale
     if units.denominator != 1:
         raise ValueError(f"a number with at most {scale} decimals")
-    if not (abs(units) < 10**38 if declared.is_long_decimal else -2**63 <= units < 2**63):
+    if not (abs(units) < 10**38 if declared.is_long_decimal else -(2**63) <= units < 2**63):
         raise ValueError("a number with fewer digits")
     exact = Decimal(f"{units}e-{scale}")
     return format(exact, "f") if declared.is_long_decimal else exact
@@ -111,14 +111,20 @@ def _nearest(number: Decimal, kind: str) -> float:
 
 
 def _shortest(number: float, kind: str) -> Decimal:
-    candidates = (Context(digits, rounding, -999, 999, traps=[]).normalize(Decimal.from_float(number))
-                  for digits in range(1, 18) for rounding in (ROUND_HALF_EVEN, ROUND_UP))
+    candidates = (
+        Context(digits, rounding, -999, 999, traps=[]).normalize(Decimal.from_float(number))
+        for digits in range(1, 18)
+        for rounding in (ROUND_HALF_EVEN, ROUND_UP)
+    )
     return next(each for each in candidates if _nearest(each, kind) == number) if number else Decimal.from_float(number)
 
 
 def _float(kind: str, value: Any) -> str:
-    given = Decimal.from_float(value) if isinstance(value, float) else _number(
-        value, r"[+-]?\d+(\.\d+)?([eE][+-]?\d{1,4})?|NaN|-?Infinity", "a float")
+    given = (
+        Decimal.from_float(value)
+        if isinstance(value, float)
+        else _number(value, r"[+-]?\d+(\.\d+)?([eE][+-]?\d{1,4})?|NaN|-?Infinity", "a float")
+    )
     if not given.is_finite():
         return "NaN" if given.is_nan() else str(given)
     if isinstance(value, float) and _nearest(given, kind) != value:
@@ -138,8 +144,7 @@ def _time(kind: str, value: Any) -> str:
     if isinstance(value, datetime):
         value = (value if value.utcoffset() is None else value.astimezone(timezone.utc)).isoformat()
     if kind == "datetime":
-        found = _match(_TIME % "T" + r"(?:Z|([+-])([01]\d|2[0-3]):([0-5]\d))", value,
-                       "a datetime with a time zone, in whole microseconds")
+        found = _match(_TIME % "T" + r"(?:Z|([+-])([01]\d|2[0-3]):([0-5]\d))", value, "a datetime with a time zone, in whole microseconds")
     else:
         found = _match(_TIME % "[T ]", value, "a datetime without a time zone, in whole microseconds")
     year, month, day, hour, minute, second = map(int, found.groups()[:6])
@@ -157,7 +162,7 @@ def _scalar(declared: Type, value: Any) -> Any:
         return value.encode().decode()  # refuses half a surrogate pair
     if kind == "int64":
         number = _number(value, r"-?\d+", "an int")
-        if not -2**63 <= number < 2**63 or number != int(number):
+        if not -(2**63) <= number < 2**63 or number != int(number):
             raise ValueError("an int of 64 bits")
         return int(number)
     if kind == "decimal":
@@ -233,8 +238,14 @@ def text_of(value: Any) -> str:
 
 
 _NATIVE: dict[str, Callable[[Any], Any]] = {
-    "decimal": Decimal, "float32": float, "float64": float, "uuid": UUID, "date": date.fromisoformat,
-    "datetime": lambda text: datetime.fromisoformat(text[:-1] + "+00:00"), "local_datetime": datetime.fromisoformat}
+    "decimal": Decimal,
+    "float32": float,
+    "float64": float,
+    "uuid": UUID,
+    "date": date.fromisoformat,
+    "datetime": lambda text: datetime.fromisoformat(text[:-1] + "+00:00"),
+    "local_datetime": datetime.fromisoformat,
+}
 
 
 def native(declared: Type, received: Any, name: str) -> Any:

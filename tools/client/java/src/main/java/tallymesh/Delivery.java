@@ -11,23 +11,30 @@ public final class Delivery {
   private final Row row;
   private final Instant deadline;
 
-  Delivery(Map<String, Object> data, Schema.Table declared) {
+  Delivery(Map<String, Object> data, Decoder decoder) {
     number = Json.member(data, "number", Long.class);
     table = Json.text(data, "table");
     author = Json.text(data, "author");
-    key = declared.key(Json.list(data, "key"));
-    row = data.get("row") == null ? null : declared.row(data.get("row"), null);
+    key = decoder.key(Json.list(data, "key"));
+    row = decoder.rowIn(data, "row");
     deadline = data.get("deadline_ms") == null ? null : Instant.ofEpochMilli(Json.member(data, "deadline_ms", Long.class));
   }
 
-  /** In the node's inbox, ascending. */
+  /** {@return its number in the node's inbox, ascending} */
   public long number() { return number; }
+  /** {@return the table of the row, as "contract.table"} */
   public String table() { return table; }
+  /** {@return the key of the row} */
   public List<Object> key() { return key; }
-  /** As it is now; empty if it was deleted. */
+  /** {@return the row as it is now; empty if it was deleted} */
   public Optional<Row> row() { return Optional.ofNullable(row); }
+  /** {@return the account that has distributed it} */
   public String author() { return author; }
+  /** {@return when it is due, if it has a deadline} */
   public Optional<Instant> deadline() { return Optional.ofNullable(deadline); }
 
-  @Override public String toString() { return "Delivery " + number + " " + table + " " + key; }
+  @Override
+  public String toString() {
+    return "Delivery " + number + " " + table + " " + key;
+  }
 }

@@ -6,8 +6,11 @@ public final class Encrypted {
 
   Encrypted(String reason) { this.reason = reason; }
 
-  /** Such as "not_a_reader". */
+  /** {@return why, such as "not_a_reader"} */
   public String reason() { return reason; }
 
-  @Override public String toString() { return "Encrypted(" + reason + ")"; }
+  @Override
+  public String toString() {
+    return "Encrypted(" + reason + ")";
+  }
 }

@@ -4,10 +4,12 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.*;
 import java.net.URI;
+import java.security.cert.CertificateException;
 import java.util.concurrent.*;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLException;
+import javax.net.ssl.SSLPeerUnverifiedException;
 import org.apache.http.*;
 import org.apache.http.client.config.RequestConfig;
 import org.apache.http.client.methods.*;
@@ -46,16 +48,31 @@ final class Endpoint implements AutoCloseable {
     this.timeoutMs = timeoutMs;
     MessageConstraints limits = MessageConstraints.custom().setMaxHeaderCount(100).setMaxLineLength(65536).build();
     // Unlike the default ones, these connections never log the token or values.
-    PoolingHttpClientConnectionManager pool = new PoolingHttpClientConnectionManager(RegistryBuilder.<ConnectionSocketFactory>create()
-        .register("http", PlainConnectionSocketFactory.INSTANCE).register("https", new SSLConnectionSocketFactory(tls)).build(),
-        (route, config) -> new DefaultManagedHttpClientConnection("tallymesh", 8192, 8192, null, null, limits, null, null, null, null));
+    PoolingHttpClientConnectionManager pool =
+        new PoolingHttpClientConnectionManager(RegistryBuilder.<ConnectionSocketFactory>create()
+                                                   .register("http", PlainConnectionSocketFactory.INSTANCE)
+                                                   .register("https", new SSLConnectionSocketFactory(tls))
+                                                   .build(),
+            (route, config) -> new DefaultManagedHttpClientConnection("tallymesh", 8192, 8192, null, null, limits, null, null, null, null));
     pool.setMaxTotal(Integer.MAX_VALUE); // the threads of the caller limit it
     pool.setDefaultMaxPerRoute(Integer.MAX_VALUE);
     pool.setValidateAfterInactivity(10);
     // Without a socket timeout of 0, TLS sockets keep that of connecting, which can be shorter than the pauses of a stream.
-    http = HttpClients.custom().setConnectionManager(pool).setKeepAliveStrategy((response, context) -> MAX_IDLE_MS)
-        .setDefaultRequestConfig(RequestConfig.custom().setConnectTimeout(timeoutMs).setSocketTimeout(0).setNormalizeUri(false).setAuthenticationEnabled(false).build())
-        .disableAutomaticRetries().disableRedirectHandling().disableContentCompression().disableCookieManagement().disableConnectionState().build();
+    http = HttpClients.custom()
+               .setConnectionManager(pool)
+               .setKeepAliveStrategy((response, context) -> MAX_IDLE_MS)
+               .setDefaultRequestConfig(RequestConfig.custom()
+                                            .setConnectTimeout(timeoutMs)
+                                            .setSocketTimeout(0)
+                                            .setNormalizeUri(false)
+                                            .setAuthenticationEnabled(false)
+                                            .build())
+               .disableAutomaticRetries()
+               .disableRedirectHandling()
+               .disableContentCompression()
+               .disableCookieManagement()
+               .disableConnectionState()
+               .build();
   }
 
   /** Percent-encodes a part of a path or query. */
@@ -74,10 +91,13 @@ final class Endpoint implements AutoCloseable {
     return whole.substring(0, Math.min(whole.length(), length));
   }
 
-  UnavailableException unavailable(String code, String message, Throwable cause) { return new UnavailableException(code, url + ": " + message, cause); }
+  UnavailableException unavailable(String code, String message, Throwable cause) {
+    return new UnavailableException(code, url + ": " + message, cause);
+  }
 
   UnavailableException badResponse(Object problem) {
-    return unavailable("bad_response", "invalid response: " + shortened(problem, 200), problem instanceof Throwable ? (Throwable) problem : null);
+    return unavailable(
+        "bad_response", "invalid response: " + shortened(problem, 200), problem instanceof Throwable ? (Throwable) problem : null);
   }
 
   /** Turns what a malformed response causes into an UnavailableException. */
@@ -98,7 +118,8 @@ final class Endpoint implements AutoCloseable {
     }
   }
 
-  @Override public void close() {
+  @Override
+  public void close() {
     try {
       http.close();
     } catch (IOException problem) {
@@ -121,7 +142,8 @@ final class Endpoint implements AutoCloseable {
       request.setHeader("Authorization", "Bearer " + token);
       if (body == null) return;
       ((HttpPost) request).setEntity(new ByteArrayEntity(body, ContentType.create("application/json")) {
-        @Override public void writeTo(OutputStream out) throws IOException {
+        @Override
+        public void writeTo(OutputStream out) throws IOException {
           wasSent = true;
           super.writeTo(out);
         }
@@ -136,13 +158,21 @@ final class Endpoint implements AutoCloseable {
         throw failure;
       } catch (Exception problem) {
         boolean isTls = problem instanceof SSLException && content == null && !wasSent;
+        if (isTls) throwIfBadCertificate(problem);
         String code = request.isAborted() ? "timeout" : isTls ? "tls_failed" : wasSent || content != null ? "interrupted" : "unreachable";
-        UnavailableException failure = unavailable(code, "no complete answer (" + code + "): " + shortened(problem, 200) + (isTls ? "; is caFile right?" : ""), problem);
+        UnavailableException failure = unavailable(code, "no complete answer (" + code + "): " + shortened(problem, 200), problem);
         failure.wasReceived = wasSent;
         throw failure;
       } finally {
         alarm.cancel(false);
       }
+    }
+
+    private void throwIfBadCertificate(Exception problem) {
+      if (!(problem instanceof SSLPeerUnverifiedException || problem.getCause() instanceof CertificateException)) return;
+      String advice = "check the host name in the URL, caFile, and that the certificate has not expired";
+      throw new BadCertificateException(
+          url + ": its certificate is not accepted (" + shortened(problem.getMessage(), 300) + "); " + advice, problem);
     }
 
     /** Throws unless the status is 200 or 202. */
@@ -209,7 +239,10 @@ final class Endpoint implements AutoCloseable {
     }
 
     /** The connection of a response that was read to its end is already back in the pool. */
-    @Override public void close() { request.abort(); }
+    @Override
+    public void close() {
+      request.abort();
+    }
   }
 
   static final class Frame {

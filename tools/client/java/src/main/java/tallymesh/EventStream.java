@@ -13,6 +13,7 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
   private static final Pattern ID = Pattern.compile("([0-9]{1,18})-([0-9]{1,10})(-[0-9a-f]{1,64})?");
   private static final long MAX_SILENCE_MS = 30_000; // a stream sends something every 15 s
 
+  /** The settings of a stream. */
   public static final class Builder {
     private final Client client;
     private final String tables;
@@ -23,18 +24,27 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
       this.tables = tables;
     }
 
-    /** The id of the last event that you have processed. "0-0" begins with the first block, and null with the next one. */
+    /**
+     * Says where to begin.
+     * @param eventId of the last event that you have processed. "0-0" begins with the first block, and null with the next one
+     * @return this builder
+     */
     public Builder after(String eventId) {
       after = eventId;
       return this;
     }
 
-    /** By default "change" and "erase". */
+    /**
+     * Selects events by their kind.
+     * @param names by default "change" and "erase"
+     * @return this builder
+     */
     public Builder kinds(String... names) {
       kinds = String.join(",", names);
       return this;
     }
 
+    /** {@return the stream, which is connected} */
     public EventStream open() { return new EventStream(this); }
   }
 
@@ -53,12 +63,16 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
     client.retry(null, client.newDeadline(), this::connect);
   }
 
-  /** Pass it to {@link Builder#after} to continue with the event that {@link #next} would return. */
+  /** {@return the id for {@link Builder#after}, to continue with the event that {@link #next} would return} */
   public String lastId() { return lastId; }
 
-  @Override public Iterator<Event> iterator() { return this; }
+  @Override
+  public Iterator<Event> iterator() {
+    return this;
+  }
 
-  @Override public Event next() {
+  @Override
+  public Event next() {
     if (ready == null && !hasNext()) throw new NoSuchElementException();
     Event event = ready;
     ready = null;
@@ -66,7 +80,8 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
     return event;
   }
 
-  @Override public void close() {
+  @Override
+  public void close() {
     isClosed = true;
     Endpoint.Exchange open = exchange;
     if (open != null) open.close();
@@ -75,13 +90,15 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
   /** A text that sorts as the events do. */
   private static String place(String eventId) {
     Matcher found = ID.matcher(eventId);
-    if (!found.matches()) throw new IllegalArgumentException("'" + Endpoint.shortened(eventId, 64) + "' is no id of an event, such as 75-1");
+    if (!found.matches())
+      throw new IllegalArgumentException("'" + Endpoint.shortened(eventId, 64) + "' is no id of an event, such as 75-1");
     return String.format(Locale.ROOT, "%018d%010d", Long.parseLong(found.group(1)), Long.parseLong(found.group(2)));
   }
 
   private Void connect(Endpoint endpoint) {
     if (isClosed) return null;
-    Endpoint.Exchange opened = endpoint.new Exchange(client.readPath("/v1/events", Row.of("table", tables, "kinds", kinds, "after", lastId)), null);
+    Endpoint.Exchange opened =
+        endpoint.new Exchange(client.readPath("/v1/events", Row.of("table", tables, "kinds", kinds, "after", lastId)), null);
     try {
       opened.within(endpoint.timeoutMs, opened::send);
       String start = lastId != null ? lastId : opened.within(endpoint.timeoutMs, opened::readFrame).id; // a stream begins with its place
@@ -95,7 +112,8 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
   }
 
   /** Waits for the next event. False after {@link #close}. An interruption of the thread is noticed within 15 s. */
-  @Override public boolean hasNext() {
+  @Override
+  public boolean hasNext() {
     Long deadline = null; // while the stream is broken
     while (!isClosed && ready == null) {
       if (Thread.currentThread().isInterrupted()) throw new UnavailableException("cancelled", "the thread was interrupted", null);
@@ -125,15 +143,18 @@ public final class EventStream implements Iterable<Event>, Iterator<Event>, Auto
   private Event read(Endpoint.Exchange open) {
     Endpoint endpoint = open.endpoint;
     Endpoint.Frame frame = open.within(MAX_SILENCE_MS + endpoint.timeoutMs, open::readFrame);
-    Map<String, Object> data = frame.kind.isEmpty() ? null : Json.map(Json.parse(frame.data.toString().getBytes(StandardCharsets.ISO_8859_1)));
+    Map<String, Object> data =
+        frame.kind.isEmpty() ? null : Json.map(Json.parse(frame.data.toString().getBytes(StandardCharsets.ISO_8859_1)));
     if (frame.kind.equals("error")) {
-      String code = Endpoint.shortened(Json.text(data, "code"), 64), message = Endpoint.shortened(Json.text(data, "detail"), 2000) + " (" + code + ")";
-      throw code.equals("forbidden") ? new RequestException(code, endpoint.url + ": " + message, 403) : endpoint.unavailable(code, message, null);
+      String code = Endpoint.shortened(Json.text(data, "code"), 64),
+             message = Endpoint.shortened(Json.text(data, "detail"), 2000) + " (" + code + ")";
+      throw code.equals("forbidden") ? new RequestException(code, endpoint.url + ": " + message, 403)
+                                     : endpoint.unavailable(code, message, null);
     }
     if (frame.kind.equals("behind") || place(frame.id).compareTo(place(lastId)) <= 0) return null;
     if (frame.kind.equals("contract")) client.schema = null;
     if (frame.kind.equals("change") || frame.kind.equals("erase") && client.sees(endpoint, Json.text(data, "table")))
-      return client.decoded(endpoint, Json.text(data, "table"), table -> new Event(frame.id, frame.kind, data, table));
+      return client.decoded(endpoint, Json.text(data, "table"), decoder -> new Event(frame.id, frame.kind, data, decoder));
     if (data != null) return new Event(frame.id, frame.kind, data, null);
     lastId = frame.id;
     return null;

@@ -38,13 +38,9 @@ final class Json {
       case NUMBER:
         BigDecimal number = new BigDecimal(in.nextString());
         return number.scale() == 0 && number.unscaledValue().bitLength() < 64 ? (Object) number.longValue() : number;
-      case BOOLEAN:
-        return in.nextBoolean();
-      case NULL:
-        in.nextNull();
-        return null;
-      default:
-        return in.nextString();
+      case BOOLEAN: return in.nextBoolean();
+      case NULL: in.nextNull(); return null;
+      default: return in.nextString();
     }
   }
 
@@ -78,14 +74,19 @@ final class Json {
   }
 
   @SuppressWarnings("unchecked")
-  static Map<String, Object> map(Object value) { return (Map<String, Object>) Objects.requireNonNull(value); }
+  static Map<String, Object> map(Object value) {
+    return (Map<String, Object>) Objects.requireNonNull(value);
+  }
 
   @SuppressWarnings("unchecked")
-  static List<Object> list(Object value) { return (List<Object>) Objects.requireNonNull(value); }
+  static List<Object> list(Object value) {
+    return (List<Object>) Objects.requireNonNull(value);
+  }
 
   static <T> T member(Object parent, String name, Class<T> type) {
     Object value = map(parent).get(name);
-    if (!type.isInstance(value) || value instanceof Long && (Long) value < 0) throw new IllegalArgumentException(name + " is no valid " + type.getSimpleName());
+    if (!type.isInstance(value) || value instanceof Long && (Long) value < 0)
+      throw new IllegalArgumentException(name + " is no valid " + type.getSimpleName());
     return type.cast(value);
   }
 

@@ -47,62 +47,154 @@ public final class Operation {
     return new Operation(table.substring(0, dot), action, arguments, null);
   }
 
-  /** Inserts a row, or changes the given fields. Null removes a value. */
+  /**
+   * Inserts a row, or changes the given fields.
+   * @param table "contract.table"
+   * @param row with its key; null removes a value
+   * @return a new operation
+   */
   public static Operation store(String table, Map<String, ?> row) { return on(table, "store", "row", row); }
 
+  /**
+   * Deletes a row. Its history stays.
+   * @param table "contract.table"
+   * @param key one value for each field of the key
+   * @return a new operation
+   */
   public static Operation delete(String table, Object... key) { return on(table, "delete", "key", Arrays.asList(key)); }
 
-  /** Gives a row the key in `row`. It keeps its other values, but `row` must have all encrypted ones. */
+  /**
+   * Gives a row another key. It keeps its other values.
+   * @param table "contract.table"
+   * @param key the present key
+   * @param row the new key, values to change, and all encrypted values
+   * @return a new operation
+   */
   public static Operation rekey(String table, List<?> key, Map<String, ?> row) { return on(table, "rekey", "key", key, "row", row); }
 
-  public static Operation call(String contract, String action, Map<String, ?> arguments) { return new Operation(contract, action, arguments, null); }
+  /**
+   * Removes a row and the values in its history for good.
+   * @param table "contract.table"
+   * @param key one value for each field of the key
+   * @param reason it stays on the chain
+   * @return a new operation
+   */
+  public static Operation erase(String table, List<?> key, String reason) { return on(table, "erase", "key", key, "reason", reason); }
 
-  /** Up to 1,000 rows with the same fields. */
+  /**
+   * Anonymises a row: it stays without some fields, and the values in its history are removed for good.
+   * @param table "contract.table"
+   * @param key one value for each field of the key
+   * @param reason it stays on the chain
+   * @param fields at least one name, and none of the key
+   * @return a new operation
+   */
+  public static Operation erase(String table, List<?> key, String reason, Collection<String> fields) {
+    return on(table, "erase", "key", key, "reason", reason, "fields", Objects.requireNonNull(fields));
+  }
+
+  /**
+   * Calls an action of a contract.
+   * @param contract its name
+   * @param action its name
+   * @param arguments by name
+   * @return a new operation
+   */
+  public static Operation call(String contract, String action, Map<String, ?> arguments) {
+    return new Operation(contract, action, arguments, null);
+  }
+
+  /**
+   * Stores a set of rows.
+   * @param table "contract.table"
+   * @param rows up to 1,000, with the same fields
+   * @return a new operation
+   */
   public static Operation storeRows(String table, List<? extends Map<String, ?>> rows) {
     Set<String> fields = rows.isEmpty() ? Collections.emptySet() : new TreeSet<>(rows.get(0).keySet());
     List<Object> values = new ArrayList<>();
     for (Map<String, ?> row : rows) {
-      if (!row.keySet().equals(fields)) throw new InvalidValueException("malformed_arguments", "all rows of a set must have the same fields");
+      if (!row.keySet().equals(fields))
+        throw new InvalidValueException("malformed_arguments", "all rows of a set must have the same fields");
       values.add(new TreeMap<>(row).values());
     }
     return on(table, "store", "fields", fields, "rows", values);
   }
 
-  /** Up to 1,000 keys. Each is one value, or a list. */
+  /**
+   * Deletes a set of rows.
+   * @param table "contract.table"
+   * @param keys up to 1,000; each is one value, or a list
+   * @return a new operation
+   */
   public static Operation deleteRows(String table, List<?> keys) { return on(table, "delete", "keys", keys); }
 
-  /** Up to 1,000 steps that take effect together or not at all. Their own ids are not used. */
+  /**
+   * Joins steps, so that they take effect together or not at all.
+   * @param steps up to 1,000; their own ids are not used
+   * @return a new operation
+   */
   public static Operation transaction(List<Operation> steps) {
     List<Object> listed = new ArrayList<>();
     for (Operation step : steps) listed.add(Arrays.asList(step.contract, step.action, step.arguments));
     return new Operation("", "transaction", Row.of("steps", listed), null);
   }
 
+  /**
+   * The same as {@link #transaction(List)}.
+   * @param steps up to 1,000
+   * @return a new operation
+   */
   public static Operation transaction(Operation... steps) { return transaction(Arrays.asList(steps)); }
 
   private Operation with(String name, Object value) {
-    if (!Arrays.asList("store", "delete", "rekey").contains(action)) throw new InvalidValueException("malformed_arguments", name + " is only for a store, delete or rekey");
+    if (!Arrays.asList("store", "delete", "rekey").contains(action))
+      throw new InvalidValueException("malformed_arguments", name + " is only for a store, delete or rekey");
     Map<String, Object> more = new LinkedHashMap<>(arguments);
     more.put(name, Objects.requireNonNull(value));
     return new Operation(contract, action, more, chosenId);
   }
 
-  /** A new operation with the condition "absent", "present", "new" or "not_erased". */
+  /**
+   * Adds a condition.
+   * @param state "absent", "present", "new" or "not_erased"
+   * @return a new operation
+   */
   public Operation expecting(String state) { return with("expect", state); }
 
-  /** A new operation that needs these old values. */
+  /**
+   * Adds the condition that the row still has some values.
+   * @param oldValues by field
+   * @return a new operation
+   */
   public Operation expecting(Map<String, ?> oldValues) { return with("expect", oldValues); }
 
-  /** A new set with a condition or null for each row. */
+  /**
+   * Adds conditions to a set.
+   * @param conditions one for each row, or null
+   * @return a new operation
+   */
   public Operation expecting(List<?> conditions) { return with("expect", conditions); }
 
-  /** A new store that also adds to these numbers. */
+  /**
+   * Makes a store also add to numbers.
+   * @param numbers by field
+   * @return a new operation
+   */
   public Operation adding(Map<String, ?> numbers) { return with("add", numbers); }
 
-  /** A new set. If it is not atomic, refused rows do not stop the others. */
+  /**
+   * Says whether a set takes effect only as a whole, which is the default.
+   * @param isAtomic if false, refused rows do not stop the others
+   * @return a new operation
+   */
   public Operation atomic(boolean isAtomic) { return with("atomic", isAtomic); }
 
-  /** To repeat an operation, for example after a restart. The id is a UUID, or 32 hexadecimal characters. */
+  /**
+   * Repeats an operation, for example after a restart.
+   * @param given a UUID, or 32 hexadecimal characters
+   * @return the same operation with this id
+   */
   public Operation withId(String given) { return new Operation(contract, action, arguments, checkedId(given)); }
 
   static String checkedId(String given) {
@@ -110,7 +202,11 @@ public final class Operation {
     throw new InvalidValueException("malformed", "an id must be a UUID, or 32 hexadecimal characters");
   }
 
+  /** {@return its id, as 32 hexadecimal characters} */
   public String id() { return id; }
 
-  @Override public String toString() { return "Operation " + id + " " + contract + "." + action; }
+  @Override
+  public String toString() {
+    return "Operation " + id + " " + contract + "." + action;
+  }
 }

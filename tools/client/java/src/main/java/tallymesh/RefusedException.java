@@ -6,10 +6,13 @@ public class RefusedException extends TallymeshException {
   private final transient Receipt receipt;
 
   RefusedException(Receipt receipt) {
-    super(receipt.result(), "operation " + receipt.id() + " was refused" + (receipt.step() > 0 ? " in step or row " + receipt.step() : "")
-        + ": " + receipt.result() + " (" + receipt.detail() + ")", null);
+    super(receipt.result(),
+        "operation " + receipt.id() + " was refused" + (receipt.step() > 0 ? " in step or row " + receipt.step() : "") + ": "
+            + receipt.result() + " (" + receipt.detail() + ")",
+        null);
     this.receipt = receipt;
   }
 
+  /** {@return the receipt of the operation} */
   public Receipt receipt() { return receipt; }
 }

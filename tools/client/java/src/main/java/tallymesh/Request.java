@@ -42,18 +42,27 @@ final class Request {
       arguments = Json.map(body.get("arguments"));
     }
     encoding = new Encoder().members(arguments).toByteArray();
-    if (encoding.length > MAX_OPERATION_BYTES) throw new InvalidValueException("too_large", "the operation is larger than 256 KiB; split it");
+    if (encoding.length > MAX_OPERATION_BYTES)
+      throw new InvalidValueException("too_large", "the operation is larger than 256 KiB; split it");
   }
 
   private Row step(String contract, String action, Map<String, Object> given) {
     Object typed;
     if (Arrays.asList("store", "delete", "rekey", "erase", "distribute").contains(action)) {
-      typed = onTable(schema.table(contract + "." + given.get("table")), given);
+      Schema.Table table = schema.table(contract + "." + given.get("table"));
+      if (action.equals("erase") && given.get("fields") != null) checkFieldNames(table, given.get("fields"));
+      typed = onTable(table, given);
     } else {
       Type parameters = schema.parameters(contract + "." + action);
       typed = noteSecrets(parameters, Json.map(parameters.canonical(given, contract + "." + action, true)));
     }
     return Row.of("contract", contract, "action", action, "arguments", typed);
+  }
+
+  private static void checkFieldNames(Schema.Table table, Object given) {
+    if (!(given instanceof List) || Json.list(given).isEmpty() || !Json.list(given).stream().allMatch(String.class ::isInstance))
+      throw new InvalidValueException("malformed_arguments", "fields must be a list with at least one name");
+    for (Object name : Json.list(given)) table.fields.member((String) name, table.name);
   }
 
   private Map<String, Object> onTable(Schema.Table table, Map<String, Object> given) {
@@ -74,10 +83,13 @@ final class Request {
     return typed;
   }
 
-  private Map<String, Object> fields(Schema.Table table, Object given) { return noteSecrets(table.fields, table.fields.canonicalFields(given, table.name, true)); }
+  private Map<String, Object> fields(Schema.Table table, Object given) {
+    return noteSecrets(table.fields, table.fields.canonicalFields(given, table.name, true));
+  }
 
   private List<Object> values(Schema.Table table, List<Object> names, Object given) {
-    return new ArrayList<>(fields(table, table.named(names, given instanceof List ? Json.list(given) : Collections.singletonList(given))).values());
+    return new ArrayList<>(
+        fields(table, table.named(names, given instanceof List ? Json.list(given) : Collections.singletonList(given))).values());
   }
 
   /** The node checks the digests among them. */
@@ -92,7 +104,9 @@ final class Request {
   private Object condition(Schema.Table table, Object given) {
     if (given instanceof Map) return oldValues(table, Json.map(given));
     if (Arrays.asList(null, "absent", "present", "new", "not_erased").contains(given)) return given;
-    if (!(given instanceof List)) throw new InvalidValueException("malformed_arguments", "expect must be \"absent\", \"present\", \"new\", \"not_erased\" or old values");
+    if (!(given instanceof List))
+      throw new InvalidValueException(
+          "malformed_arguments", "expect must be \"absent\", \"present\", \"new\", \"not_erased\" or old values");
     List<Object> conditions = new ArrayList<>(Json.list(given));
     conditions.replaceAll(each -> condition(table, each));
     return conditions;
@@ -105,12 +119,20 @@ final class Request {
 
   /** See "Digests" in messages/README.md. */
   byte[] digest(Object session, long validUntilMs) {
-    Encoder head = new Encoder().raw(Hex.decode(operation.id())).text(operation.contract).text(operation.action).text(Json.text(session, "name"))
-        .integer(validUntilMs, 8).integer(Json.member(session, "home_index", Long.class), 2);
-    Encoder arguments = new Encoder().integer(encoding.length, 4).raw(hash(new SHA256Digest(), new Encoder().integer('a', 2).raw(encoding)));
+    Encoder head = new Encoder()
+                       .raw(Hex.decode(operation.id()))
+                       .text(operation.contract)
+                       .text(operation.action)
+                       .text(Json.text(session, "name"))
+                       .integer(validUntilMs, 8)
+                       .integer(Json.member(session, "home_index", Long.class), 2);
+    Encoder arguments =
+        new Encoder().integer(encoding.length, 4).raw(hash(new SHA256Digest(), new Encoder().integer('a', 2).raw(encoding)));
     Encoder parts = new Encoder();
-    for (byte[] part : Arrays.asList(Hex.decode(Json.text(session, "chain")), head.toByteArray(), arguments.toByteArray())) parts.integer(part.length, 8).raw(part);
-    return hash(new Blake2bDigest(null, 32, Arrays.copyOf("tm.parts".getBytes(UTF_8), 16), Arrays.copyOf("tm.author".getBytes(UTF_8), 16)), parts);
+    for (byte[] part : Arrays.asList(Hex.decode(Json.text(session, "chain")), head.toByteArray(), arguments.toByteArray()))
+      parts.integer(part.length, 8).raw(part);
+    return hash(
+        new Blake2bDigest(null, 32, Arrays.copyOf("tm.parts".getBytes(UTF_8), 16), Arrays.copyOf("tm.author".getBytes(UTF_8), 16)), parts);
   }
 
   private static byte[] hash(Digest function, Encoder input) {
@@ -145,7 +167,10 @@ final class Request {
 
     Encoder members(Map<String, Object> map) {
       integer(map.size(), 4);
-      map.keySet().stream().sorted(Comparator.comparing(name -> Hex.toHexString(name.getBytes(UTF_8)))).forEachOrdered(name -> text(name).value(map.get(name)));
+      map.keySet()
+          .stream()
+          .sorted(Comparator.comparing(name -> Hex.toHexString(name.getBytes(UTF_8))))
+          .forEachOrdered(name -> text(name).value(map.get(name)));
       return this;
     }
 
@@ -153,11 +178,13 @@ final class Request {
       if (value == null) return integer(0, 1);
       if (value instanceof Boolean) return integer(1, 1).integer((Boolean) value ? 1 : 0, 1);
       if (value instanceof Long || value instanceof Integer) return integer(2, 1).integer(((Number) value).longValue(), 8);
-      if (value instanceof BigDecimal) return integer(3, 1).integer(((BigDecimal) value).unscaledValue().longValueExact(), 8).integer(((BigDecimal) value).scale(), 1);
+      if (value instanceof BigDecimal)
+        return integer(3, 1).integer(((BigDecimal) value).unscaledValue().longValueExact(), 8).integer(((BigDecimal) value).scale(), 1);
       if (value instanceof String) return integer(4, 1).text((String) value);
       if (value instanceof byte[]) return integer(5, 1).sized((byte[]) value);
       if (value instanceof Map) return integer(7, 1).members(Json.map(value));
-      if (!(value instanceof List)) throw new InvalidValueException("wrong_type", "an argument cannot be a " + value.getClass().getSimpleName());
+      if (!(value instanceof List))
+        throw new InvalidValueException("wrong_type", "an argument cannot be a " + value.getClass().getSimpleName());
       integer(6, 1).integer(Json.list(value).size(), 4);
       Json.list(value).forEach(this::value);
       return this;

@@ -3,6 +3,7 @@ package tallymesh;
 /** The node has not accepted the request. Nothing was executed. */
 public final class RequestException extends TallymeshException {
   private static final long serialVersionUID = 1;
+  /** Of HTTP. */
   private final int status;
 
   RequestException(String code, String message, int status) {
@@ -10,6 +11,6 @@ public final class RequestException extends TallymeshException {
     this.status = status;
   }
 
-  /** Of HTTP. */
+  /** {@return the status of HTTP} */
   public int status() { return status; }
 }

@@ -25,14 +25,31 @@ public final class Rows implements Iterable<Row> {
     return more;
   }
 
-  /** Selects by the first fields of the key or of an index, the last perhaps as "day.gte", .gt, .lte or .lt. */
-  public Rows where(String field, Object value) { return new Rows(client, table, with(conditions, field.contains(".") ? field : field + ".eq", value), parameters); }
+  /**
+   * Selects by the first fields of the key or of an index.
+   * @param field its name; the last one can be as "day.gte", .gt, .lte or .lt
+   * @param value to compare with
+   * @return a new selection
+   */
+  public Rows where(String field, Object value) {
+    return new Rows(client, table, with(conditions, field.contains(".") ? field : field + ".eq", value), parameters);
+  }
+  /** {@return a new selection that begins with the last row} */
   public Rows descending() { return new Rows(client, table, conditions, with(parameters, "descending", true)); }
-  /** At most 1,000, which is the default. */
+
+  /**
+   * Sets the size of a page.
+   * @param count at most 1,000, which is the default
+   * @return a new selection
+   */
   public Rows pageRows(int count) { return new Rows(client, table, conditions, with(parameters, "limit", count)); }
 
+  /** {@return the rows as a sequential stream} */
   public Stream<Row> stream() { return StreamSupport.stream(Spliterators.spliteratorUnknownSize(iterator(), Spliterator.ORDERED), false); }
-  @Override public Iterator<Row> iterator() { return new Cursor(); }
+  @Override
+  public Iterator<Row> iterator() {
+    return new Cursor();
+  }
 
   private Map<String, Object> query(Schema schema) {
     Map<String, Object> query = new LinkedHashMap<>(parameters);
@@ -55,13 +72,18 @@ public final class Rows implements Iterable<Row> {
     private List<Object> lastKey;
     private boolean isRepeating; // another gateway has begun the list again
 
-    @Override public boolean hasNext() {
-      while (ready.isEmpty() && (source == null || cursor != null)) ready.addAll(client.retry(source, source != null && height == null, client.newDeadline(), this::nextPage));
-      if (isRepeating) throw new UnavailableException("interrupted", "the list of " + table + " cannot continue, because its last row was erased; begin again", null);
+    @Override
+    public boolean hasNext() {
+      while (ready.isEmpty() && (source == null || cursor != null))
+        ready.addAll(client.retry(source, source != null && height == null, client.newDeadline(), this::nextPage));
+      if (isRepeating)
+        throw new UnavailableException(
+            "interrupted", "the list of " + table + " cannot continue, because its last row was erased; begin again", null);
       return !ready.isEmpty();
     }
 
-    @Override public Row next() {
+    @Override
+    public Row next() {
       if (!hasNext()) throw new NoSuchElementException();
       return ready.pop();
     }
@@ -69,14 +91,16 @@ public final class Rows implements Iterable<Row> {
     private List<Row> nextPage(Endpoint endpoint) {
       String after = endpoint == source ? cursor : null; // only its own node accepts a cursor
       Map<String, Object> query = with(with(client.withSchema(endpoint, Rows.this::query), "at", height), "after", after);
-      Map<String, Object> page = Json.map(endpoint.request(client.readPath("/v1/tables/" + Endpoint.escaped(table) + "/rows", query), null));
+      Map<String, Object> page =
+          Json.map(endpoint.request(client.readPath("/v1/tables/" + Endpoint.escaped(table) + "/rows", query), null));
       Long pageHeight = page.containsKey("height") ? Json.member(page, "height", Long.class) : null;
-      String next = (String) page.getOrDefault("next", "");
-      if (next != null && (next.isEmpty() || next.equals(after)) || height != null && !height.equals(pageHeight)) throw endpoint.badResponse("it is not the next page");
+      String next = Client.nextCursor(endpoint, page, after);
+      if (height != null && !height.equals(pageHeight)) throw endpoint.badResponse("it is not the next page");
       List<Object> entries = Json.list(page, "rows");
       List<List<Object>> keys = entries.stream().map(entry -> Json.list(entry, "key")).collect(Collectors.toList());
-      List<Row> rows = client.decoded(endpoint, table,
-          declared -> entries.stream().map(entry -> declared.row(Json.map(entry).get("row"), page.get("form"))).collect(Collectors.toList()));
+      List<Row> rows = new ArrayList<>();
+      for (Object entry : entries)
+        rows.add(client.decoded(endpoint, table, decoder -> decoder.row(Json.map(entry).get("row"), page.get("form"))));
 
       if (endpoint != source) isRepeating = lastKey != null;
       source = endpoint;

@@ -12,11 +12,13 @@ final class Schema {
   Schema(Object tableList, Object contractList) {
     for (Object table : Json.list(tableList)) tables.put(Json.text(table, "table"), table);
     for (Object contract : Json.list(contractList))
-      for (Object action : Json.list(contract, "actions")) actions.put(Json.text(contract, "contract") + "." + Json.text(action, "action"), Json.map(action).get("params"));
+      for (Object action : Json.list(contract, "actions"))
+        actions.put(Json.text(contract, "contract") + "." + Json.text(action, "action"), Json.map(action).get("params"));
   }
 
   Table table(String name) {
-    if (!tables.containsKey(name)) throw new InvalidValueException("unknown_table", "there is no table '" + name + "', or the account has no right to it");
+    if (!tables.containsKey(name))
+      throw new InvalidValueException("unknown_table", "there is no table '" + name + "', or the account has no right to it");
     return parsed.computeIfAbsent(name, each -> new Table(tables.get(each)));
   }
 
@@ -37,22 +39,11 @@ final class Schema {
     }
 
     Map<String, Object> named(List<Object> names, List<Object> values) {
-      if (values.size() != names.size()) throw new InvalidValueException("malformed_arguments", name + " needs one value for each of " + names);
+      if (values.size() != names.size())
+        throw new InvalidValueException("malformed_arguments", name + " needs one value for each of " + names);
       Map<String, Object> row = new LinkedHashMap<>();
       for (int i = 0; i < names.size(); i++) row.put((String) names.get(i), values.get(i));
       return row;
-    }
-
-    List<Object> key(List<Object> values) { return Collections.unmodifiableList(new ArrayList<>(row(named(keyFields, values), null).values())); }
-
-    /** A value that had another type in an earlier version of the contract stays a text. */
-    Row row(Object received, Object form) {
-      Map<String, Object> row = new LinkedHashMap<>();
-      Json.map(received).forEach((field, each) -> {
-        boolean isOld = form != null && (Boolean.TRUE.equals(Json.map(form).get("mixed")) || Json.list(form, "changed").contains(field) || !fields.members.containsKey(field));
-        row.put(field, isOld ? each : fields.member(field, name).toNative(each, name + "." + field));
-      });
-      return new Row(row);
     }
   }
 }

@@ -10,15 +10,17 @@ import org.bouncycastle.util.encoders.Hex;
 
 /**
  * A type of a contract. It converts values exactly or not at all. A canonical value is what the chain stores: null, Boolean,
- * Long, BigDecimal (up to 18 digits, with the scale of its field), String, byte[], List or Map. All other types are texts with one spelling.
+ * Long, BigDecimal (up to 18 digits, with the scale of its field), String, byte[], List or Map. All other types are texts with one
+ * spelling.
  */
 final class Type {
-  private static final Pattern TOKEN = Pattern.compile("(?s)\".{0,64}?\"(?=[,}])|[^\\s\"{}(),=]+|[{}()=]"),
-      ONE_OF = Pattern.compile("(?s)(optional\\()?(encrypted\\()?one_of\\{(.*)\\}\\)*"),
-      INTEGER = Pattern.compile("-?\\d+"), DECIMAL = Pattern.compile("[+-]?\\d+(\\.\\d+)?"),
-      FLOAT = Pattern.compile(DECIMAL + "([eE][+-]?\\d{1,4})?"), BOOL = Pattern.compile("true|false"), HEX = Pattern.compile("[0-9a-fA-F]*"),
-      DATE = Pattern.compile("(?!0000)\\d{4}-\\d\\d-\\d\\d"),
-      TIME = Pattern.compile("(" + DATE + ")([T ])(\\d\\d:\\d\\d:\\d\\d(?:\\.\\d{1,6})?)(?:(?<=\\.\\d{6})0+)?(Z|([+-])([01]\\d|2[0-3]):([0-5]\\d))?");
+  private static final Pattern
+      TOKEN = Pattern.compile("(?s)\".{0,64}?\"(?=[,}])|[^\\s\"{}(),=]+|[{}()=]"),
+      ONE_OF = Pattern.compile("(?s)(optional\\()?(encrypted\\()?one_of\\{(.*)\\}\\)*"), INTEGER = Pattern.compile("-?\\d+"),
+      DECIMAL = Pattern.compile("[+-]?\\d+(\\.\\d+)?"), FLOAT = Pattern.compile(DECIMAL + "([eE][+-]?\\d{1,4})?"),
+      BOOL = Pattern.compile("true|false"), HEX = Pattern.compile("[0-9a-fA-F]*"), DATE = Pattern.compile("(?!0000)\\d{4}-\\d\\d-\\d\\d"),
+      TIME = Pattern.compile(
+          "(" + DATE + ")([T ])(\\d\\d:\\d\\d:\\d\\d(?:\\.\\d{1,6})?)(?:(?<=\\.\\d{6})0+)?(Z|([+-])([01]\\d|2[0-3]):([0-5]\\d))?");
   static final Pattern UUID_TEXT = Pattern.compile("(?i)[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}");
   private static final DateTimeFormatter MICROSECONDS = DateTimeFormatter.ofPattern("uuuu-MM-dd'T'HH:mm:ss.SSSSSS", Locale.ROOT);
   private static final int MAX_NUMBER_CHARACTERS = 1100;
@@ -65,9 +67,12 @@ final class Type {
     }
     if (type.is("list")) type.members.put("", take(tokens, depth + 1));
     for (String name = tokens.pop(); !name.equals("}"); name = tokens.pop()) {
-      if (type.is("one_of")) type.choices.append(name).append(", ");
-      else if (tokens.pop().equals("=") && type.is("record")) type.members.put(name, take(tokens, depth + 1));
-      else type.options.put(name, tokens.pop().replace("\"", ""));
+      if (type.is("one_of"))
+        type.choices.append(name).append(", ");
+      else if (tokens.pop().equals("=") && type.is("record"))
+        type.members.put(name, take(tokens, depth + 1));
+      else
+        type.options.put(name, tokens.pop().replace("\"", ""));
     }
     return type;
   }
@@ -111,7 +116,8 @@ final class Type {
         throw new InvalidValueException("wrong_type", name + " cannot take this " + given.getClass().getSimpleName() + ": " + expected);
       }
     }
-    if (hasLimits && !fits(value)) throw new InvalidValueException("out_of_range", name + " is out of range: " + (is("one_of") ? choices : options));
+    if (hasLimits && !fits(value))
+      throw new InvalidValueException("out_of_range", name + " is out of range: " + (is("one_of") ? choices : options));
     return value;
   }
 
@@ -119,8 +125,10 @@ final class Type {
     if (is("one_of")) return choices.indexOf("\"" + value + "\"") >= 0;
     if (options.containsKey("precision")) return new BigDecimal(textOf(value)).precision() <= Integer.parseInt(options.get("precision"));
     if (!options.containsKey("min") && !options.containsKey("max")) return true;
-    BigDecimal size = value instanceof Number ? new BigDecimal(textOf(value)) : new BigDecimal(
-        value instanceof String ? ((String) value).codePoints().count() : value instanceof List ? Json.list(value).size() : ((byte[]) value).length);
+    BigDecimal size = value instanceof Number ? new BigDecimal(textOf(value))
+                                              : new BigDecimal(value instanceof String ? ((String) value).codePoints().count()
+                                                      : value instanceof List          ? Json.list(value).size()
+                                                                                       : ((byte[]) value).length);
     return !(options.containsKey("min") && size.compareTo(new BigDecimal(options.get("min"))) < 0
         || options.containsKey("max") && size.compareTo(new BigDecimal(options.get("max"))) > 0);
   }
@@ -138,36 +146,34 @@ final class Type {
 
   private Object scalar(Object value) {
     switch (kind) {
-      case "text": case "one_of": case "json":
+      case "text":
+      case "one_of":
+      case "json":
         require(value instanceof String && StandardCharsets.UTF_8.newEncoder().canEncode((String) value), "a String of valid Unicode");
         return value;
-      case "int64":
-        return number(value, INTEGER, "a long").longValueExact();
-      case "decimal":
-        return decimal(value);
-      case "float32": case "float64":
-        return floatText(value);
-      case "datetime": case "local_datetime":
-        return timeText(value);
-      case "bool":
-        return value instanceof Boolean ? value : Boolean.valueOf(match(BOOL, value, "a boolean").group());
+      case "int64": return number(value, INTEGER, "a long").longValueExact();
+      case "decimal": return decimal(value);
+      case "float32":
+      case "float64": return floatText(value);
+      case "datetime":
+      case "local_datetime": return timeText(value);
+      case "bool": return value instanceof Boolean ? value : Boolean.valueOf(match(BOOL, value, "a boolean").group());
       case "bytes":
         if (value instanceof byte[]) return value;
         require(match(HEX, value, "a byte[]").end() % 2 == 0, "a byte[]");
         return Hex.decode((String) value);
       case "date":
         return LocalDate.parse(match(DATE, value instanceof LocalDate ? value.toString() : value, "a LocalDate").group()).toString();
-      case "uuid":
-        return match(UUID_TEXT, value instanceof UUID ? value.toString() : value, "a UUID").group().toLowerCase(Locale.ROOT);
-      default:
-        throw new IllegalArgumentException("a " + kind);
+      case "uuid": return match(UUID_TEXT, value instanceof UUID ? value.toString() : value, "a UUID").group().toLowerCase(Locale.ROOT);
+      default: throw new IllegalArgumentException("a " + kind);
     }
   }
 
   private static BigDecimal number(Object value, Pattern pattern, String expected) {
     if (value instanceof Long || value instanceof Integer || value instanceof Short || value instanceof Byte || value instanceof BigInteger)
       value = value.toString();
-    if (!(value instanceof BigDecimal)) require(match(pattern, value, expected).end() <= MAX_NUMBER_CHARACTERS, "a number with fewer digits");
+    if (!(value instanceof BigDecimal))
+      require(match(pattern, value, expected).end() <= MAX_NUMBER_CHARACTERS, "a number with fewer digits");
     BigDecimal number = value instanceof BigDecimal ? (BigDecimal) value : new BigDecimal((String) value);
     require(Math.max(number.precision(), Math.abs((long) number.scale())) <= MAX_NUMBER_CHARACTERS, "a number with fewer digits");
     return number;
@@ -184,7 +190,9 @@ final class Type {
     return isLong ? exact.toPlainString() : exact;
   }
 
-  private double nearest(BigDecimal number) { return is("float32") ? Float.parseFloat(number.toString()) : Double.parseDouble(number.toString()); }
+  private double nearest(BigDecimal number) {
+    return is("float32") ? Float.parseFloat(number.toString()) : Double.parseDouble(number.toString());
+  }
 
   /** Double.toString does not always give the fewest digits before Java 19. */
   private BigDecimal shortest(double number) {
@@ -203,7 +211,8 @@ final class Type {
     double number = nearest(given);
     require(!Double.isInfinite(number), "a smaller number");
     BigDecimal exact = new BigDecimal(number), digits = shortest(number);
-    require(given.compareTo(digits) == 0 || given.compareTo(exact) == 0 || isBinary && Double.parseDouble(digits.toString()) == ((Number) value).doubleValue(),
+    require(given.compareTo(digits) == 0 || given.compareTo(exact) == 0
+            || isBinary && Double.parseDouble(digits.toString()) == ((Number) value).doubleValue(),
         "a number that a " + kind + " holds without rounding");
     if (number == 0) return value.toString().startsWith("-") ? "-0" : "0";
     int exponent = digits.precision() - digits.scale() - 1;
@@ -219,7 +228,8 @@ final class Type {
     Matcher found = match(TIME, value, expected);
     require(is("datetime") ? found.group(4) != null && found.group(2).equals("T") : found.group(4) == null, expected);
     LocalDateTime time = LocalDateTime.parse(found.group(1) + "T" + found.group(3));
-    if (found.group(5) != null) time = time.minusHours(Long.parseLong(found.group(5) + found.group(6))).minusMinutes(Long.parseLong(found.group(5) + found.group(7)));
+    if (found.group(5) != null)
+      time = time.minusHours(Long.parseLong(found.group(5) + found.group(6))).minusMinutes(Long.parseLong(found.group(5) + found.group(7)));
     require(time.getYear() >= 1 && time.getYear() <= 9999, "a time in the years 1 to 9999");
     return MICROSECONDS.format(time) + (is("datetime") ? "Z" : "");
   }
