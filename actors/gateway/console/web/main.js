@@ -12,6 +12,7 @@ import { Compare } from './screens/compare/screen.js';
 import { Deliveries } from './screens/deliveries.js';
 import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
+import { Forget } from './screens/forget.js';
 import { Invitation, Login, Switch } from './screens/login.js';
 import { Mesh, Partner } from './screens/mesh.js';
 import { MembershipProposal } from './screens/membership.js';
@@ -46,6 +47,7 @@ const screens = new Map(Object.entries({
   changes: [TableChanges, 'find'],
   sums: [Sums, 'find'],
   record: [Record, 'find'],
+  forget: [Forget, 'find'],
   proof: [ProofPage, 'find'],
   operation: [Operation, 'find'],
   block: [Block, 'find'],

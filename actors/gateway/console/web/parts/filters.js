@@ -1,7 +1,7 @@
 // Filters by any field, for the rows of a table and for its sums. They stand for the `conditions` of sql.js.
 import { t, time } from '../format.js';
 import { html, useState } from '../ui.js';
-import { CheckedInput, isNumeric, notationFault, upperBound } from './fields.js';
+import { CheckedInput, faultOf, isNumeric, notationFault, upperBound } from './fields.js';
 import { fieldOf, Label, labelOf, typeOf } from './values.js';
 
 export const Chip = ({ pressed, onClick, children }) => html`
@@ -63,6 +63,17 @@ export function filtersOf(table, conditions) {
     filter.texts[is] = text;
   }
   return filters;
+}
+
+/** Whether the key or an index answers the conditions: values of its first fields, then one range. Otherwise a job does. */
+export function isIndexed(table, conditions) {
+  const all = Object.entries(conditions).map(([name, text]) => [text, ...name.split('.')]);
+  const fields = new Set(all.map(([, field]) => field));
+  // An account that reads only some rows can use no range, and not every index.
+  const [orders, lastRelations] = table.all_rows ? [[table.key, ...table.indexes], ['eq', 'gte', 'lte']] : [[table.key], ['eq']];
+  const answers = (order) => all.every(([text, field, is = 'eq']) => order.slice(0, fields.size).includes(field)
+    && (field === order[fields.size - 1] ? lastRelations.includes(is) : is === 'eq') && !faultOf(table.fields[field], text));
+  return all.length === 0 || orders.some((order) => !order.some((name) => fieldOf(table.hidden, name)) && answers(order));
 }
 
 export function conditionsOf(table, filters) {

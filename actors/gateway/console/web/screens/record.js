@@ -9,6 +9,7 @@ import { Change, changeId, Diff, EarlierForm, inForms, isRetirement } from '../p
 import { Field, needsInput, refusedField, valueFrom } from '../parts/fields.js';
 import { Forms } from '../parts/forms.js';
 import { Proof } from '../parts/proof.js';
+import { Referrers } from '../parts/referrers.js';
 import { RevealButton, useReveal } from '../parts/reveal.js';
 import { fieldOf, FieldValue, isEncrypted, isolated, joinedKey, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to } from '../routes.js';
@@ -36,7 +37,8 @@ const hasRetired = ({ changes }) => changes.some((x) => isRetirement(x) && !x.er
 const isHidden = (rights, name) => rights.some((x) => x.right === `see ${name}` && !x.given);
 // The rights on one row say exactly which of its fields are hidden.
 const forRow = (table, rights) => ({ ...table, hidden: Object.fromEntries(table.columns.map((name) => [name, isHidden(rights, name) && 'all'])) });
-const mayStore = (rights) => rights?.some((x) => x.right === 'store' && x.given);
+const hasRight = (name) => (rights) => rights?.some((x) => x.right === name && x.given);
+const [mayStore, mayErase] = ['store', 'erase'].map(hasRight);
 
 // Contracts do not know who has created a row, so the right of its author does not allow `expect`.
 const mayExpect = (rights, name) => rights.every(({ right, by }) => !['read', `see ${name}`].includes(right) || !/\bauthor\)?$/.test(by));
@@ -159,7 +161,8 @@ export function Record({ parts: [name, ...key], query: { before } }) {
   const [row, button] = useReveal(newest?.row, loadRow, newest?.history.changes[0]?.height);
   return html`
     <${Page} title=${keyText(table, key) || t('value.empty')} back=${[to(['table', name]), titleOf(table)]}
-      actions=${newest?.row && html`<${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} row=${row} loadRow=${loadRow} />`}`}>
+      actions=${newest?.row && html`${mayErase(newest.rights) && html`<a class="button" href=${to(['forget', name, ...key])}>${t('forget')}</a>`}
+        <${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} row=${row} loadRow=${loadRow} />`}`}>
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="sides">
           <div class="stack">
@@ -169,7 +172,10 @@ export function Record({ parts: [name, ...key], query: { before } }) {
             <//>
             ${newest.row && html`<${Sent} ...${newest.sent} /><${Proof} ...${newest} /><${Rights} ...${newest} />`}
           </div>
-          <${History} table=${table} path=${rowPath(name, key)} before=${before} ...${data.history} />
+          <div class="cards">
+            ${newest.row && html`<${Referrers} table=${table} rowKey=${key} />`}
+            <${History} table=${table} path=${rowPath(name, key)} before=${before} ...${data.history} />
+          </div>
         </div>`}
       <//>
     <//>`;

@@ -4,8 +4,8 @@ import { isMasked, list, locale, t } from '../format.js';
 import { useEvent, useLoad } from '../live.js';
 import { Card, Empty, Loaded, Page, Pager, Problem, Table, Tabs, Value } from '../parts/basics.js';
 import { Change, changeId } from '../parts/changes.js';
-import { faultOf, isNumeric } from '../parts/fields.js';
-import { conditionsOf, Filters, filtersOf } from '../parts/filters.js';
+import { isNumeric } from '../parts/fields.js';
+import { conditionsOf, Filters, filtersOf, isIndexed } from '../parts/filters.js';
 import { Forms } from '../parts/forms.js';
 import { JobState, runSql, saveWorkbook, useJob, useQuery } from '../parts/query.js';
 import { useReveal } from '../parts/reveal.js';
@@ -27,17 +27,6 @@ export const TablePage = ({ name, table, tab, conditions, actions, children }) =
     ${table?.retire && html`<p class="muted">${t('table.retire', { name: isolated(labelOf(table, table.retire.by)), n: table.retire.after_days })}</p>`}
     ${children}
   <//>`;
-
-/** Whether the key or an index answers the conditions: values of its first fields, then one range. Otherwise a job does. */
-function isIndexed(table, conditions) {
-  const all = Object.entries(conditions).map(([name, text]) => [text, ...name.split('.')]);
-  const fields = new Set(all.map(([, field]) => field));
-  // An account that reads only some rows can use no range, and not every index.
-  const [orders, lastRelations] = table.all_rows ? [[table.key, ...table.indexes], ['eq', 'gte', 'lte']] : [[table.key], ['eq']];
-  const answers = (order) => all.every(([text, field, is = 'eq']) => order.slice(0, fields.size).includes(field)
-    && (field === order[fields.size - 1] ? lastRelations.includes(is) : is === 'eq') && !faultOf(table.fields[field], text));
-  return all.length === 0 || orders.some((order) => !order.some((name) => fieldOf(table.hidden, name)) && answers(order));
-}
 
 function Filter({ table, sort, conditions }) {
   const given = filtersOf(table, conditions) ?? [];

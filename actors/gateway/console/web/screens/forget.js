@@ -1,0 +1,100 @@
+// Anonymises a row, and shows who has carried that out.
+import { describeTable, get, rowPath, rowsOf } from '../api.js';
+import { list, t, time } from '../format.js';
+import { live, useLive, useLoad } from '../live.js';
+import { Action } from '../parts/action.js';
+import { atThisNode, Shell, Warning } from '../parts/admin.js';
+import { Badge, Card, Empty, Facts, Loaded, Page } from '../parts/basics.js';
+import { AccountName, NodeName } from '../parts/party.js';
+import { Referrers } from '../parts/referrers.js';
+import { FieldValue, isEncrypted, isolated, keyText, Label, labelOf } from '../parts/values.js';
+import { toRecord } from '../routes.js';
+import { html, useState } from '../ui.js';
+
+const namesIn = (text) => text?.split(' ') ?? [];
+const readsTable = (sync, name) => namesIn(sync.tables).some((read) => read === name || read === name.split('.')[0]);
+
+/** The last order that has anonymised the row, with the nodes that have confirmed it. */
+async function loadOrder(name, changes) {
+  const removal = changes.find((change) => change.erased);
+  const orders = removal ? await rowsOf('erasure.erasures', { id: removal.operation }) : [];
+  const order = orders.find((found) => found.table === name && found.fields);
+  if (!order) return null;
+  const [attestations, syncs] = await Promise.all([rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs')]);
+  const hasConfirmed = (node) => attestations.filter((signed) => signed.by === node).length >= orders.filter((other) => other.node === order.node).length;
+  return { ...order, hasConfirmed, syncs: syncs.filter((sync) => readsTable(sync, name)) };
+}
+
+async function load(name, key) {
+  const path = rowPath(name, key);
+  const [table, { changes }, contracts] = await Promise.all([describeTable(name), get(`${path}/history`, { limit: 100 }), get('/v1/contracts')]);
+  return { table, row: changes[0]?.after, order: await loadOrder(name, changes), contract: contracts.find((found) => found.tables.includes(name)) };
+}
+
+function Choice({ table, row, rowKey, contract, order }) {
+  const [marked, setMarked] = useState([]);
+  const [reason, setReason] = useState('');
+  const offered = table.columns.filter((name) => !table.key.includes(name) && !namesIn(order?.fields).includes(name));
+  const fields = offered.filter((name) => marked.includes(name));
+  const labels = (names) => list(names.map((name) => isolated(labelOf(table, name))));
+  const guessable = fields.filter((name) => !isEncrypted(table.fields[name]));
+  const toggle = (name, isChosen) => setMarked(isChosen ? [...marked, name] : marked.filter((other) => other !== name));
+  return offered.length > 0 && html`
+    <${Card} title=${t(order ? 'forget.choose_more' : 'forget.choose')}>
+      <${Facts} of=${offered.map((name) => [
+        html`<label class="choice">
+          <input type="checkbox" name=${name} checked=${fields.includes(name)} onChange=${(event) => toggle(name, event.target.checked)} />
+          <${Label} owner=${table} name=${name} /></label>`,
+        html`<${FieldValue} table=${table} name=${name} row=${row} />`])} />
+      <div class="padded stack">
+        <label>${t('forget.reason')}
+          <textarea name="reason" rows="2" maxlength="1000" value=${reason} onInput=${(event) => setReason(event.target.value)} />
+          <small>${t('forget.reason.hint')}</small></label>
+        ${guessable.length > 0 && html`<small>${t('forget.guessable', { names: labels(guessable) })}</small>`}
+        <div class="actions">
+          ${fields.length > 0 && reason.trim() ? html`
+            <${Action} primary label=${t('forget.do')} about=${t('forget.confirm', { names: labels(fields) })} call="${contract.contract}.erase"
+              signed=${contract.signed} args=${() => ({ table: table.table.split('.')[1], key: rowKey, fields, reason: reason.trim() })} />`
+            : html`<button disabled>${t('forget.do')}</button><small>${t('forget.incomplete')}</small>`}
+        </div>
+      </div>
+    <//>`;
+}
+
+function Progress({ table, order }) {
+  const nodes = (useLive().mesh?.nodes ?? []).map(({ node }) => node);
+  const stateOf = (sync) => (Number(sync.erased_through) >= Number(order.height) ? 'done' : sync.signed_off_by ? 'gone' : 'waiting');
+  const badge = (state) => html`<${Badge} tone=${{ done: 'good', waiting: 'warn' }[state]}>${t(`forget.state.${state}`)}<//>`;
+  const linesOf = (node) => [
+    [html`<${NodeName} name=${node} />`, badge(order.hasConfirmed(node) ? 'done' : 'waiting')],
+    ...order.syncs.filter((sync) => sync.node === node).map((sync) => [t('forget.sync', sync), badge(stateOf(sync))]),
+  ];
+  const awaited = order.state === 'done' ? [] : order.syncs.filter((sync) => stateOf(sync) === 'waiting');
+  return html`
+    <${Card} title=${t(order.state === 'done' ? 'forget.finished' : 'forget.running')}>
+      <${Facts} of=${[
+        [t('forget.fields'), list(namesIn(order.fields).map((name) => isolated(labelOf(table, name))))],
+        [t('forget.ordered'), html`<${AccountName} name="${order.author}@${order.node}" /> ${time(Number(order.ordered_ms))}`],
+        [t('forget.reason'), html`<bdi>${order.reason}</bdi>`],
+        ...nodes.flatMap(linesOf)]} />
+      ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map((sync) => sync.node))]) })}<//></div>`}
+      ${live.session.admin && html`
+        <details class="padded"><summary>${t('forget.certificate')}</summary>
+          <${Shell} line=${atThisNode(`erase --certificate ${order.id} --to erased.json`)} /></details>`}
+    <//>`;
+}
+
+export function Forget({ parts: [name, ...key] }) {
+  const loaded = useLoad(() => load(name, key));
+  const table = loaded.data?.table ?? { table: name, key: [] };
+  return html`
+    <${Page} title=${t('forget')} about=${t('forget.about')} back=${[toRecord(name, key), keyText(table, key)]}>
+      <${Loaded} from=${loaded}>${(data) => html`
+        <div class="stack">
+          ${data.order && html`<${Progress} ...${data} />`}
+          ${data.row ? html`<${Choice} ...${data} rowKey=${key} />` : html`<${Card}><${Empty}>${t('record.deleted')}<//><//>`}
+          ${data.row && html`<p class="muted">${t('forget.referrers')}</p><${Referrers} table=${table} rowKey=${key} />`}
+        </div>`}
+      <//>
+    <//>`;
+}

@@ -1,0 +1,58 @@
+#!/usr/bin/python3 -B
+"""A clerk forgets a customer who has an invoice, in Chinese. A partner has the tables in its database."""
+import sqlite3
+import tempfile
+import unittest
+from pathlib import Path
+
+from browser import Browser
+from mesh import Mesh, run_tests
+
+CONTRACT = """local all = { "anyone" }
+return { contract = "shop", version = 1, tables = {
+  customers = { label = { zh = "客户" }, key = { "id" }, read = all, store = all, erase = { "hq" },
+    fields = { id = int64, name = text{max=20}, phone = optional(encrypted(text{max=20}, { "hq", "coop" })), city = text{max=20} },
+    labels = { id = { zh = "编号" }, name = { zh = "姓名" }, phone = { zh = "手机号" }, city = { zh = "城市" } } },
+  invoices = { label = { zh = "发票" }, key = { "id" }, fields = { id = text{max=20}, customer = int64 }, read = all, store = all,
+    labels = { id = { zh = "发票号" }, customer = { zh = "客户" } }, references = { { fields = { "customer" }, table = "customers" } } } } }"""
+
+
+class Forgetting(unittest.TestCase):
+    def test_a_customer_is_forgotten_also_in_the_database_of_a_partner(self):
+        scratch = Path(self.enterContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
+        (scratch / "shop.lua").write_text(CONTRACT)
+        mesh = Mesh(options.programs, scratch / "mesh")
+        mesh.tally("init", mesh.directory, "--contract", scratch / "shop.lua")
+        self.addCleanup(mesh.tally, "down", "--force")
+        mesh.tally("up", "--timeout", "120")
+        mesh.tally("account", "add", "clerk", "--scope", "write,erase", "--save")
+        mesh.store("customers", {"id": 1, "name": "王芳", "phone": "13800001111", "city": "杭州"})
+        mesh.store("invoices", {"id": "FP-7", "customer": 1})
+        mesh.tally("sync", "init", scratch / "crm.toml", "--db", f"sqlite3://{scratch}/crm.db", "--mirror", "shop.customers", "--node", "coop")
+        mesh.tally("sync", "run", scratch / "crm.toml", "--once")
+        browser = Browser(scratch)
+        self.addCleanup(browser.driver.quit)
+        browser.open(mesh.link(account="clerk"))
+        browser.prefer("zh", "light")
+
+        browser.go("record/shop.customers/1")
+        browser.find("main a", "擦除个人信息").click()
+        browser.find("main table", "FP-7")
+        for label in ("姓名", "手机号"):
+            browser.find("main label.choice", label).click()
+        browser.fill("main textarea", "工单 4711")
+        self.assertEqual(browser.violations(), [])
+        browser.find("main button.primary", "永久擦除").click()
+        browser.find("dialog button.primary", "永久擦除").click()
+
+        browser.find("main .notice", "coop 的数据库中仍有这些数据")
+        mesh.tally("sync", "run", scratch / "crm.toml", "--once")
+        browser.find("main h2", "擦除已完成")
+        copy = sqlite3.connect(scratch / "crm.db")
+        self.assertEqual(copy.execute("select name, phone, city from shop_customers").fetchall(), [("***", None, "杭州")])
+        browser.go("record/shop.customers/1")
+        self.assertNotIn("王芳", browser.find("main", "杭州").text)
+
+
+if __name__ == "__main__":
+    run_tests()
