@@ -40,6 +40,7 @@ private:
                          event{.type = kind::begin, .transaction = id});
     event end{.type = kind::end, .transaction = id};
     end.position.time_ms = static_cast<std::uint64_t>(number) / 3 * step_ms_;
+    records.front().second.position = end.position;
     end.counts["db.other"] = 1;
     std::uint64_t order = 0;
     changes[id] = random_() % 4;
@@ -100,7 +101,7 @@ public:
       else
         read(random_() % partitions);
     }
-    for (int round = 0; round < 600; ++round, now_ms_ += 50) {
+    for (int round = 0; round < 900; ++round, now_ms_ += 50) {
       note_ends();
       read(round % partitions);
     }
@@ -238,6 +239,8 @@ private:
 };
 
 BOOST_AUTO_TEST_CASE(each_transaction_arrives_once_and_whole) {
+  BOOST_TEST(model(1105).run() == ""); // the rest of a transaction is read before its begin
+  BOOST_TEST(model(2375).run() == ""); // its events are all read, but not all merged
   for (unsigned seed = 1; seed <= long_test_size(10'000); ++seed) {
     const auto violation = model(seed).run();
     BOOST_TEST_REQUIRE(violation.empty(), "seed " << seed << ": " << violation);

@@ -298,9 +298,8 @@ bool merger::is_complete(const transaction_state& transaction) const {
   if (!transaction.expected) return false;
   if (has_whole_attempt(transaction)) {
     // After a long time, the producer may have started again, and that marker can lag.
-    const bool is_brief =
-        transaction.begins.size() <= 1 && !transaction.events.empty()
-        && transaction.written_ms <= transaction.events.begin()->first + transit_ms;
+    const bool is_brief = transaction.begins.size() == 1
+                          && transaction.written_ms <= *transaction.begins.begin() + transit_ms;
     return is_brief || is_settled_after(transaction.written_ms);
   }
   if (transaction.merged < *transaction.expected) return false;
@@ -319,6 +318,7 @@ bool merger::is_complete(const transaction_state& transaction) const {
 bool merger::close_transactions(bool has_earlier_event) {
   const auto can_close = [&](const std::string& id) {
     const auto& transaction = transactions_.at(id);
+    if (has_earlier_event && transaction.begins.size() > 1) return false;
     return is_complete(transaction) || (!has_earlier_event && has_producer_passed(transaction));
   };
   if (!std::ranges::all_of(open_, can_close)) return false;
@@ -552,8 +552,9 @@ std::optional<merged_event> merger::next() {
     has_all_partitions = has_all_partitions && knows_next(i);
   auto* first = has_all_partitions ? first_in_order() : nullptr;
   const bool may_have_more =
-      !has_all_partitions
-      || (first && open_.contains(first->events.front().content.transaction));
+      !has_all_partitions || std::ranges::any_of(partitions_, [&](const partition_state& partition) {
+        return !partition.events.empty() && open_.contains(partition.events.front().content.transaction);
+      });
   const bool is_between =
       open_.empty() || (!may_have_more && close_transactions(first != nullptr));
   if (!doubts_.empty()) {

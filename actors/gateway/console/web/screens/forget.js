@@ -7,7 +7,7 @@ import { atThisNode, Shell, Warning } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Loaded, Page } from '../parts/basics.js';
 import { AccountName, NodeName } from '../parts/party.js';
 import { Referrers } from '../parts/referrers.js';
-import { FieldValue, isEncrypted, isolated, keyText, Label, labelOf } from '../parts/values.js';
+import { FieldValue, isEncrypted, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
@@ -88,7 +88,7 @@ export function Forget({ parts: [name, ...key] }) {
   const loaded = useLoad(() => load(name, key));
   const table = loaded.data?.table ?? { table: name, key: [] };
   return html`
-    <${Page} title=${t('forget')} about=${t('forget.about')} back=${[toRecord(name, key), keyText(table, key)]}>
+    <${Page} title=${t('forget')} about=${t('forget.about')} back=${[toRecord(name, key), `${titleOf(table)} ${keyText(table, key)}`]}>
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="stack">
           ${data.order && html`<${Progress} ...${data} />`}
