@@ -328,7 +328,8 @@ static result<void, refusal> report_sync(transaction& tx, value_map row) {
               account = std::string(facts.author.account);
   const auto& name = text_in(row, "name");
   if (!is_name(name, true)) return refuse(outcome::out_of_range, "name");
-  if (*find(row, "state") == value("removed"))
+  const bool is_removed = *find(row, "state") == value("removed");
+  if (is_removed && text_in(row, "tables").empty()) // otherwise its target keeps their rows
     return tx.remove(syncs_table, {node, account, name});
   constexpr std::size_t max_syncs = 8; // of an account; every synchronisation reads them all
   TALLYMESH_TRY(auto others, tx.range(syncs_table, {node, account}, max_syncs));
@@ -342,7 +343,7 @@ static result<void, refusal> report_sync(transaction& tx, value_map row) {
   put(row, "node", node);
   put(row, "account", account);
   put(row, "time_ms", facts.time_ms);
-  put(row, "signed_off_by", value());
+  put(row, "signed_off_by", is_removed ? account : value());
   return tx.put(syncs_table, row);
 }
 

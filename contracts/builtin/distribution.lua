@@ -6,6 +6,7 @@ local node = text{max=64, min=1}
 local number = int64{min=0}
 local stream, position = text{max=64, min=1}, text{max=4096, min=1}
 local contracts, tables = text{max=4096}, text{max=8192} -- names, with spaces between them
+local instance = text{max=64}
 local sync_state = one_of{"running", "paused", "stopped", "removed"}
 
 return {
@@ -55,14 +56,15 @@ return {
       fields = { node = node, account = text{max=64}, name = stream, state = sync_state, time_ms = number,
                  contracts = contracts, -- that it writes to
                  tables = tables, -- that it reads; the name of a contract stands for all of its tables
+                 instance = instance, -- tells databases or folders with the same name apart
                  erased_through = number, -- it has carried out the erasures up to this height
-                 signed_off_by = optional(text{max=64}) }, -- the administrator who has said that it is gone
+                 signed_off_by = optional(text{max=64}) }, -- the account that has said that it is gone
       read = everyone,
     },
   },
   actions = {
     report_sync = { may = everyone, params = {
-      name = stream, contracts = contracts, tables = tables, state = sync_state, erased_through = number } },
+      name = stream, contracts = contracts, tables = tables, state = sync_state, instance = instance, erased_through = number } },
     -- By an administrator of its node. Until it reports again, no erasure waits for it.
     sign_off_sync = { may = everyone, params = { account = text{max=64}, name = stream } },
     -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.

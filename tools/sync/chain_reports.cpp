@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/distribution.hpp"
 #include "messages/base/clock.hpp"
+#include "tools/common/operations.hpp"
 #include "tools/sync/operation_text.hpp"
 
 namespace tallymesh::tally::sync {
@@ -50,12 +51,23 @@ bool could_write(const contracts::table& declared, const std::string& node,
 } // namespace
 
 result<void> chain_reporter::read_last_report(const settings& file, chain_view& chain) {
-  const auto stored =
-      chain.node.row_details(syncs_table, {chain.self.home, chain.self.name, file.name}, {});
-  if (!stored && !is_absent_or_forbidden(stored.error())) return stored.error();
+  const auto read = [&](const std::string& name) {
+    return find_fields(chain.node, syncs_table,
+                       {chain.self.home, chain.self.name, name_ = name});
+  };
+  const auto second_name = file.name.substr(0, 55) + "-" + derived_name(instance_).substr(6, 8);
+  TALLYMESH_TRY(auto stored, read(second_name));
+  if (!stored) {
+    TALLYMESH_TRY(stored, read(file.name));
+  }
+  if (stored && text_at(*stored, "instance") != instance_
+      && !text_at(*stored, "tables").empty()) {
+    name_ = second_name;
+    stored.reset();
+  }
   state_ = writer_state::removed;
   if (!stored) return {};
-  const auto& row = stored->row.json;
+  const auto& row = *stored;
   state_ = enum_named<writer_state>(text_at(row, "state"));
   contracts_ = text_at(row, "contracts");
   // One that was signed off must say that it is back.
@@ -103,19 +115,44 @@ result<void> chain_reporter::report(const settings& file, chain_view& chain,
   const step call{entry_action::call, "distribution.report_sync",
                   value_map{{"contracts", written},
                             {"erased_through", static_cast<std::int64_t>(erased_through)},
-                            {"name", file.name},
+                            {"instance", instance_},
+                            {"name", name_},
                             {"state", name_of(state)},
                             {"tables", tables}}};
   TALLYMESH_TRY(const auto responses,
                 submit_lines(chain.node, operation_text(client::new_operation_id(), {&call}), 1,
                              {{"wait", "finalized"}, {"timeout_ms", 2000}}));
-  if (receipt_in(responses.front()).result == sending::receipt::outcome::unknown) return {};
+  const auto receipt = receipt_in(responses.front());
+  if (receipt.result == sending::receipt::outcome::unknown) return {};
+  if (receipt.reason == "refused_by_contract")
+    return make_error(
+        errc::bad_config,
+        "the account " + chain.self.account
+            + " has 8 synchronisations on the chain already; use another one, or run "
+              "`tally erase --sign-off ACCOUNT/NAME` for one that is gone");
   state_ = state;
   contracts_ = written;
   tables_ = tables;
   time_ms_ = wall_clock_ms();
   erased_through_ = checked_through_ = erased_through;
   return {};
+}
+
+result<void> chain_reporter::announce(const settings& file, chain_view& chain) {
+  const auto done = report(file, chain, std::nullopt);
+  return !done && done.error().code == errc::bad_config ? done : result<void>();
+}
+
+void report_removal(settings file, client::connection node, std::string instance,
+                    bool keeps_rows) {
+  std::ignore = node.remove_sync(file.name);
+  if (!keeps_rows) {
+    file.files.reset();
+    file.tables.clear();
+  }
+  if (chain_view chain(std::move(node)); chain.refresh())
+    std::ignore =
+        chain_reporter(std::move(instance)).report(file, chain, writer_state::removed);
 }
 
 result<std::map<std::string, std::string>> idle_writers(const plan& planned,
@@ -135,7 +172,7 @@ result<std::map<std::string, std::string>> idle_writers(const plan& planned,
         std::max<std::int64_t>(wall_clock_ms() - number_at(writer.fields, "time_ms"), 0);
     const auto state = enum_named<writer_state>(writer.text("state"));
     const auto age = duration_text(std::chrono::milliseconds(age_ms));
-    if (is_ours && account != chain.self.account) {
+    if (is_ours && account != chain.self.account && writer.text("signed_off_by").empty()) {
       if (state == writer_state::stopped)
         found[account] = "has stopped; its last report is " + age + " old";
       else if (age_ms > 2 * report_interval_ms)

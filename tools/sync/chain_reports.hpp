@@ -15,6 +15,12 @@ constexpr auto names_of(writer_state) {
 /// Writes to the chain only if something has changed; for a writer also every ten minutes.
 class chain_reporter {
 public:
+  /// `instance`: of the database or the folder, since two can have files with the same name.
+  explicit chain_reporter(std::string instance = {}) : instance_(std::move(instance)) {}
+
+  /// Makes a reader known before it gets a row. It does not wait long for a mesh that is down.
+  /// Errors: only bad_config, if the account has too many.
+  result<void> announce(const settings& file, chain_view& chain);
   /// `erased_through`: the target has carried out all erasures up to this height. Without a
   /// state, it stays what it was.
   result<void> report(const settings& file, chain_view& chain,
@@ -24,11 +30,17 @@ private:
   result<void> read_last_report(const settings& file, chain_view& chain);
   result<bool> has_new_erasures(chain_view& chain, std::uint64_t through);
 
-  std::optional<writer_state> state_; ///< removed: the chain has no report
+  std::string instance_, name_;
+  std::optional<writer_state> state_; ///< removed: the chain has no report of one that exists
   std::string contracts_, tables_;
   std::int64_t time_ms_ = 0;
   std::uint64_t erased_through_ = 0, checked_through_ = 0;
 };
+
+/// Tells the gateway and the chain, as far as they answer. `keeps_rows`: the target stays, so
+/// certificates go on naming it.
+void report_removal(settings file, client::connection node, std::string instance,
+                    bool keeps_rows);
 
 /// By account, what is wrong with the writers of the tables that receive.
 result<std::map<std::string, std::string>> idle_writers(const plan& planned, chain_view& chain);

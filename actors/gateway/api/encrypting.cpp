@@ -128,8 +128,11 @@ void node_api::check_repeated(const requester& author, submission_result& result
       continue;
     }
     if (found && found->erased) continue;
-    bool is_unknown = !found;
-    if (found && clear_request_digest(context, *found, true, &is_unknown) == request) continue;
+    const bool differs = request == digest(); // it has no encrypted value
+    bool is_unknown = !found && !differs;
+    if (found && !differs
+        && clear_request_digest(context, *found, true, &is_unknown) == request)
+      continue;
     status = {status.id, operation_state::refused,
               !is_unknown
                   ? id_taken(*status.id)

@@ -70,10 +70,10 @@ void waiting_client::keep(std::size_t index, const receipt& executed,
                           std::size_t max_event_bytes) {
   auto& status = result.operations[index];
   if (status.receipt) return; // from the ledger, and then from its block
-  if (requests[index] && *requests[index] != executed.request) {
-    if (!is_encrypted(index)) return refuse(status, id_taken(*status.id));
-    result.repeated.emplace_back(index, *clear_requests[index]);
-  }
+  // If the first one is erased, a refusal would tell wrong guesses of it from the right one.
+  if (requests[index] && *requests[index] != executed.request)
+    result.repeated.emplace_back(index,
+                                 is_encrypted(index) ? *clear_requests[index] : digest());
   status.state = operation_state::finalized;
   status.receipt = executed;
   if (result.event_bytes > max_event_bytes)

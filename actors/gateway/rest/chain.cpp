@@ -28,14 +28,21 @@ result<api::block> block_at(const backend& node, block_height height) {
                  .executed = {block.executed.height, block.executed.execution.hex()},
                  .execution = stored.execution.hex(),
                  .operations = operations};
+  // The digest of a batch would confirm guesses of hidden and erased values in it.
+  const auto salted = [&](const digest& batch) {
+    return hash(digest_kind::record, {block.salt.raw, batch.raw}).hex();
+  };
+  const auto subject_of = [&](const signed_item& item) {
+    return item.kind == item_kind::batch ? salted(item.subject) : item.subject.hex();
+  };
   for (const auto& tip : block.cut)
-    out.cut.push_back({node_name(mesh, tip.lane), tip.seq, tip.batch.hex()});
+    out.cut.push_back({node_name(mesh, tip.lane), tip.seq, salted(tip.batch)});
   for (const auto& pair : block.contradictions) { // S18
     out.evidence.push_back({.node = node_name(mesh, pair.first.signer),
                             .first = std::string(to_string(pair.first.kind)),
-                            .first_digest = pair.first.subject.hex(),
+                            .first_digest = subject_of(pair.first),
                             .second = std::string(to_string(pair.second.kind)),
-                            .second_digest = pair.second.subject.hex()});
+                            .second_digest = subject_of(pair.second)});
     auto& added = out.evidence.back();
     (pair.first.kind == item_kind::batch ? added.seq : added.view) = pair.first.position;
   }

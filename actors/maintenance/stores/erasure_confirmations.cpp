@@ -130,6 +130,9 @@ std::vector<local_sync> local_syncs(const node::context& context) {
           context.ledger->tables.walk_rows(table.full_name, {keys.from, keys.to}, add);
       !read)
     node::end_process(read.error(), "ledger");
+  // If the list of an attestation is cut, it must still have these.
+  std::stable_partition(syncs.begin(), syncs.end(),
+                        [](const local_sync& sync) { return !sync.signed_off_by.empty(); });
   return syncs;
 }
 

@@ -258,6 +258,22 @@ a_synchronisation_that_is_gone_is_signed_off() {
   db_gives "select id, coalesce(name, 'none') from trade_items" '1|none'
 }
 
+scenario a_certificate_names_each_database_also_after_its_removal sqlite
+a_certificate_names_each_database_also_after_its_removal() {
+  put items '{"id":1,"name":"SECRET"}'
+  init 0 --mirror trade.items
+  once
+  mkdir other
+  new_database partner
+  expect 0 "$tally" sync init other/sync.toml --db "$(at_partner sqlite_target)" --as erp --mirror trade.items
+  file=other/sync.toml once
+  anonymise trade.items 1 name
+  once
+  soon certificate_is '.missing == ["hq"] and (.synchronisations | map(.done) | sort == [false, true])'
+  file=other/sync.toml on 0 remove
+  soon certificate_is '.missing == [] and (.synchronisations | map(.signed_off_by) | sort == [null, "erp"])'
+}
+
 scenario an_erasure_does_not_pause
 an_erasure_does_not_pause() {
   share_twenty_items

@@ -250,6 +250,7 @@ void add_rows(priced_mesh& mesh, examples& all) {
        {"contracts", "shop"},
        {"state", "paused"},
        {"tables", "shop.items"},
+       {"instance", ""},
        {"erased_through", n(1)}});
   add(all, "distribution.sign_off_sync", {{"account", "admin"}, {"name", "sync"}});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});

@@ -682,12 +682,10 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   std::error_code absent;
   for (const auto* suffix : {"", "-wal", "-shm", "-tally"})
     if (file.has_state_file()) std::filesystem::remove(file.state_path() += suffix, absent);
-  if (has_report) {
-    std::ignore = node->remove_sync(file.name);
-    chain_view chain(std::move(*node));
-    if (chain.refresh())
-      std::ignore = chain_reporter().report(file, chain, writer_state::removed);
-  }
+  const bool keeps_rows = std::ranges::any_of(file.tables, [&](const table_settings& table) {
+    return table.receives() && !(table.is_mirror() && options.with_mirrors);
+  });
+  if (has_report) report_removal(file, std::move(*node), state.instance, keeps_rows);
   if (args.json()) print_json(json::object{{"steps", done}});
   return exit_code::ok;
 }

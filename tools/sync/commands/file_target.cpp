@@ -1,5 +1,6 @@
 #include "tools/sync/commands/file_target.hpp"
 
+#include "tools/sync/chain_reports.hpp"
 #include "tools/sync/files/exporter.hpp"
 
 #include <iostream>
@@ -210,7 +211,8 @@ outcome remove_files(const settings& file, bool is_confirmed, const invocation& 
   for (const auto& name : written) {
     TALLYMESH_CHECK(store.remove(name));
   }
-  if (auto node = connect_gateway(file)) std::ignore = node->remove_sync(file.name);
+  if (auto node = connect_gateway(file))
+    report_removal(file, std::move(*node), derived_name(file.files->location.url), false);
   if (args.json())
     print_json(json::object{{"files", written.size()}});
   else

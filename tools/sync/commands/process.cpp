@@ -114,7 +114,8 @@ public:
                                                : open_outbox(file_, plan_, local_, chain_));
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
-    std::ignore = reporter_.report(file_, chain_, std::nullopt); // before it has any row
+    reporter_.emplace(state.instance);
+    TALLYMESH_CHECK(reporter_->announce(file_, chain_));
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
 
     TALLYMESH_CHECK(send_initial_load());
@@ -269,24 +270,26 @@ private:
   /// A database that is down for a moment has not paused.
   void report_to_partners(process_state state) {
     if (state == process_state::failing && plan_.can_send) return;
+    if (const auto stored = reporter_ ? sync_state() : local_.state(); !reporter_) {
+      if (!stored || !stored->is_set_up()) return;
+      reporter_.emplace(stored->instance);
+    }
     const bool is_paused = last_status_.holds_local_changes() || !plan_.can_send;
     const auto erased_through = erased_height();
-    std::ignore = reporter_.report(file_, chain_,
-                                   is_paused                         ? writer_state::paused
-                                   : state == process_state::stopped ? writer_state::stopped
-                                                                     : writer_state::running,
-                                   erased_through ? *erased_through : 0);
+    std::ignore = reporter_->report(file_, chain_,
+                                    is_paused                         ? writer_state::paused
+                                    : state == process_state::stopped ? writer_state::stopped
+                                                                      : writer_state::running,
+                                    erased_through ? *erased_through : 0);
   }
 
   /// Up to which the database has carried out all erasures; 0 if that is not certain.
   result<std::uint64_t> erased_height() {
     for (const auto& binding : plan_.tables) {
       const auto& table = binding.settings;
-      // It learns of no erasure, or leaves the local row to a person.
+      // It learns of no erasure, or may have kept a row or a value.
       if (table.receives() && !table.is_mirror()
-          && (!binding.receives
-              || ((binding.rules.is_keyless || binding.sends_by_log)
-                  && last_status_.unverified.contains(table.local))))
+          && (!binding.receives || last_status_.unverified.contains(table.local)))
         return 0;
     }
     TALLYMESH_TRY(const auto state, local_.state());
@@ -538,7 +541,7 @@ private:
   std::vector<api::sync_report::outcome> outcomes_; ///< for the next report
   std::optional<progress> load_bar_;
   std::string loading_, delay_, last_news_;
-  chain_reporter reporter_;
+  std::optional<chain_reporter> reporter_; ///< once the database is set up
   bool is_continuous_ = false;
   std::string surveyed_version_;
   steady::duration maintenance_time_{};

@@ -1,5 +1,6 @@
 #include "tools/sync/commands/topic_target.hpp"
 
+#include "tools/sync/chain_reports.hpp"
 #include "tools/sync/publishing/publisher.hpp"
 
 #include <iostream>
@@ -117,7 +118,7 @@ outcome discard_lost_events(const settings& file, bool is_confirmed, const invoc
 /// Others consume the topics, so only an administrator of Kafka deletes them.
 outcome remove_topics(const settings& file, const invocation& args) {
   TALLYMESH_TRY(auto node, connect_gateway(file));
-  std::ignore = node.remove_sync(file.name);
+  report_removal(file, std::move(node), "", true);
   auto topics = topics_of(file);
   topics.push_back(publishing::cursor_topic(file));
   if (args.json())

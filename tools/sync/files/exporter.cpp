@@ -77,7 +77,7 @@ private:
     TALLYMESH_TRY(rules_, rules_version(chain_, file_.files->tables));
     TALLYMESH_TRY(const auto names, store_.reader().list(""));
     TALLYMESH_CHECK(check_target(file_, chain_, store_.reader(), names));
-    std::ignore = reporter_.report(file_, chain_, std::nullopt); // before it has any row
+    TALLYMESH_CHECK(reporter_.announce(file_, chain_));
     for (const auto& table : file_.files->tables) {
       TALLYMESH_TRY(const auto contract, chain_.contract_of(table));
       auto& writer = writers_.emplace_back(*file_.files, store_, table,
@@ -189,7 +189,7 @@ private:
   const export_options& options_;
   chain_view chain_;
   change_feed feed_{chain_};
-  chain_reporter reporter_;
+  chain_reporter reporter_{derived_name(file_.files->location.url)};
   leased_store store_;
   std::deque<table_writer> writers_;
   std::vector<table_writer*> readable_;

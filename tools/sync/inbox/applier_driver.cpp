@@ -41,7 +41,8 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (!key || !binding.has_constants(*key_parts, true) || event.spares_row
       || binding.is_logged(*key))
     return std::nullopt;
-  if (binding.rules.is_keyless && (!before.is_null() || after.is_null())) return std::nullopt;
+  if (binding.rules.is_keyless && (!before.is_null() || after.is_null() || event.is_anonymised))
+    return std::nullopt;
   row_change change{.key = *key,
                     .transaction = event.author + " " + event.operation,
                     .identities = ids_of(binding.identities, *key_parts)};
@@ -60,6 +61,11 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   const bool was_ours =
                  !before.is_null() && (!old_row || binding.has_constants(*old_row, false)),
              is_ours = !is_delete && (!new_row || binding.has_constants(*new_row, false));
+  if (event.is_anonymised && !is_ours) { // it can have lost the constant that made it ours
+    change.action = change_action::erase;
+    change.fields = binding.shared_fields();
+    return change;
+  }
   if (!was_ours && !is_ours) return std::nullopt;
   for (const auto& shared : binding.fields) { // R1.1
     const auto *old = was_ours ? member(before, shared.field->name) : nullptr,

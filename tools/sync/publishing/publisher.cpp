@@ -176,7 +176,7 @@ public:
           "their changes: "
               + joined(lost) + ". Save what you need, and run `tally sync discard " + file_.path
               + " --lost`. Until then no change is sent, and no erasure");
-    std::ignore = reporter_.report(file_, chain_, std::nullopt); // before it has any row
+    TALLYMESH_CHECK(reporter_.announce(file_, chain_));
     TALLYMESH_CHECK(open_writers());
     options_.on_started();
     for (auto& writer : writers_) {

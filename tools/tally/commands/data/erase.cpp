@@ -1,6 +1,7 @@
 // `tally erase`: orders erasures, and saves their certificates.
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/rows/row.hpp"
+#include "tools/common/mesh.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/certificates/erasure.hpp"
@@ -368,6 +369,21 @@ void print_progress(const place& where) {
                "how far they are\n";
 }
 
+/// No erasure changes the table of a database that only sends, so no signature covers it.
+void print_sources(const place& where, const std::string& table) {
+  const auto syncs = ask_one(where, [](client::connection& client) {
+    return list_table(client, contracts::distribution::syncs_table);
+  });
+  if (!syncs) return;
+  for (const auto& sync : *syncs)
+    if (contracts::distribution::reads_table(text_at(sync, "contracts"), table)
+        && !contracts::distribution::reads_table(text_at(sync, "tables"), table))
+      std::cout << printable(std::string(text_at(sync, "account")) + "/"
+                             + std::string(text_at(sync, "name")) + " at "
+                             + std::string(text_at(sync, "node")))
+                << " only sends, so its own database is not changed; remove the values there\n";
+}
+
 /// Returns whether there are any.
 bool print_awaited_syncs(const std::vector<proven_erasure>& all) {
   std::set<std::pair<std::string, std::string>> awaited;
@@ -395,6 +411,7 @@ exit_code run_erase(const erase_options& options, const invocation& args) {
   if (!anchor) return report(anchor.error());
   const auto proven = fetch(options, *anchor);
   const auto code = show(proven, args);
+  if (proven && !args.json()) print_sources(options.where, proven->front().order.table);
   if (proven && !is_complete(*proven) && !args.json() && !print_awaited_syncs(*proven))
     print_progress(options.where);
   return code;

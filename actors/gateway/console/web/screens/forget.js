@@ -12,7 +12,7 @@ import { toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
 const namesIn = (text) => text?.split(' ') ?? [];
-const readsTable = (sync, name) => namesIn(sync.tables).some((read) => read === name || read === name.split('.')[0]);
+const covers = (names, table) => namesIn(names).some((name) => name === table || name === table.split('.')[0]);
 
 /** The last order that has anonymised the row, with the nodes that have confirmed it. */
 async function loadOrder(name, changes) {
@@ -22,7 +22,8 @@ async function loadOrder(name, changes) {
   if (!order) return null;
   const [attestations, syncs] = await Promise.all([rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs')]);
   const hasConfirmed = (node) => attestations.filter((signed) => signed.by === node).length >= orders.filter((other) => other.node === order.node).length;
-  return { ...order, hasConfirmed, syncs: syncs.filter((sync) => readsTable(sync, name)) };
+  return { ...order, hasConfirmed, syncs: syncs.filter((sync) => covers(sync.tables, name)),
+    sources: syncs.filter((sync) => covers(sync.contracts, name) && !covers(sync.tables, name)) };
 }
 
 async function load(name, key) {
@@ -78,6 +79,7 @@ function Progress({ table, order }) {
         [t('forget.reason'), html`<bdi>${order.reason}</bdi>`],
         ...nodes.flatMap(linesOf)]} />
       ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map((sync) => sync.node))]) })}<//></div>`}
+      ${order.sources.map((sync) => html`<div class="padded"><${Warning}>${t('forget.source', sync)}<//></div>`)}
       ${live.session.admin && html`
         <details class="padded"><summary>${t('forget.certificate')}</summary>
           <${Shell} line=${atThisNode(`erase --certificate ${order.id} --to erased.json`)} /></details>`}

@@ -76,6 +76,8 @@ export default {
   'forget.state.gone': ['Gone, says its administrator', '管理员已确认停用'],
   'forget.awaited': ['Databases of {names} still have the data. That usually ends within seconds. If not, ask their administrators to run their synchronisation.',
     '{names} 的数据库中仍有这些数据，通常几秒内即可完成。如长时间未完成，请联系对方管理员运行同步任务。'],
+  'forget.source': ['A database of {node} only sends these records, so it is not changed. Ask its administrator to remove the values there.',
+    '{node} 的数据库只发送这些记录，不会被自动修改。请联系其管理员在该数据库中删除这些值。'],
   'forget.certificate': ['Save the signed certificate', '保存带签名的擦除证明'],
   'proof.migrated': ['This was the migration to version {version} of the contract {contract}. The account below did not make this change.',
     '这是合约 {contract} 升级到第 {version} 版时的数据迁移，并非下列账号所做的变更。'],
