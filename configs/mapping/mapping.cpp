@@ -95,7 +95,8 @@ result<mapping> mapping::parse(std::string_view text, const std::string& file,
   TALLYMESH_TRY(const auto document, parse_toml(text, file));
   reading state{file, {}};
   section root(state, document, "", 1,
-               {"ignore", "fields", "tables", "message", "transaction", "file"});
+               {"ignore", "comment", "mark", "footer_rows", "fields", "tables", "message",
+                "transaction", "file"});
   mapping out;
   out.file_ = file;
   translations tables;
@@ -103,6 +104,9 @@ result<mapping> mapping::parse(std::string_view text, const std::string& file,
   if (const auto* held = root.find("fields"))
     out.rules_ = bound(read_rules(state, "fields", *held, tables));
   out.ignored_ = read_names(root, "ignore");
+  root.text("comment", out.layout_.comment, presence::optional);
+  root.text("mark", out.layout_.mark, presence::optional);
+  root.number("footer_rows", out.layout_.footer_rows, 0, max_footer_rows);
   std::vector<transaction_rule> transactions;
   for (const auto& each :
        root.tables("transaction", max_transactions,

@@ -14,6 +14,19 @@ struct bound_rule {
   std::size_t column = 0;
 };
 
+constexpr std::size_t max_footer_rows = 20;
+
+/// What a file with names of columns has besides its values.
+struct table_layout {
+  std::string comment;         ///< begins a line that is no record; empty: none does
+  std::string mark;            ///< can stand before each value
+  std::size_t footer_rows = 0; ///< at the end, and before each repeated header
+
+  std::string_view unmarked(std::string_view cell) const {
+    return cell.substr(cell.starts_with(mark) ? mark.size() : 0);
+  }
+};
+
 class mapping {
 public:
   /// Errors: not_found, bad_config (with file and line).
@@ -27,6 +40,7 @@ public:
   result<void> bind(const std::vector<std::string>& columns);
 
   const std::vector<bound_rule>& rules() const { return rules_; }
+  const table_layout& layout() const { return layout_; }
   /// Null if it has no [message].
   const std::shared_ptr<const message_mapping>& messages() const { return messages_; }
 
@@ -34,6 +48,7 @@ private:
   std::string file_;
   std::vector<bound_rule> rules_;
   std::vector<std::string> ignored_;
+  table_layout layout_;
   std::vector<file_form> files_;
   std::shared_ptr<const message_mapping> messages_;
 };

@@ -327,6 +327,16 @@ class Comparing(Clerk):
         self.assertRegex(self.compare("footer"), "(?s)有 1 条记录不一致.*已略去 2 个.*第 4 行（.合计.，与明细相符）")
         self.assertEqual(browser.texts("td")[:4], ["金额", "22.00", "20.00", "2.00"])
 
+    def test_the_clerk_says_whether_a_last_line_with_the_sum_is_a_footer(self):
+        store_returns("trailer", "T1", "T2")
+        self.choose(write_csv("trailer.csv", [["退货单号", "客户", "金额"], ["T1", "trailer", "10"], ["T2", "trailer", "10"], ["共2笔", "trailer", "20"]]))
+        self.compare("trailer")
+        browser.find(".difference", "在“末尾几行”中指明")
+        for choice, outcome in (("1", "(?s)一致，共 2 条记录.*第 4 行（.共2笔.，与明细相符）"), ("records", "文件 3 条，链上 2 条")):
+            self.click("button", "调整对应关系")
+            self.pick("footer", choice)
+            self.assertRegex(self.compare("trailer"), outcome)
+
     def test_an_export_equals_its_table_in_both_formats_and_any_zone(self):
         memos = ["", " ", "=1+1", "'=1", "-5", "a\u200bb\r", "x\r\ny", "1.1E+17", "#TEXT:%41", "_x0041_"]
         times = ["2026-10-25T00:30:00Z", "2026-10-25T01:30:00Z", "2026-11-05T00:30:00.000001Z", "1850-01-01T00:00:00Z", "2026-06-30T22:00:00Z"]

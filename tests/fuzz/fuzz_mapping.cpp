@@ -18,7 +18,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   auto table = open_table(std::move(*stream), row_format::csv);
   if (!table) return 0;
   auto rows = row_reader::open(std::move(*table), std::move(*map));
-  if (!rows) return 0;
+  if (!rows || !rows->filter_records({})) return 0;
   for (;;) {
     const auto row = rows->next();
     if (!row || !*row) return 0;

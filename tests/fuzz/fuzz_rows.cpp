@@ -16,11 +16,11 @@ static void read_lines(text::text_stream stream, bool is_aligned) {
   auto lines = is_aligned ? line_reader::open_aligned(std::move(stream), 1)
                           : result<line_reader>(line_reader(std::move(stream), form));
   if (!lines) return;
-  footer_finder footers(lines->columns(), {});
+  record_filter records("f", {}, footer_finder(lines->columns(), {}));
   for (text::text_row row;;) {
-    const auto more = lines->next(row);
+    const auto more = records.next(row, [&](auto& read) { return lines->next(read); });
     if (!more || !*more) return;
-    if (footers.leaves_out(row) || !row.problem.empty()) continue;
+    if (!row.problem.empty()) continue;
     TALLYMESH_INVARIANT(row.cells.size() == lines->columns().size());
     for (const auto each : row.cells)
       TALLYMESH_INVARIANT(is_utf8(unmarked_text(each).value_or(std::string(each))));
@@ -41,6 +41,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   auto table = open_table(std::move(*stream), formats[data[0] / 5 % 3]);
   if (!table) return 0;
   auto rows = row_reader::open(std::move(*table));
+  const auto footer_rows = rows->has_columns() ? data[0] / 15u % 3 : 0;
+  if (!rows->filter_records({.footer_rows = footer_rows})) return 0;
   for (std::size_t line = 0;;) {
     const auto row = rows->next();
     if (!row || !*row) return 0;

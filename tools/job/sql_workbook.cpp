@@ -34,7 +34,8 @@ public:
     if (table != nullptr) marker_.emplace(*table, names, true);
   }
 
-  std::vector<std::optional<std::string>> cells_of(const std::vector<sql::datum>& row) {
+  std::vector<std::optional<std::string>> cells_of(const std::vector<sql::datum>& row,
+                                                   bool is_last) {
     std::vector<std::optional<std::string>> cells(row.size());
     for (std::size_t i = 0; i < row.size(); ++i) {
       if (sql::kind_of(row[i]) == kind::null) continue;
@@ -42,7 +43,7 @@ public:
       if (const auto found = labels_[i].find(*cells[i]); found != labels_[i].end())
         cells[i] = found->second;
     }
-    if (marker_) marker_->mark(cells);
+    if (marker_) marker_->mark(cells, is_last);
     return cells;
   }
 
@@ -80,6 +81,7 @@ bool is_clear_in_zone(const std::string& time) {
 }
 
 void write_datum(sheet& out, kind type, const std::string& written) {
+  if (written.starts_with(text_mark)) return out.text(written);
   if (type == kind::integer || type == kind::decimal)
     return out.number(written, written.find('.') == written.npos ? "0" : "#,##0");
   if (type == kind::date && out.moment(written + "T00:00:00.000", "yyyy-mm-dd")) return;
@@ -108,7 +110,7 @@ void write_rows(sheet& out, const sql::query_result& answer, const json::value& 
   out.begin_table(answer.rows.size());
   progress meter("rows written:", answer.rows.size());
   for (std::uint64_t done = 0; const auto& row : answer.rows) {
-    const auto cells = texts.cells_of(row);
+    const auto cells = texts.cells_of(row, &row == &answer.rows.back());
     for (std::size_t i = 0; i < row.size(); ++i)
       write_datum(out, sql::kind_of(row[i]), cells[i].value_or(""));
     out.next_row();
@@ -152,7 +154,7 @@ result<void> write_result_csv(const sql::query_result& answer, const json::value
   out << "\xEF\xBB\xBF"; // spreadsheets need it to recognise UTF-8
   write_line({texts.titles.begin(), texts.titles.end()});
   for (const auto& row : answer.rows)
-    write_line(texts.cells_of(row));
+    write_line(texts.cells_of(row, &row == &answer.rows.back()));
   if (!out.flush()) return make_error(errc::storage, std::string("cannot write ") + file);
   return {};
 }

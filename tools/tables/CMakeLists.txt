@@ -25,6 +25,7 @@ add_library(tallymesh_tables STATIC
   source/mapping_guess.cpp
   source/notation.cpp
   source/query.cpp
+  source/record_filter.cpp
   source/rows.cpp
   source/xlsx/book.cpp
   source/xlsx/number_format.cpp

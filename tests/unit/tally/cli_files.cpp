@@ -125,6 +125,60 @@ BOOST_AUTO_TEST_CASE(an_unclear_line_is_neither_dropped_nor_stored) {
   BOOST_TEST(records("id    n\na     1\n(1 row)\n") == "a|1| ");
 }
 
+BOOST_AUTO_TEST_CASE(a_last_row_with_the_sum_or_the_count_is_refused_whatever_its_words) {
+  const std::string rows = "id,who,amount\nk1,north,10.00\nk2,south,20.50\nk3,east,7.25\n",
+                    kept = "k1|north|10.00| k2|south|20.50| k3|east|7.25| ";
+  for (const std::string line : {"TRAILER,3,37.75", "总金额,,37.75", "共3笔,,", "TRAILER,3,99",
+                                 "k4,west,37.75", "SUM,37.75,"})
+    BOOST_TEST(records(rows + line) == kept + "! ", line);
+  BOOST_TEST(records(rows + "共3笔,,\n总金额,,37.75\nEND,,\n") == kept + "! ! ! ");
+  BOOST_TEST(records(rows + "总金额,,37.75\n制表人：李娜\n") == kept + "! -6");
+  BOOST_TEST(records("id,who,n\n甲,北京,10\n乙,上海,20\n总金额,,30\n")
+             == "甲|北京|10| 乙|上海|20| ! ");
+  BOOST_TEST(records("id,who,n\nk1,north,10\nTRAILER,1,10\n") == "k1|north|10| ! ");
+  BOOST_TEST(records("id\na\nb\n2 rows\n") == "a| b| ! ");
+}
+
+BOOST_AUTO_TEST_CASE(records_that_have_a_sum_or_the_count_by_chance_stay) {
+  for (const std::string rows :
+       {"a,10,x\nb,20,y\nc,30,z\n", "a,5,x\nb,5,\n", "1,a,\n2,b,\n3,,\n", "a,7,\nb,9,\nc,2,\n",
+        "a,1,8\nb,1,9\nc,1,7\nd,3,5\n", "a,x,\nb,y,\nK-2,,\n", "a,0,\nb,0,\nC,0,\n",
+        "a,1.25,\nb,2.50,\nC,3.75,\nd,4,\n", "a,1.25,\nb,2.50,\n#TEXT:C,3.75,\n"})
+    BOOST_TEST(records("id,m,n\n" + rows).find_first_of("!") == std::string::npos, rows);
+  BOOST_TEST(records_of({.file = write("a.csv", "id,n\na,1.25\nb,2.50\nC,3.75\n"),
+                         .keeps_footers = true})
+             == "a|1.25| b|2.50| C|3.75| ");
+}
+
+BOOST_AUTO_TEST_CASE(a_repeated_header_is_no_record) {
+  BOOST_TEST(records("id,who\na,x\n\xEF\xBB\xBFid,who\nb,y\n") == "a|x| b|y| -3");
+  BOOST_TEST(records("id,n\na,1\nb,3\nT,4\nid,n\nc,5\nd,6\nT,11\n")
+             == "a|1| b|3| ! c|5| d|6| ! -5");
+  BOOST_TEST(records("word\na\nword\nb\n") == "a| ! b| ");
+  const auto reordered = count_rows({write("a.csv", "id,who\na,x\nwho,id\ny,b\n")});
+  BOOST_TEST(reordered.error().context.find("a.csv:3: this header") != std::string::npos);
+}
+
+BOOST_AUTO_TEST_CASE(a_mapping_declares_comments_marks_and_a_footer) {
+  const std::string
+      map = "comment = '#'\nmark = '`'\nfooter_rows = 2\nfields = { id = 'id', who = 'who', n "
+            "= 'n' }",
+      rows = "# bill; May\r\n\r\nid,who,n\r\n`#1,`x,`12.50\r\n# a, b\r\n`#2,``y,3\r\n",
+      kept = "#1|x|12.50| #2|`y|3| ";
+  BOOST_TEST(records(rows + "rows,sum\r\n`2,`15.50\r\n# end\r\n", map) == kept + "-5-7-8-9");
+  BOOST_TEST(records(rows + "rows,sum\r\n`2,`15.51\r\n", map) == kept + "! -5-7");
+  BOOST_TEST(records(rows + "T,2,15.51\r\nEND,,\r\n", map) == kept + "! -5-8");
+  BOOST_TEST(records(rows + "# a,\"b\r\n`#3,z,4\r\n# c\"\r\nT,,15.50\r\nEND\r\n", map)
+             == kept + "! -5-10-11");
+}
+
+BOOST_AUTO_TEST_CASE(a_declared_footer_takes_no_records_from_a_file_that_was_cut_off) {
+  for (const std::string rows : {"a,4\nb,7\nc,9\nd,2\n", "a,x\nb,y\nc,z\nd,w\n"})
+    BOOST_TEST(records_of({.file = write("a.csv", "id,n\n" + rows), .footer_rows = 2})
+                   .ends_with("| ! ! "),
+               rows);
+}
+
 BOOST_AUTO_TEST_CASE(other_separators_count_only_without_a_usual_one) {
   BOOST_TEST(records("a|b\n1,5|2\n") == "1,5|2| ");
   BOOST_TEST(records("a\x01z\n1\x01x\n") == "1|x| ");

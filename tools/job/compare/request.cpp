@@ -67,6 +67,9 @@ row_source source_of(const json::value& request) {
   out.encoding.resize(std::min(out.encoding.size(), out.encoding.find('/')));
   out.header_row = static_cast<std::uint64_t>(
       std::clamp<std::int64_t>(number_at(request, "header_row"), 0, UINT32_MAX));
+  out.keeps_footers = flag_at(request, "keeps_footers");
+  out.footer_rows = static_cast<std::uint64_t>(
+      std::clamp<std::int64_t>(number_at(request, "footer_rows"), 0, configs::max_footer_rows));
   return out;
 }
 

@@ -45,7 +45,7 @@ constexpr std::pair<std::string_view, std::string_view> chinese_phrases[] = {
     {"cell_count", "列数与标题行不符"},
     {"bad_cell", "单元格有错误值、未计算的公式或被合并"},
     {"does_not_fit", "不符合字段的类型或范围"},
-    {"unclear_footer", "疑似合计或表尾行，但与上方各行不符"},
+    {"unclear_footer", "无法确定该行是记录还是表尾"},
     {"other_currency", "货币符号与字段或前面的行不同"},
     {"no_key", "缺少主键"},
     {"bad_characters", "含有不符合所选编码的字符"},

@@ -125,9 +125,18 @@ std::map<std::string, std::string> declarations_of(const std::vector<file_column
   const bool is_bucket = url.starts_with("s3://");
   auto spark = "create or replace temporary view `" + view + "` (\n";
   auto trino = "create table \"" + view + "\" (\n";
-  auto duckdb = "create or replace view \"" + view + "\" as select * from read_json(\n  "
-                + sql_text(folder + "/*/*.json.gz")
-                + ",\n  format = 'newline_delimited', hive_partitioning = true, columns = {\n";
+  // DuckDB would take any folder NAME=VALUE of the path for a column, also in place of a field.
+  // Without partitions, it reads the files of all days.
+  const bool has_foreign_partition = url.find('=') != url.npos;
+  auto duckdb = "create or replace view \"" + view + "\" as select *";
+  if (has_foreign_partition)
+    duckdb +=
+        " exclude (_file),\n  cast(regexp_extract(_file, '=([^/]*)/[^/]*$', 1) as date) as "
+        + partition_column;
+  duckdb += " from read_json(\n  " + sql_text(folder + "/*/*.json.gz")
+            + ",\n  format = 'newline_delimited', hive_partitioning = "
+            + (has_foreign_partition ? "false, filename = '_file'" : "true")
+            + ", columns = {\n";
   for (const auto& [name, type, is_key] : columns) {
     spark += "  `" + name + "` " + type + ",\n";
     trino += "  \"" + name + "\" " + trino_type(type) + ",\n";
@@ -138,7 +147,12 @@ std::map<std::string, std::string> declarations_of(const std::vector<file_column
   trino += "  " + partition_column + " date\n) with (format = 'JSON', partitioned_by = array['"
            + partition_column + "'], external_location = "
            + sql_text(is_bucket ? folder : "file://" + folder) + ");\n";
-  return {{"_spark.sql", spark}, {"_trino.sql", trino}, {"_duckdb.sql", duckdb + "});\n"}};
+  // DuckDB refuses a pattern that matches no file. The other engines skip names with "_".
+  const std::string empty_gzip("\x1F\x8B\x08\0\0\0\0\0\0\x03\x03\0\0\0\0\0\0\0\0\0", 20);
+  return {{"_spark.sql", spark},
+          {"_trino.sql", trino},
+          {"_duckdb.sql", duckdb + "});\n"},
+          {partition_column + "=1970-01-01/_empty.json.gz", empty_gzip}};
 }
 
 } // namespace tallymesh::tally::sync::files

@@ -251,7 +251,8 @@ private:
       else
         is_complete = false;
     }
-    if (!is_wanted(fields, is_complete)) return;
+    // A footer is about the whole file, whatever its cells say.
+    if (row.fault.code != unclear_footer && !is_wanted(fields, is_complete)) return;
     auto& difference = add_unreadable(row.line, std::move(problem), std::move(fault));
     auto key = contracts::key_of(*table_, fields);
     if (!key) return;

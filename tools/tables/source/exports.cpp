@@ -34,6 +34,16 @@ configs::translation names_by_label(const contracts::label_map& labels,
   return out;
 }
 
+std::vector<std::size_t> key_columns_among(const std::vector<std::string>& names,
+                                           const contracts::table& table) {
+  std::vector<std::size_t> out;
+  for (const auto number : table.key)
+    if (const auto name = std::ranges::find(names, table.fields[number].name);
+        name != names.end())
+      out.push_back(static_cast<std::size_t>(name - names.begin()));
+  return out;
+}
+
 } // namespace
 
 std::optional<std::string> unmarked_text(std::string_view content) {
@@ -57,7 +67,8 @@ std::optional<std::string> unmarked_text(std::string_view content) {
 /// No column counts as used, so it takes at least those rows for totals that any reader does.
 export_marker::export_marker(const contracts::table& table,
                              const std::vector<std::string>& names, bool is_for_people)
-    : table_(table), is_for_people_(is_for_people), footers_(names, {}) {
+    : table_(table), is_for_people_(is_for_people),
+      footers_(names, {}, key_columns_among(names, table)) {
   using contracts::field_kind;
   for (const auto& name : names) {
     // The fields of an earlier version are not sorted.
@@ -100,18 +111,28 @@ static std::string with_text_mark(std::string_view content) {
   return out;
 }
 
-void export_marker::mark(std::vector<std::optional<std::string>>& cells) {
+void export_marker::mark(std::vector<std::optional<std::string>>& cells, bool is_last) {
   text::text_row row;
   for (std::size_t i = 0; i < cells.size(); ++i) {
     if (cells[i] && fields_[i] && is_misread(*fields_[i], *cells[i]))
       cells[i] = with_text_mark(*cells[i]);
     row.cells.push_back(cells[i] ? std::string_view(*cells[i]) : "");
   }
-  for (std::size_t i = 0; i < cells.size() && !footers_.is_record(row); ++i) {
-    const auto at = footer_finder::label_cell(row);
-    row.cells[at] = cells[at].emplace(with_text_mark(row.cells[at]));
+  const auto mark_cell = [&](std::size_t at) {
+    if (at < cells.size() && !row.cells[at].starts_with(text_mark))
+      row.cells[at] = cells[at].emplace(with_text_mark(row.cells[at]));
+  };
+  for (std::size_t i = 0; i < cells.size() && !footers_.is_record(row); ++i)
+    mark_cell(footer_finder::label_cell(row));
+  if (footers_.has_totals(row)) footer_rows_left_ = footer_finder::max_undeclared_rows;
+  if (is_last && footer_rows_left_ > 0) {
+    std::size_t at = 0; // a text, if there is one, so that a spreadsheet can still add numbers
+    while (at < cells.size() && !(cells[at] && fields_[at]))
+      ++at;
+    mark_cell(at < cells.size() ? at : footer_finder::label_cell(row));
   }
-  footers_.leaves_out(row);
+  footer_rows_left_ -= footer_rows_left_ > 0;
+  footers_.take(row);
 }
 
 zoned_heading split_heading(const std::string& heading) {

@@ -23,7 +23,7 @@ public:
                 bool is_for_people);
 
   /// `cells`: the next row; nothing stands for no value.
-  void mark(std::vector<std::optional<std::string>>& cells);
+  void mark(std::vector<std::optional<std::string>>& cells, bool is_last);
 
 private:
   bool is_misread(const contracts::field& field, const std::string& content) const;
@@ -32,6 +32,8 @@ private:
   std::vector<const contracts::field*> fields_; ///< null unless the column has texts
   bool is_for_people_;
   footer_finder footers_;
+  std::size_t footer_rows_left_ =
+      0; ///< if the export ends within them, it seems to have a footer
 };
 
 /// A heading such as "Placed (Asia/Shanghai)".

@@ -3,10 +3,12 @@
 #include "messages/base/ascii.hpp"
 #include "messages/base/bytes.hpp"
 #include "tools/cli/output.hpp"
+#include "tools/tables/source/exports.hpp"
 
 #include <algorithm>
 #include <boost/algorithm/string/erase.hpp>
 #include <boost/json.hpp>
+#include <charconv>
 #include <cmath>
 
 namespace tallymesh::tally {
@@ -108,7 +110,63 @@ std::size_t first_filled(const text::text_row& row) {
   return at;
 }
 
+/// The kinds of characters at the beginning of a cell, as a number below 16.
+std::size_t cell_form(const text::text_row& row, std::size_t at) {
+  constexpr std::size_t digits = 1, lower_case = 2, only_upper_case = 4, not_ascii = 8;
+  constexpr std::size_t max_bytes = 16;
+  if (at >= row.cells.size() || text::is_unreadable(row.type(at))) return 0;
+  std::size_t form = 0;
+  for (const char c : row.cells[at].substr(0, max_bytes))
+    form |= configs::is_digit(c)   ? digits
+            : c >= 'a' && c <= 'z' ? lower_case
+            : c >= 'A' && c <= 'Z' ? only_upper_case
+            : (c & 0x80) != 0      ? not_ascii
+                                   : 0;
+  return (form & lower_case) != 0 ? form & ~only_upper_case : form;
+}
+
+/// The first number in a text such as "共3笔" or "3 rows", but not in a code such as "K-3".
+std::optional<std::uint32_t> count_in_text(std::string_view content) {
+  const auto is_of_code = [](char c) {
+    return (to_lower(c) >= 'a' && to_lower(c) <= 'z') || c == '-' || c == '_' || c == '.'
+           || c == '/';
+  };
+  const auto start = content.find_first_of("0123456789");
+  if (start == content.npos || (start > 0 && is_of_code(content[start - 1])))
+    return std::nullopt;
+  std::uint32_t count = 0;
+  const auto [end, failed] = std::from_chars(content.begin() + start, content.end(), count);
+  if (failed != std::errc() || (end != content.end() && is_of_code(*end))) return std::nullopt;
+  return count;
+}
+
+bool has_text_mark(const text::text_row& row) {
+  return std::ranges::any_of(row.cells, [](auto cell) { return cell.starts_with(text_mark); });
+}
+
+/// Footers often have fewer cells than the table, or some beside it.
+bool is_legible(const text::text_row& row) {
+  return row.problem.empty() || row.problem_code == "cell_count"
+         || row.problem_code == "bad_cell";
+}
+
+constexpr std::string_view keep_footers_advice = "read it as a record with --keep-footers";
+
+std::string with_footer_advice(const std::string& why) {
+  return why + "; correct or remove it, or " + std::string(keep_footers_advice);
+}
+
 } // namespace
+
+void footer_list::add(const text::text_row& row, bool is_total) {
+  constexpr std::size_t max_listed = 20, max_text_bytes = 60;
+  if (count++ >= max_listed) return;
+  const auto at = footer_finder::label_cell(row);
+  const auto label = at < row.cells.size() ? row.cells[at] : "";
+  // A comment is noted when it is read, which can be before the rows above it are judged.
+  first.insert(std::ranges::upper_bound(first, row.line, {}, &entry::line),
+               {row.line, valid_utf8(label.substr(0, max_text_bytes)), is_total});
+}
 
 std::string footer_list::summary() const {
   std::vector<std::string> parts;
@@ -129,9 +187,11 @@ boost::json::value footer_list::to_json() const {
 footer_finder::footer_finder(const std::vector<std::string>& names,
                              const std::vector<configs::bound_rule>& rules,
                              std::vector<std::size_t> key)
-    : key_columns_(std::move(key)) {
-  for (const auto& each : names)
+    : key_columns_(std::move(key)), names_(names.begin(), names.end()) {
+  for (const auto& each : names) {
+    if (each == "#why") why_column_ = sums_.size();
     sums_.emplace_back().name = each;
+  }
   for (const auto& each : rules) {
     if (each.rule.column.empty()) continue;
     sums_[each.column].is_used = true;
@@ -185,6 +245,11 @@ std::string footer_finder::sum_text(billionths sum) {
   return (sum < 0 ? "-" : "") + digits;
 }
 
+/// A total in cents can be rounded, and any other can have the residues of a spreadsheet.
+footer_finder::billionths footer_finder::margin_of(billionths stated) {
+  return stated % (billion / 100) == 0 ? billion / 200 : 1000;
+}
+
 /// The mean of its column, or a weighted one: the quotient of two other cells, also in percent.
 bool footer_finder::is_average(const text::text_row& row, std::size_t at,
                                billionths stated) const {
@@ -229,12 +294,11 @@ footer_finder::total_check footer_finder::check_total(const text::text_row& row,
     if (!stated) continue;
     ++out.numbers;
     const auto& above = sums_[i];
-    // A total in cents can be rounded, and any other can have the residues of a spreadsheet.
-    const billionths margin = *stated % (billion / 100) == 0 ? billion / 200 : 1000;
+    const auto margin = margin_of(*stated);
     const auto& starts = is_subtotal ? above.starts : above.table_starts;
     const auto start = starts.lower_bound(above.sum - *stated - margin);
     const bool is_count =
-        *stated % billion == 0 && record_starts_.contains(records_ - *stated / billion);
+        *stated == 0 ? record_starts_.contains(records_) : is_row_count(*stated);
     const bool is_sum = start != starts.end() && *start < above.sum - *stated + margin;
     // Zero is also the sum of no rows, so it proves nothing.
     if (is_sum && *stated == 0 && above.sum != 0) continue;
@@ -271,9 +335,7 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
   const auto at = label_cell(row);
   if (at == row.cells.size()) return {};
   const auto label = label_in(row.cells[at]);
-  const auto refusal = [](const std::string& why) {
-    return why + "; correct or remove it, or read it as a record with --keep-footers";
-  };
+  const auto& refusal = with_footer_advice;
   if (at != first_filled(row)) {
     // Here the word can also be a value of a record, so the numbers decide.
     const auto checked = check_total(row, at + 1, true);
@@ -322,12 +384,182 @@ footer_finder::judgement footer_finder::judge(const text::text_row& row) const {
   return {};
 }
 
+bool footer_finder::is_header(const text::text_row& row) const {
+  // Joined files keep their byte order marks. A workbook adds "(B)" to blank or repeated names.
+  const auto is_name = [](std::string_view cell, std::string_view name) {
+    constexpr std::string_view byte_order_mark = "\xEF\xBB\xBF";
+    if (cell.starts_with(byte_order_mark)) cell.remove_prefix(byte_order_mark.size());
+    return cell == name
+           || (name.starts_with(cell)
+               && name.substr(cell.size()).starts_with(cell.empty() ? "(" : " ("));
+  };
+  return row.problem.empty()
+         && std::ranges::equal(row.cells, sums_, is_name, {}, &column_sum::name);
+}
+
+bool footer_finder::is_reordered_header(const text::text_row& row) const {
+  return std::ranges::all_of(row.cells, [&](auto cell) { return names_.contains(cell); })
+         && std::set(row.cells.begin(), row.cells.end()).size() == sums_.size()
+         && !is_header(row);
+}
+
+bool footer_finder::is_record(const text::text_row& row) const {
+  return judge_at(row, row_place::among_records).is == role::record
+         && !is_reordered_header(row);
+}
+
+bool footer_finder::is_unusual(const text::text_row& row, std::size_t at) const {
+  return at >= sums_.size() || !sums_[at].forms.test(cell_form(row, at));
+}
+
+/// Whether the row begins unlike all rows above, up to its first filled cell.
+bool footer_finder::has_unusual_label(const text::text_row& row) const {
+  const auto label = first_filled(row);
+  for (std::size_t i = 0; i <= label; ++i)
+    if (is_unusual(row, i)) return true;
+  return false;
+}
+
+/// After its first filled cell.
+bool footer_finder::has_usual_text(const text::text_row& row) const {
+  for (auto i = first_filled(row) + 1; i < row.cells.size(); ++i)
+    if (!says_nothing(row, i) && !is_unusual(row, i) && !number_at(row, i)) return true;
+  return false;
+}
+
+bool footer_finder::is_row_count(billionths stated) const {
+  return stated > 0 && stated % billion == 0
+         && record_starts_.contains(records_ - stated / billion);
+}
+
+/// How many numbers above add up to this one; 0 if it is not their sum. If others cancel each
+/// other, it only repeats one number.
+std::size_t footer_finder::addends_of(const column_sum& above, billionths stated) {
+  if (stated == 0) return 0;
+  for (const auto& start : {above.before_group, above.before_table, partial_sum()}) {
+    const auto excess = above.sum - start.sum - stated;
+    if (excess > -margin_of(stated) && excess <= margin_of(stated))
+      return stated == above.least || stated == above.most ? 1 : above.addends - start.addends;
+  }
+  return 0;
+}
+
+bool footer_finder::is_any_sum(billionths stated) const {
+  return std::ranges::any_of(sums_,
+                             [&](const auto& above) { return addends_of(above, stated) > 0; });
+}
+
+/// Whether the cell has the number of rows, also within a text, or the sum of any column.
+bool footer_finder::names_total(const text::text_row& row, std::size_t at) const {
+  if (const auto stated = number_at(row, at))
+    return (is_row_count(*stated) && (records_ > 1 || at > 0)) || is_any_sum(*stated);
+  const auto count = count_in_text(row.cells[at]);
+  return count && is_row_count(billionths(*count) * billion);
+}
+
+/// Among few rows, a record often has the sum of the others: 10, 20, 30. So the fewer numbers
+/// and digits agree, the more the row must differ in form from those above.
+bool footer_finder::has_totals(const text::text_row& row) const {
+  constexpr std::size_t telling_addends = 3, telling_digits = 3;
+  if (records_ == 0 || !is_legible(row)) return false;
+  const bool is_label_unusual = has_unusual_label(row);
+  const auto width = std::min(row.cells.size(), sums_.size());
+  std::size_t addends = 0;
+  bool is_telling = false, has_count = false, has_other_number = false;
+  for (std::size_t i = 0; i < width; ++i) {
+    const auto& above = sums_[i];
+    if (above.numbers == 0 || std::ranges::count(key_columns_, i) > 0) continue;
+    const auto stated = number_at(row, i);
+    const bool is_running_number = stated && i == 0 && *stated == above.most + billion;
+    if (!stated || is_running_number || (*stated == 0 && above.sum == 0)) continue;
+    if (const auto count = addends_of(above, *stated); count > 0) {
+      auto digits = sum_text(*stated);
+      std::erase(digits, '.');
+      addends = std::max(addends, count);
+      is_telling |= count >= telling_addends || trim(digits, "-0").size() >= telling_digits;
+    } else if (is_row_count(*stated) && records_ > 1) {
+      has_count = true;
+    } else {
+      if (!is_label_unusual) return false;
+      has_other_number = true;
+    }
+  }
+  if ((addends < 2 && !is_label_unusual) || has_text_mark(row)) return false;
+  if (addends >= 2 && (is_label_unusual || is_telling)) return true;
+  if (has_usual_text(row)) return false;
+  for (std::size_t i = 0; i < width; ++i)
+    if (is_unusual(row, i) && (addends >= 2 || names_total(row, i))) return true;
+  return is_label_unusual && !has_other_number && (addends > 0 || has_count);
+}
+
+bool footer_finder::resembles_records(const text::text_row& row) const {
+  if (!row.problem.empty()) return false;
+  if (has_text_mark(row)) return true;
+  if (!is_record(row)) return false;
+  const bool lacks_numbers = !has_number(row) && std::ranges::any_of(sums_, [](const auto& x) {
+    return x.numbers > x.others;
+  });
+  return !has_unusual_label(row) && !has_totals(row) && (!lacks_numbers || has_usual_text(row));
+}
+
+/// A file that was cut off ends with records, so what the user declares is checked too.
+footer_finder::judgement footer_finder::judge_declared(const text::text_row& row) const {
+  const auto refusal = [](const std::string& why) {
+    return judgement{role::unclear, "this should be a line of the footer, but " + why
+                                        + "; check that the file is complete, or "
+                                        + std::string(keep_footers_advice)};
+  };
+  if (resembles_records(row)) return refusal("it looks like a record");
+  // A summary can have headings of its own, so its numbers need not be below their columns.
+  std::size_t numbers = 0, sums = 0, agreeing = 0;
+  for (std::size_t i = 0; i < row.cells.size(); ++i) {
+    const auto stated = number_at(row, i);
+    if (!stated || *stated == 0) continue;
+    ++numbers;
+    const bool is_sum = is_any_sum(*stated);
+    sums += is_sum;
+    agreeing += is_sum || is_row_count(*stated);
+  }
+  if (agreeing == numbers) return {numbers > 0 || has_totals(row) ? role::total : role::note};
+  if (row.cells.size() != sums_.size())
+    return sums > 0 ? judgement{role::note}
+                    : refusal("none of its numbers is the sum of a column");
+  const auto checked = check_total(row, first_filled(row) + 1, true);
+  return checked.problem.empty() ? judgement{role::total} : refusal(checked.problem);
+}
+
+footer_finder::judgement footer_finder::judge_at(const text::text_row& row,
+                                                 row_place at) const {
+  if (!is_legible(row)) return {};
+  if (is_header(row))
+    return sums_.size() > 1
+               ? judgement{role::header, "", true}
+               : judgement{role::unclear, with_footer_advice("this repeats the header")};
+  // A file of refused rows has neither the footer nor the rows that a total belongs to.
+  if (why_column_ && *why_column_ < row.cells.size()) {
+    if (row.cells[*why_column_].ends_with(keep_footers_advice))
+      return {role::unclear, "this was refused because it may be a footer; remove it, or "
+                                 + std::string(keep_footers_advice)};
+    at = row_place::among_records;
+  }
+  auto judged = judge(row);
+  if (at == row_place::declared_footer && judged.is != role::total && judged.is != role::note)
+    return judge_declared(row);
+  if (at == row_place::last_with_totals && judged.is == role::record)
+    return {role::unclear,
+            "this looks like a footer, because it has the sum or the number of the rows above; "
+            "leave it out with --footer-rows, or "
+                + std::string(keep_footers_advice)};
+  return judged;
+}
+
 void footer_finder::add(const text::text_row& row) {
   constexpr std::size_t max_others = 100; // then a column of texts costs no more time
   ++records_;
   if (row.cells.size() != sums_.size()) return;
   for (std::size_t i = 0; i < sums_.size(); ++i) {
     auto& above = sums_[i];
+    above.forms.set(cell_form(row, i));
     if (above.others > max_others + above.numbers || says_nothing(row, i)) continue;
     const auto number = number_at(row, i);
     above.others += !number;
@@ -336,43 +568,36 @@ void footer_finder::add(const text::text_row& row) {
     above.least = std::min(above.least, *number);
     above.most = std::max(above.most, *number);
     above.sum += *number;
+    above.addends += *number != 0;
   }
 }
 
-bool footer_finder::leaves_out(text::text_row& row) {
-  constexpr std::size_t max_listed = 20, max_text_bytes = 60;
-  // Footers often have fewer cells than the table, or some beside it.
-  const bool is_legible =
-      row.problem.empty() || row.problem_code == "cell_count" || row.problem_code == "bad_cell";
-  auto judged = is_legible ? judge(row) : judgement();
+footer_finder::role footer_finder::take(text::text_row& row, row_place at) {
+  auto judged = judge_at(row, at);
   if (judged.is == role::record) {
     is_below_total_ = is_below_table_ = false;
     add(row);
-    return false;
+    return role::record;
   }
   if (judged.is != role::note) {
-    is_below_total_ = true;
+    is_below_total_ = at != row_place::declared_footer;
     is_below_table_ |= judged.ends_table;
     if (record_starts_.insert(records_).second)
       for (auto& each : sums_)
         if (each.numbers > 0) each.starts.insert(each.sum);
     for (auto& each : sums_) {
-      each.before_group = {each.sum, each.numbers};
+      each.before_group = {each.sum, each.numbers, each.addends};
       if (!judged.ends_table) continue;
       each.table_starts.insert(each.sum);
       each.before_table = each.before_group;
     }
   }
+  if (is_header(row)) is_below_total_ = is_below_table_ = false;
   if (judged.is == role::unclear) {
     row.problem = std::move(judged.problem);
     row.problem_code = unclear_footer;
-    return false;
   }
-  if (found_.count++ < max_listed)
-    found_.first.push_back({row.line,
-                            valid_utf8(row.cells[label_cell(row)].substr(0, max_text_bytes)),
-                            judged.is == role::total});
-  return true;
+  return judged.is;
 }
 
 } // namespace tallymesh::tally

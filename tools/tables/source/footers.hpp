@@ -1,10 +1,12 @@
-// Finds the lines of a table that are no records: totals, and notes such as "Reviewed by". A
-// total is left out only if the rows above it add up to it. DATA.md has the rules. One thread.
+// Finds the lines of a table that are no records: totals, repeated headers, and notes such as
+// "Reviewed by". A total is left out only if the rows above it add up to it, and a word or the
+// user says that it is one. Its numbers alone refuse it. DATA.md has the rules. One thread.
 #pragma once
 
 #include "configs/mapping/mapping.hpp"
 #include "messages/text/csv.hpp"
 
+#include <bitset>
 #include <boost/json/value.hpp>
 #include <optional>
 #include <set>
@@ -23,6 +25,7 @@ struct footer_list {
   std::vector<entry> first; ///< at most 20
   std::size_t count = 0;
 
+  void add(const text::text_row& row, bool is_total);
   /// A printable sentence; empty if nothing was left out.
   std::string summary() const;
   boost::json::value to_json() const;
@@ -30,23 +33,39 @@ struct footer_list {
 
 class footer_finder {
 public:
+  enum class role { record, total, note, header, unclear };
+  enum class row_place {
+    among_records,
+    last_with_totals, ///< `has_totals`, and no row below it `resembles_records`
+    declared_footer,
+  };
+  /// A footer that only its numbers show is searched among so many last rows.
+  static constexpr std::size_t max_undeclared_rows = 4;
+
   /// `rules`: how the numbers of the columns are written, and which columns are used.
   /// `key_columns`: empty if they are not known.
   footer_finder(const std::vector<std::string>& names,
                 const std::vector<configs::bound_rule>& rules,
                 std::vector<std::size_t> key_columns = {});
 
-  /// Takes the next row. True if it is a footer. If that is not clear, the row gets a problem.
-  bool leaves_out(text::text_row& row);
-  /// Whether the row would be a record if it came next.
-  bool is_record(const text::text_row& row) const { return judge(row).is == role::record; }
+  /// Takes the next row. An unclear one gets a problem.
+  role take(text::text_row& row, row_place at = row_place::among_records);
+
+  // These look at a row as if it came next.
+  /// Whether it would be a record among others.
+  bool is_record(const text::text_row& row) const;
+  /// Whether it has the sums or the number of the rows above, and that is hardly by chance.
+  bool has_totals(const text::text_row& row) const;
+  /// Whether it is a record that also has the form of those above.
+  bool resembles_records(const text::text_row& row) const;
+  bool is_header(const text::text_row& row) const;
+  bool is_reordered_header(const text::text_row& row) const;
+
   /// The cell by which a row that is not blank is judged.
   static std::size_t label_cell(const text::text_row& row);
-  const footer_list& found() const { return found_; }
 
 private:
   __extension__ using billionths = __int128;
-  enum class role { record, total, note, unclear };
   struct judgement {
     role is = role::record;
     std::string problem{};
@@ -54,15 +73,16 @@ private:
   };
   struct partial_sum {
     billionths sum = 0;
-    std::size_t numbers = 0;
+    std::size_t numbers = 0, addends = 0; ///< cells; those that are not zero
   };
   struct column_sum {
     std::string name;
     bool decimal_comma = false, is_used = false;
     billionths sum = 0, least = 0, most = 0;
-    std::size_t numbers = 0, others = 0;    ///< cells
-    std::set<billionths> starts{0};         ///< `sum` at each earlier total
-    std::set<billionths> table_starts{0};   ///< the same without subtotals
+    std::size_t numbers = 0, addends = 0, others = 0; ///< cells
+    std::bitset<16> forms;                            ///< that its cells had, by `cell_form`
+    std::set<billionths> starts{0};                   ///< `sum` at each earlier total
+    std::set<billionths> table_starts{0};             ///< the same without subtotals
     partial_sum before_group, before_table; ///< at the last total; the same without subtotals
   };
   struct total_check {
@@ -71,6 +91,15 @@ private:
   };
 
   judgement judge(const text::text_row& row) const;
+  judgement judge_at(const text::text_row& row, row_place at) const;
+  judgement judge_declared(const text::text_row& row) const;
+  bool is_unusual(const text::text_row& row, std::size_t at) const;
+  bool has_unusual_label(const text::text_row& row) const;
+  bool has_usual_text(const text::text_row& row) const;
+  bool is_row_count(billionths stated) const;
+  static std::size_t addends_of(const column_sum& above, billionths stated);
+  bool is_any_sum(billionths stated) const;
+  bool names_total(const text::text_row& row, std::size_t at) const;
   total_check check_total(const text::text_row& row, std::size_t first_cell,
                           bool is_subtotal) const;
   std::optional<billionths> number_at(const text::text_row& row, std::size_t at) const;
@@ -78,14 +107,16 @@ private:
   bool lacks_key(const text::text_row& row) const;
   bool has_number(const text::text_row& row) const;
   void add(const text::text_row& row);
+  static billionths margin_of(billionths stated);
   static std::string sum_text(billionths sum);
 
   std::vector<column_sum> sums_;
   std::vector<std::size_t> key_columns_;
+  std::set<std::string, std::less<>> names_;
+  std::optional<std::size_t> why_column_; ///< in a file of refused rows
   std::size_t records_ = 0;
   std::set<billionths> record_starts_{0}; ///< `records_` at each earlier total
   bool is_below_total_ = false, is_below_table_ = false;
-  footer_list found_;
 };
 
 } // namespace tallymesh::tally

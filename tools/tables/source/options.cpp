@@ -28,8 +28,11 @@ void row_source::declare_options(command& to) {
   to.option(
       "--encoding", encoding,
       "Encoding such as UTF-8, GB18030 or Big5 (default: recognised over the whole file)");
+  to.option("--footer-rows", footer_rows,
+            "Number of last rows that are no records; their sums are checked", 1,
+            configs::max_footer_rows);
   to.flag("--keep-footers", keeps_footers,
-          "Read lines that look like totals or notes below the table as records");
+          "Read lines that look like totals, notes or a repeated header as records");
   query.connect = connect_for;
   to.option("--db", query.connection,
             "Read from this database instead, such as \"postgresql://host=db dbname=erp\" or "

@@ -125,6 +125,15 @@ static std::vector<std::string> headings_for(const row_source& source, const map
   return out;
 }
 
+/// The number of the first line that is neither blank nor a comment.
+static std::size_t line_after_comments(std::string_view start, std::string_view comment) {
+  for (std::size_t line = 1;; ++line) {
+    const auto end = start.find_first_of("\r\n");
+    if (end == start.npos || (end > 0 && !start.starts_with(comment))) return line;
+    start.remove_prefix(end + (start.substr(end).starts_with("\r\n") ? 2 : 1));
+  }
+}
+
 static result<table_reader> open_table(const row_source& source, const mapping* map = nullptr) {
   const bool is_query = !source.query.connection.empty() || !source.query.sql.empty();
   if (is_query == !source.file.empty()
@@ -148,12 +157,16 @@ static result<table_reader> open_table(const row_source& source, const mapping* 
   TALLYMESH_TRY(const auto format, format_of(source, name, text));
   if (format != row_format::csv && source.header_row > 0)
     return error{errc::bad_config, "--header-row needs a workbook or a CSV file", "no_header"};
+  const auto header_row =
+      source.header_row > 0 || map == nullptr || map->layout().comment.empty()
+          ? source.header_row
+          : line_after_comments(text.ahead(), map->layout().comment);
   if (format == row_format::csv && source.format.empty() && !boost::iends_with(name, ".csv")
-      && line_reader::has_aligned_names(text.ahead(), source.header_row)) {
-    TALLYMESH_TRY(auto lines, line_reader::open_aligned(std::move(text), source.header_row));
+      && line_reader::has_aligned_names(text.ahead(), header_row)) {
+    TALLYMESH_TRY(auto lines, line_reader::open_aligned(std::move(text), header_row));
     return table_reader(std::move(lines));
   }
-  return open_table(std::move(text), format, source.header_row);
+  return open_table(std::move(text), format, header_row);
 }
 
 static result<row_reader> open_with_mapping(const row_source& source) {
@@ -250,11 +263,27 @@ result<row_reader> row_reader::open(const row_source& source) {
   if (!source.rules.empty()) TALLYMESH_CHECK(out.bind(source.rules));
   if (out.has_blank_cells()) out.bind_labels(source);
   out.bind_fields(source);
-  const auto* lines = std::get_if<line_reader>(&out.rows_);
-  if (!source.keeps_footers && out.has_columns() && !out.is_query()
-      && (lines == nullptr || lines->is_aligned()))
-    out.footers_.emplace(out.columns_, out.rules_, key_columns_of(source, out.rules_));
+  TALLYMESH_CHECK(out.filter_records(source));
   return out;
+}
+
+result<void> row_reader::filter_records(const row_source& source) {
+  const auto* lines = std::get_if<line_reader>(&rows_);
+  const bool has_header =
+      has_columns() && !is_query() && (lines == nullptr || lines->is_aligned());
+  if (source.footer_rows > 0 && source.keeps_footers)
+    return make_error(errc::bad_config, "use either --footer-rows or --keep-footers");
+  if (source.footer_rows > 0 && !has_header)
+    return make_error(errc::bad_config, "--footer-rows needs a workbook or a CSV file");
+  if (!has_header) return {};
+  if (source.footer_rows > 0) layout_.footer_rows = source.footer_rows;
+  std::optional<footer_finder> finder;
+  std::vector<std::string> names;
+  for (const auto& column : columns_)
+    names.emplace_back(layout_.unmarked(column));
+  if (!source.keeps_footers) finder.emplace(names, rules_, key_columns_of(source, rules_));
+  filter_.emplace(file_name(source), layout_, std::move(finder));
+  return {};
 }
 
 result<std::vector<std::pair<std::string, std::string>>>
@@ -281,6 +310,7 @@ result<row_reader> row_reader::open(table_reader rows, std::optional<mapping> ma
   if (map) {
     TALLYMESH_CHECK(map->bind(out.columns_));
     out.rules_ = map->rules();
+    out.layout_ = map->layout();
   }
   for (std::size_t i = 0; !map && i < out.columns_.size(); ++i)
     if (const auto& name = out.columns_[i]; !text::is_remark(name))
@@ -342,14 +372,16 @@ void row_reader::check_currencies() {
 }
 
 result<bool> row_reader::next_cells() {
-  const auto read_next = [&](auto& x) -> result<bool> {
-    if constexpr (requires { x.next(cells_); }) return x.next(cells_);
-    return false;
+  const auto read_row = [this](text::text_row& row) {
+    return std::visit(
+        [&](auto& x) -> result<bool> {
+          if constexpr (requires { x.next(row); }) return x.next(row);
+          return false;
+        },
+        rows_);
   };
-  do {
-    TALLYMESH_TRY(const bool any, std::visit(read_next, rows_));
-    if (!any) return false;
-  } while (footers_ && footers_->leaves_out(cells_));
+  TALLYMESH_TRY(const bool any, filter_ ? filter_->next(cells_, read_row) : read_row(cells_));
+  if (!any) return false;
   check_currencies();
   return true;
 }
@@ -371,11 +403,14 @@ text::csv_form row_reader::form() const {
 input_row row_reader::read(const text::text_row& cells) const {
   input_row row{.line = cells.line, .problem = cells.problem};
   if (!cells.problem.empty()) row.fault.code = cells.problem_code;
+  // What may be a footer may also be a record, so a comparison needs its key.
+  const bool is_complete =
+      cells.problem.empty()
+      || (cells.problem_code == unclear_footer && cells.cells.size() == columns_.size());
   for (std::size_t i = 0; i < rules_.size(); ++i) {
     const auto& [rule, column] = rules_[i];
     // A separator too many or too few moves all cells but the first.
-    if (!cells.problem.empty()
-        && (column > 0 || cells.cells.empty() || !is_utf8(cells.cells[0])))
+    if (!is_complete && (column > 0 || cells.cells.empty() || !is_utf8(cells.cells[0])))
       continue;
     const auto& target = targets_[i];
     // Without a mapping, the field decides whether an empty cell is missing or an empty text.

@@ -9,10 +9,10 @@
 #include "tools/client/loader.hpp"
 #include "tools/common/cli.hpp"
 #include "tools/tables/source/cells.hpp"
-#include "tools/tables/source/footers.hpp"
 #include "tools/tables/source/json_rows.hpp"
 #include "tools/tables/source/lines.hpp"
 #include "tools/tables/source/query.hpp"
+#include "tools/tables/source/record_filter.hpp"
 #include "tools/tables/source/xlsx/reader.hpp"
 
 #include <optional>
@@ -42,6 +42,7 @@ struct row_source {
   std::vector<configs::field_rule> rules;
   contracts::label_map labels{}; ///< without a mapping, they can stand for fields and choices
   bool keeps_footers = false;    ///< totals and notes are records too
+  std::uint64_t footer_rows = 0; ///< 0: as the mapping says
   std::vector<contracts::field> key{}; ///< those of `fields` that identify a row
 
   /// Sets `fields`, `labels` and `key`.
@@ -64,6 +65,9 @@ public:
   /// not_found, bad_config, malformed (invalid header or encoding).
   static result<row_reader> open(const row_source& source);
   static result<row_reader> open(table_reader rows, std::optional<mapping> map = std::nullopt);
+  /// From now on, leaves out the lines that are no records. The first `open` calls it. Errors:
+  /// bad_config.
+  result<void> filter_records(const row_source& source);
 
   /// Returns the next row, or nothing at the end of the file. After an error (too_large,
   /// malformed, storage) reading cannot continue.
@@ -76,8 +80,8 @@ public:
   std::string sheet_name() const;
   /// Whether all rows have the same fields.
   bool has_columns() const { return !std::holds_alternative<json_reader>(rows_); }
-  /// The totals and notes that were left out so far.
-  footer_list footers() const { return footers_ ? footers_->found() : footer_list(); }
+  /// The totals, notes, comments and repeated headers that were left out so far.
+  footer_list footers() const { return filter_ ? filter_->left_out() : footer_list(); }
   /// Whether the fields decide what an empty cell means, and no mapping or database.
   bool has_blank_cells() const { return has_columns() && !is_mapped_ && !is_query(); }
   bool is_query() const { return std::holds_alternative<query_reader>(rows_); }
@@ -117,7 +121,8 @@ private:
   bool is_mapped_ = false;
   std::vector<bound_rule> rules_;
   std::vector<rule_target> targets_; ///< of `rules_`
-  std::optional<footer_finder> footers_;
+  configs::table_layout layout_;
+  std::optional<record_filter> filter_;
   text::text_row cells_;
 };
 

@@ -43,13 +43,13 @@ std::string json_line(const value_map& row, const std::vector<std::string>& colu
 }
 
 std::string csv_line(const value_map& row, const std::vector<std::string>& columns,
-                     export_marker& marker) {
+                     export_marker& marker, bool is_last) {
   std::vector<std::optional<std::string>> cells(columns.size());
   for (std::size_t i = 0; i < columns.size(); ++i)
     if (const auto* content = find(row, columns[i]);
         content != nullptr && !content->is_null() && unreadable_cause(*content).empty())
       cells[i] = content->to_text();
-  marker.mark(cells);
+  marker.mark(cells, is_last);
   std::string out;
   for (std::size_t i = 0; i < columns.size(); ++i) {
     const auto* content = find(row, columns[i]);
@@ -120,6 +120,13 @@ exit_code export_table(export_options& options, const std::string& full_name) {
     out << line_end;
   }
   export_marker marker(*past ? (*past)->declared : *table, columns, false);
+  std::optional<value_map> unwritten; // the marker must know which row is the last
+  const auto write_row = [&](bool is_last) {
+    if (!unwritten) return;
+    out << (csv ? csv_line(*unwritten, columns, marker, is_last)
+                : json_line(*unwritten, columns))
+        << line_end;
+  };
   std::uint64_t count = 0;
   std::map<std::string, std::uint64_t> unreadable; // by field and cause
   std::optional<progress> bar;                     // not between rows on a terminal
@@ -138,7 +145,8 @@ exit_code export_table(export_options& options, const std::string& full_name) {
             if (const auto* held = csv ? find(row, time) : nullptr;
                 held && unreadable_cause(*held).empty())
               put(row, time, local_datetime(held->to_text()));
-          out << (csv ? csv_line(row, columns, marker) : json_line(row, columns)) << line_end;
+          write_row(false);
+          unwritten = std::move(row);
           ++count;
         }
         if (!out.flush()) return make_error(errc::storage, unwritable);
@@ -148,6 +156,8 @@ exit_code export_table(export_options& options, const std::string& full_name) {
       options.with_last_change);
   bar.reset();
   if (!height) return report(height.error());
+  write_row(true);
+  if (!out.flush()) return report(make_error(errc::storage, unwritable));
   for (const auto& [what, rows] : unreadable)
     std::cerr << "warning: " << what << " cannot be decrypted in " << grouped(rows)
               << " of the rows, and is marked there\n";

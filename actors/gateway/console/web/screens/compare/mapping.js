@@ -9,6 +9,7 @@ import { chooseForm, chooseRules, chooseTable, update } from './work.js';
 
 const encodings = ['UTF-8', 'GB18030', 'BIG5', 'UTF-16LE', 'UTF-16BE', 'WINDOWS-1252'];
 const headerRows = Array.from({ length: 30 }, (_, i) => i + 1);
+const footerRows = [1, 2, 3, 4, 5];
 const maxColumnsShown = 40;
 
 /** `options` lists [value, text]. Without `label`, it needs an `aria-label`. */
@@ -49,6 +50,9 @@ function Source({ work: { tables, table, form, preview: { sheets, sheet: read, e
           onPick=${(name) => chooseForm({ encoding: name })} />`}
       <${Menu} label=${t('compare.header')} name="header" value=${form.header_row} options=${[automatic(), ...headerRows.map((line) => [line, t('compare.line', { line })])]}
         onPick=${(row) => chooseForm({ header_row: row })} />
+      <${Menu} label=${t('compare.last_lines')} name="footer" value=${form.keeps_footers ? 'records' : form.footer_rows}
+        options=${[automatic(), ['records', t('compare.last_lines.records')], ...footerRows.map((n) => [n, t('compare.last_lines.footer', { n })])]}
+        onPick=${(choice) => chooseForm({ keeps_footers: choice === 'records', footer_rows: choice === 'records' ? '' : choice })} />
     </div>`;
 }
 
