@@ -800,7 +800,7 @@ class Administration(unittest.TestCase):
         self.log_in()
         browser.find(".line", "待表决：启用 shop 第 2 版").click()
         browser.find("h2", "新增 3 行，删除 3 行")
-        self.assertEqual(wait_for(lambda: browser.texts("h3, .differences li")), ["修改 版本 1 → 2", "数据表 shop.notes", "修改 可查看者： author → anyone"])
+        self.assertEqual(wait_for(lambda: browser.texts(".declarations :is(h3, li)")), ["修改 版本 1 → 2", "数据表 shop.notes", "修改 可查看者： author → anyone"])
         self.assertEqual(browser.texts(".source .good span")[:2], ["-- <b>Tables for the tests of the console.", '  contract = "shop", version = 2,'])
         self.check_screen("shop", "admin")
         browser.find("button", "反对").click()
@@ -893,7 +893,7 @@ class Administration(unittest.TestCase):
         for title in ("冻结 deeds", "调整 coop"):
             browser.go("proposals")
             browser.find(".line", title).click()
-            browser.find("h2", "变更内容")
+            browser.find("dt, h2", "变更内容")
             self.assertEqual(browser.texts("main button"), [])
         for screen in ("accounts", "account/clerk"):
             browser.go(screen)
@@ -904,6 +904,7 @@ class Administration(unittest.TestCase):
     def test_a_synchronisation_shows_its_entries_and_their_commands(self):
         entries = [{"number": 17, "status": "conflict", "reason": "conflict", "table": "shop.items", "row": {"id": "<i>S", "count": "7"}},
                    {"number": 18, "status": "refused", "reason": "out_of_range", "table": "shop.items", "row": {"id": "T"}}]
+        mesh.store("items", {"id": "<i>S", "count": 1})
         self.log_in()
         browser.go("syncs")
         self.addCleanup(mesh.request, "DELETE", "/v1/syncs/erp", mesh.bearer())
@@ -913,7 +914,7 @@ class Administration(unittest.TestCase):
                                  **dict.fromkeys(("pending", "oldest_pending_ms", "rejected", "unverified"), 0),
                                  **dict.fromkeys(("problem", "instance", "location"), "")}))
         browser.find("dd", "落后 3 个区块")
-        browser.find("li", "<i>S")
+        browser.find("article", "<i>S")
         browser.find("article", "超出了字段允许的范围")
         self.assertEqual(browser.texts("article pre"), ["tally sync retry sync.toml 17 --overwrite", "tally sync discard sync.toml 17",
                                                         "tally sync retry sync.toml 18", "tally sync discard sync.toml 18"])
@@ -961,11 +962,11 @@ class Administration(unittest.TestCase):
         self.assertEqual(decide(entries[0], "discard", account="clerk@coop"), 403)
         self.assertEqual(decide(entries[0], "confirm"), 400)
 
-        for key, label in (("S-1", "覆盖"), ("S-2", "放弃"), ("S-3", "重试")):
+        for key, label in (("S-1", "保留我方的，替换对方的"), ("S-2", "保留对方的，放弃我方的"), ("S-3", "原样重试")):
             click(key, label)
             self.assertEqual(browser.violations(), [])
             self.submit()
-            browser.find(".decisions .about:has(.good)", label)
+            browser.find(".decisions .about:has(.good)", label.split("，")[-1][:4])
         wait_for(lambda: outbox() == [("done", 1), ("discarded", 1), ("conflict", 1), ("conflict", 0)], outbox)
         self.assertEqual([count(key) for key in keys], ["2", "1", "1", "1"])
         self.assertEqual([decide(entries[2], "retry"), decide(entries[2], "discard")], [202, 409])
@@ -976,7 +977,7 @@ class Administration(unittest.TestCase):
             process.send_signal(signal.SIGSTOP)
             os.waitpid(process.pid, os.WUNTRACED)
             database.execute("update tally_outbox set attempts = 1 where number = ?", [entries[3]["number"]])
-        click("S-4", "覆盖")
+        click("S-4", "保留我方的，替换对方的")
         self.submit()
         browser.find("article", "等待执行")
         process.send_signal(signal.SIGCONT)

@@ -5,6 +5,74 @@
 
 namespace tallymesh::tally::job {
 
+namespace {
+
+json::object grantee_json(const contracts::grantee& grantee) {
+  using kind = contracts::grantee::kind;
+  static constexpr const char* kinds[] = {"anyone", "tier",     "node",   "account",
+                                          "author", "contract", "node_in"};
+  json::object out{
+      {"kind", kinds[static_cast<std::size_t>(grantee.type)]},
+      {"name", grantee.type == kind::tier ? std::string(to_string(grantee.at)) : grantee.name},
+      {"role", grantee.role}};
+  if (!grantee.nodes) return out;
+  auto& nodes = out["nodes"].emplace_object();
+  for (const auto& [owned, node] : *grantee.nodes)
+    nodes[owned] = node;
+  return out;
+}
+
+json::object right_json(const char* right, const std::vector<contracts::grantee>& grantees,
+                        const std::string& field = {}) {
+  json::array entries;
+  for (const auto& grantee : grantees)
+    entries.push_back(grantee_json(grantee));
+  return {{"right", right}, {"field", field}, {"grantees", std::move(entries)}};
+}
+
+json::object labels_json(const contracts::label_map& labels) {
+  json::object out;
+  for (const auto& [path, label] : labels) {
+    auto& texts = out[path].emplace_object();
+    for (const auto& [language, words] : label)
+      texts[language] = words;
+  }
+  return out;
+}
+
+/// For each table and action, who may do what.
+json::array rights_json(const contracts::contract& contract) {
+  json::array all;
+  for (const auto& table : contract.tables) {
+    if (table.is_dropped) continue;
+    json::array fields,
+        rights{right_json("read", table.readers), right_json("store", table.storers),
+               right_json("delete", table.deleters), right_json("erase", table.erasers),
+               right_json("distribute", table.distributors)};
+    for (const auto& [number, readers] : table.hidden)
+      rights.push_back(right_json("hide", readers, table.fields[number].name));
+    for (const auto& encrypted : table.encrypted)
+      rights.push_back(
+          right_json("decrypt", encrypted.readers, table.fields[encrypted.number].name));
+    for (const auto& field : table.fields)
+      fields.emplace_back(field.name);
+    all.push_back(json::object{{"table", contract.name + "." + table.name},
+                               {"labels", labels_json(table.labels)},
+                               {"fields", std::move(fields)},
+                               {"rights", std::move(rights)}});
+  }
+  for (const auto& action : contract.actions) {
+    json::array rights;
+    rights.push_back(right_json("call", action.may));
+    all.push_back(json::object{{"action", action.name},
+                               {"labels", labels_json(action.labels)},
+                               {"rights", std::move(rights)}});
+  }
+  return all;
+}
+
+} // namespace
+
 result<json::value> diff(const input& task) {
   contracts::contract before;
   if (const auto source = text_at(task.request, "before"); !source.empty()) {
@@ -18,7 +86,9 @@ result<json::value> diff(const input& task) {
     if (each.after) shown["after"] = *each.after;
     all.push_back(std::move(shown));
   }
-  return json::value(std::move(all));
+  return json::value(json::object{{"differences", std::move(all)},
+                                  {"before", rights_json(before)},
+                                  {"after", rights_json(after)}});
 }
 
 } // namespace tallymesh::tally::job

@@ -103,6 +103,7 @@ tallymesh_subprogram(sync SOURCES
   commands/adoption.cpp
   commands/commands.cpp
   commands/common.cpp
+  commands/console_entries.cpp
   commands/own_account.cpp
   commands/file_target.cpp
   commands/main.cpp

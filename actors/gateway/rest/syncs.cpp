@@ -33,23 +33,55 @@ result<bool> is_erased(const query_context& context, const contracts::table& tab
   return erasure.row.has_value();
 }
 
-/// Keeps the values that fit their fields.
+/// An empty map stands for a value that the process has left out, or that does not fit its
+/// field. A key has only real values.
+value_map reported_values(const contracts::table& table, const boost::json::value& row) {
+  value_map values;
+  for (contracts::field_number i = 0; i < table.fields.size(); ++i) {
+    const auto& field = table.fields[i];
+    const auto* cell = row.is_object() ? row.get_object().if_contains(field.name) : nullptr;
+    if (cell == nullptr) continue;
+    if (cell->is_string() && cell->get_string().empty()
+        && field.kind == contracts::field_kind::text) {
+      put(values, field.name, std::string());
+      continue;
+    }
+    if (cell->is_string())
+      if (auto typed = contracts::value_from_text(field, cell->get_string())) {
+        put(values, field.name, std::move(*typed));
+        continue;
+      }
+    if (std::ranges::count(table.key, i) == 0)
+      put(values, field.name, cell->is_null() ? value() : value(value_map()));
+  }
+  return values;
+}
+
 result<node::sync_state::stuck_entry> stuck_entry_of(const query_context& context,
                                                      const api::sync_entry& reported) {
   node::sync_state::stuck_entry entry{.number = reported.number,
                                       .status = name_or_empty(reported.status),
                                       .reason = name_or_empty(reported.reason),
-                                      .version = name_or_empty(reported.version)};
+                                      .version = name_or_empty(reported.version),
+                                      .action = name_or_empty(reported.action.value_or("")),
+                                      .time_ms = reported.time_ms.value_or(0),
+                                      .rows = reported.rows.value_or(0)};
   const auto* table = context.rules->find_table(reported.table);
-  if (table == nullptr || reported.row.json.is_null()) return entry;
+  if (table == nullptr) return entry;
   entry.table = table->full_name;
-  for (const auto& field : table->fields)
-    if (const auto* cell = text::member(reported.row.json, field.name);
-        cell && cell->is_string())
-      if (auto typed = contracts::value_from_text(field, cell->get_string()))
-        put(entry.row, field.name, std::move(*typed));
-  TALLYMESH_TRY(const bool was_erased, is_erased(context, *table, entry.row));
-  if (was_erased) entry.row.clear();
+  auto row = reported_values(*table, reported.row.json);
+  auto before = reported.before ? reported_values(*table, reported.before->json) : value_map();
+  // Rights and erasures go by the key, which `before` has only if the entry changes it.
+  for (const auto number : table->key)
+    if (const auto& name = table->fields[number].name;
+        !before.empty() && find(before, name) == nullptr && find(row, name) != nullptr)
+      put(before, name, *find(row, name));
+  for (const auto* values : {&row, &before}) {
+    TALLYMESH_TRY(const bool was_erased, is_erased(context, *table, *values));
+    if (was_erased) return entry;
+  }
+  if (contracts::key_of(*table, before)) entry.before = std::move(before);
+  entry.row = std::move(row);
   return entry;
 }
 
@@ -84,22 +116,41 @@ result<node::sync_state> sync_state_of(const call& handled, const api::sync_repo
   return state;
 }
 
-/// The fields of the entry that the reader may see. Encrypted ones are always masked.
+/// The fields that the reader may see. Encrypted ones are always masked.
 std::optional<value_map> visible_values(const query_context& context,
-                                        const node::sync_state::stuck_entry& entry,
-                                        bool is_reporter) {
-  const auto* table = context.rules->find_table(entry.table);
-  if (table == nullptr || entry.row.empty() || !context.rights.may_read_all(*table, entry.row))
-    return std::nullopt;
+                                        const contracts::table& table, const value_map& row) {
+  if (row.empty() || !context.rights.may_read_all(table, row)) return std::nullopt;
   value_map visible;
-  for (contracts::field_number i = 0; i < table->fields.size(); ++i)
-    if (const auto* cell = find(entry.row, table->fields[i].name);
-        cell != nullptr && context.rights.may_know(*table, i, entry.row))
-      put(visible, table->fields[i].name,
-          table->find_encrypted(table->fields[i].name) ? masked_value(table->fields[i], *cell)
-                                                       : *cell);
-  if (!is_reporter) context.note_row(*table, as_bytes(std::to_string(entry.number)));
+  for (contracts::field_number i = 0; i < table.fields.size(); ++i) {
+    const auto& field = table.fields[i];
+    const auto* cell = find(row, field.name);
+    if (cell == nullptr || !context.rights.may_know(table, i, row)) continue;
+    put(visible, field.name,
+        table.find_encrypted(field.name) && !cell->is_null()
+            ? masked_value(field, cell->as<std::string>() ? *cell : value(std::string()))
+            : *cell);
+  }
   return visible;
+}
+
+api::sync_entry published_entry(const query_context& context,
+                                const node::sync_state::stuck_entry& entry, bool is_reporter) {
+  api::sync_entry out{.number = entry.number,
+                      .status = entry.status,
+                      .reason = entry.reason,
+                      .table = entry.table,
+                      .version = entry.version};
+  if (!entry.action.empty()) out.action = entry.action;
+  if (entry.time_ms > 0) out.time_ms = entry.time_ms;
+  if (entry.rows > 0) out.rows = entry.rows;
+  const auto* table = context.rules->find_table(entry.table);
+  auto row = table ? visible_values(context, *table, entry.row) : std::nullopt;
+  if (!row) return out; // also after an erasure
+  out.row = {std::move(row)};
+  if (auto before = visible_values(context, *table, entry.before))
+    out.before = api::row_or_null{std::move(before)};
+  if (!is_reporter) context.note_row(*table, as_bytes(std::to_string(entry.number)));
+  return out;
 }
 
 api::sync_status published_sync(const query_context& context, const node::sync_state& sync) {
@@ -120,12 +171,7 @@ api::sync_status published_sync(const query_context& context, const node::sync_s
   if (is_reporter) out.problem = sync.problem;
   out.age_ms = sync.age().count();
   for (const auto& entry : sync.entries)
-    out.entries.push_back({.number = entry.number,
-                           .status = entry.status,
-                           .reason = entry.reason,
-                           .table = entry.table,
-                           .version = entry.version,
-                           .row = {visible_values(context, entry, is_reporter)}});
+    out.entries.push_back(published_entry(context, entry, is_reporter));
   for (const auto& decision : sync.decisions) {
     const auto age = std::chrono::steady_clock::now() - decision.requested;
     out.decisions.push_back({choice_of(decision), decision.state, decision.author,

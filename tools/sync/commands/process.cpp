@@ -2,6 +2,7 @@
 
 #include "messages/base/clock.hpp"
 #include "tools/sync/chain_reports.hpp"
+#include "tools/sync/commands/console_entries.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/files/exporter.hpp"
@@ -10,7 +11,6 @@
 #include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/log/log_source.hpp"
-#include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/outbox/outbox_source.hpp"
 #include "tools/sync/publishing/publisher.hpp"
@@ -176,14 +176,12 @@ public:
     auto now = read_status(local_, &newest_plan_, false);
     if (now) last_status_ = std::move(*now);
     if (now && source_) last_status_.add(source_->unsent());
-    if (state == process_state::stopped)
-      last_status_.stuck.clear(); // their rows could be erased later
-    for (auto& stuck : last_status_.stuck)
-      remove_encrypted_values(stuck.target, stuck.request);
     if (state == process_state::running && last_status_.paused_deletes() > 0)
       state = process_state::paused;
     const auto head = head_height(chain_.node, false);
     auto report = report_of(last_status_, state, problem, head ? *head : 0);
+    if (state != process_state::stopped) // their rows could be erased later
+      report.entries = entries_.describe(last_status_, chain_, head ? *head : 0);
     report.decisions = outcomes_;
     if (now) origin_->add_identity(report); // otherwise a standby may take over at once
     const auto response = chain_.node.report_sync(file_.name, report);
@@ -301,22 +299,6 @@ private:
 
   void report_if_due(process_state state) {
     if (steady::now() >= next_maintenance_) report_state(state);
-  }
-
-  /// The node shows a report also to accounts that may not decrypt. Without the declaration of
-  /// the table, no value stays.
-  void remove_encrypted_values(const std::string& target, json::value& request) {
-    json::error_code absent;
-    const auto steps = list_of(request).size();
-    auto* row =
-        steps == 0
-            ? nullptr
-            : request.find_pointer("/" + std::to_string(steps - 1) + "/arguments/row", absent);
-    if (row == nullptr || !row->is_object()) return;
-    const auto declared = chain_.table(target);
-    if (!declared || *declared == nullptr) return row->get_object().clear();
-    for (const auto& encrypted : (*declared)->encrypted)
-      row->get_object().erase((*declared)->fields[encrypted.number].name);
   }
 
   result<void> send_initial_load() {
@@ -479,17 +461,10 @@ private:
     constexpr std::size_t max_outcomes = 20;
     for (const auto& request : std::exchange(requests_, {}).decisions) {
       if (outcomes_.size() >= max_outcomes) break;
-      const auto number = request.number;
-      const auto& version = request.version;
-      const auto& action = request.action;
-      const auto choice = enum_named<decision>(action).value_or(decision::none);
-      if (number <= 0 || choice == decision::none || choice == decision::confirm
-          || choice == decision::pause)
-        continue;
-      const auto taken =
-          decide_version(local_.ours(), static_cast<std::uint64_t>(number), version, choice);
+      const auto taken = take_decision(request, last_status_, local_.ours(), chain_);
       if (!taken && taken.error().code == errc::overloaded) return taken.error();
-      log_line(request.author + " asks to " + action + " entry " + std::to_string(number) + ": "
+      log_line(request.author + " asks to " + std::string(request.action) + " "
+               + subject_of(request) + ": "
                + (!taken   ? taken.error().context
                   : *taken ? "done"
                            : "it has changed meanwhile"));
@@ -537,6 +512,7 @@ private:
   std::unique_ptr<source> source_;
   std::optional<applier_driver> applier_;
   status last_status_;
+  console_entries entries_;
   api::sync_requests requests_;                     ///< from the last response
   std::vector<api::sync_report::outcome> outcomes_; ///< for the next report
   std::optional<progress> load_bar_;

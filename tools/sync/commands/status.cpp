@@ -2,7 +2,6 @@
 
 #include "messages/base/clock.hpp"
 #include "tools/sync/log/backlog.hpp"
-#include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/topics/positions.hpp"
 
@@ -62,7 +61,12 @@ static result<void> read_outbox(local_database& local, bool with_finished, statu
          .target = row["target"],
          .request = json_or_null(row["request"]),
          .on_chain = json_or_null(row["chain_row"]),
-         .version = entry_version(row["attempts"], row["operation_id"])});
+         .version = entry_version(row["attempts"], row["operation_id"]),
+         .key = row_key::from_text(row["old_key"].empty() ? row["row_key"] : row["old_key"]),
+         .created_ms = row.number("created_ms")});
+  if (now.count(entry_status::paused) > 0) {
+    TALLYMESH_TRY(now.local_deletes, read_waiting_deletes(local, true));
+  }
   return {};
 }
 
@@ -73,6 +77,9 @@ static result<void> read_inbox(local_database& local, status& now) {
       now.inbox[*state] = row.number("row_count");
   if (now.count(inbox_status::incomplete) > 0) {
     TALLYMESH_TRY(now.oldest_incomplete_ms, local.number("age_of_oldest_incomplete_row"));
+  }
+  if (now.count(inbox_status::paused) + now.count(inbox_status::referenced) > 0) {
+    TALLYMESH_TRY(now.chain_deletes, read_waiting_deletes(local, false));
   }
   for (const auto state : {inbox_status::rejected, inbox_status::referenced}) {
     TALLYMESH_TRY(const auto rows,
@@ -122,44 +129,20 @@ result<source::backlog> read_log_backlog(const plan& planned, local_database& lo
   return found;
 }
 
-/// A report has a bounded size, so long values are left out.
-static json::object short_values(const json::value& request) {
-  constexpr std::size_t max_value_bytes = 100, max_row_bytes = 2000;
-  json::object kept;
-  const auto* arguments =
-      list_of(request).empty() ? nullptr : member(list_of(request).back(), "arguments");
-  const auto* row = arguments ? member(*arguments, "row") : nullptr;
-  if (row == nullptr || !row->is_object()) return kept;
-  for (const auto& [name, content] : row->get_object())
-    if (!content.is_null() && json::serialize(content).size() <= max_value_bytes
-        && json::serialize(kept).size() < max_row_bytes)
-      kept[name] = shown(content);
-  return kept;
-}
-
 api::sync_report report_of(const status& now, process_state state, std::string_view problem,
                            std::uint64_t head) {
-  api::sync_report report{
-      {.lag_blocks = head - std::min(head, now.height.value_or(head)),
-       .pending =
-           now.pending() + now.count(entry_status::paused) + now.count(entry_status::waiting),
-       .oldest_pending_ms = now.oldest_pending_ms,
-       .refused = now.count(entry_status::refused),
-       .conflicts = now.count(entry_status::conflict),
-       .rejected = now.count(inbox_status::rejected) + now.overdue_rows(),
-       .unverified = std::max<std::size_t>(
-           {now.unverified.size(), now.schema_changes.size(), now.keeps_lost_rows}),
-       .retained_log_bytes = now.retained_log_bytes},
-      name_of(state),
-      valid_utf8(problem.substr(0, 1000))};
-  for (const auto& stuck : now.stuck)
-    report.entries.push_back({.number = static_cast<std::int64_t>(stuck.number),
-                              .status = std::string(name_of(stuck.state)),
-                              .reason = stuck.reason,
-                              .table = stuck.target,
-                              .version = stuck.version,
-                              .row = {.json = short_values(stuck.request)}});
-  return report;
+  return {{.lag_blocks = head - std::min(head, now.height.value_or(head)),
+           .pending = now.pending() + now.count(entry_status::paused)
+                      + now.count(entry_status::waiting),
+           .oldest_pending_ms = now.oldest_pending_ms,
+           .refused = now.count(entry_status::refused),
+           .conflicts = now.count(entry_status::conflict),
+           .rejected = now.count(inbox_status::rejected) + now.overdue_rows(),
+           .unverified = std::max<std::size_t>(
+               {now.unverified.size(), now.schema_changes.size(), now.keeps_lost_rows}),
+           .retained_log_bytes = now.retained_log_bytes},
+          name_of(state),
+          valid_utf8(problem.substr(0, 1000))};
 }
 
 } // namespace tallymesh::tally::sync

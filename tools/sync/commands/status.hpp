@@ -2,6 +2,7 @@
 // Errors are those of the database. One thread.
 #pragma once
 
+#include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/source.hpp"
 #include "tools/sync/survey.hpp"
 
@@ -31,6 +32,8 @@ struct status {
     std::string reason, detail, target;
     json::value request, on_chain; ///< null if there is none
     std::string version;           ///< see entry_version
+    row_key key{};                 ///< of the row whose values it expects
+    std::uint64_t created_ms = 0;
   };
   /// A row of the chain that is rejected or referenced.
   struct stuck_row {
@@ -45,8 +48,9 @@ struct status {
   std::map<inbox_status, std::uint64_t> inbox;
   std::uint64_t oldest_pending_ms = 0, oldest_incomplete_ms = 0, split = 0, superseded = 0,
                 copies = 0;
-  std::vector<stuck_entry> stuck;                    ///< the first ones
-  std::vector<stuck_row> stuck_rows;                 ///< the first ones
+  std::vector<stuck_entry> stuck;    ///< the first ones
+  std::vector<stuck_row> stuck_rows; ///< the first ones
+  waiting_deletes local_deletes, chain_deletes;
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
   std::map<std::string, std::string> schema_changes; ///< see plan
   statements missing_columns;
@@ -103,7 +107,7 @@ result<status> read_status(local_database& local, const plan* planned, bool with
 result<source::backlog> read_log_backlog(const plan& planned, local_database& local,
                                          chain_view& chain);
 
-/// For POST /v1/syncs/NAME. `head`: the height of the chain.
+/// For POST /v1/syncs/NAME, without entries. `head`: the height of the chain.
 api::sync_report report_of(const status& now, process_state state, std::string_view problem,
                            std::uint64_t head);
 

@@ -452,6 +452,33 @@ std::optional<unsendable> build_steps(const unit& entries,
   return std::nullopt;
 }
 
+void expect_seen_values(const unit& entries) {
+  for (auto* change : entries) {
+    if (!change->seen || change->steps.size() != 1) continue;
+    auto& sent = change->steps.front();
+    if (change->seen->empty()) {
+      if (change->action == entry_action::store) sent.expect = "absent";
+      continue;
+    }
+    auto expected = *change->seen;
+    for (const auto* earlier : entries) {
+      if (earlier == change) break;
+      if (earlier->key != change->key || earlier->steps.empty()) continue;
+      if (const auto* stored = earlier->steps.back().arguments.as<value_map>())
+        for (const auto& [name, content] : *stored)
+          if (find(expected, name) != nullptr) put(expected, name, content);
+    }
+    if (sent.action == entry_action::store) {
+      const auto* old = sent.expect.as<value_map>();
+      std::erase_if(expected, [&](const auto& field) {
+        return find(*sent.arguments.as<value_map>(), field.first) == nullptr
+               && (old == nullptr || find(*old, field.first) == nullptr);
+      });
+    }
+    sent.expect = or_present(std::move(expected));
+  }
+}
+
 value_map first_additions(const entry& change) {
   value_map added;
   if (change.action != entry_action::insert || change.table == nullptr || !change.after

@@ -38,10 +38,11 @@ constexpr auto names_of(entry_action) {
                     "delete", "store",    "call",   "rekey"};
 }
 
-/// Of a person. The last one is of the set-up (R7.6).
-enum class decision { none, retry, overwrite, confirm, discard, pause };
+/// Of a person, but `pause` is of the set-up (R7.6). `replace` overwrites only what the person
+/// has seen (R4.6).
+enum class decision { none, retry, overwrite, confirm, discard, pause, replace };
 constexpr auto names_of(decision) {
-  return std::array{"", "retry", "overwrite", "confirm", "discard", "pause"};
+  return std::array{"", "retry", "overwrite", "confirm", "discard", "pause", "replace"};
 }
 
 /// The shared columns of a local row, as fields.
@@ -95,6 +96,9 @@ struct entry {
   /// R7.2: it comes after the entries that provide what it needs. That is a row that it refers
   /// to, or the end of all references to a row that it removes.
   link_ids needs{}, provides{};
+  /// Of decision::replace: the readable fields of the row on the chain; empty if it was
+  /// deleted.
+  std::optional<value_map> seen{};
 
   bool is_delete() const {
     return action == entry_action::remove || action == entry_action::truncate;
@@ -102,8 +106,12 @@ struct entry {
   bool is_new_row() const {
     return action == entry_action::insert || action == entry_action::load;
   }
+  bool restores_row() const {
+    return seen && seen->empty() && old_key.empty()
+           && (action == entry_action::update || action == entry_action::load);
+  }
   bool overwrites() const {
-    return decision == decision::overwrite
+    return decision == decision::overwrite || restores_row()
            || (table != nullptr && table->on_conflict == conflict_rule::local);
   }
   /// Sets the keys, `is_ordered`, `is_addition` and the links of a captured change, from its
@@ -158,6 +166,8 @@ struct unsendable {
 /// Sets the steps of captured changes: new values, with the old ones as their condition.
 std::optional<unsendable> build_steps(const unit& entries,
                                       const std::map<row_key, chain_row>& on_chain);
+/// R4.6: puts the values that a person has seen in place of the old ones in the conditions.
+void expect_seen_values(const unit& entries);
 /// What an insert gives its counters. Empty for other changes.
 value_map first_additions(const entry& change);
 /// R7.9: how such an insert is sent.

@@ -112,7 +112,7 @@ bool inserts_counters(const unit& entries, const entry& change) {
 /// Whether such an insert was sent in another way than the row on the chain needs.
 bool needs_another_way(const unit& entries, const entry& change, const chain_row& row) {
   if (!inserts_counters(entries, change) || moved_keys(entries).contains(change.key)
-      || change.steps.size() != 1)
+      || change.steps.size() != 1 || change.seen)
     return false;
   const auto& sent = change.steps.front();
   return way_to_insert(change, row)
@@ -349,6 +349,7 @@ void sender::prepare(const chain_inspected& chain) {
         refuse_as_too_large({entries});
         continue;
       }
+      expect_seen_values(entries);
       is_new_load = loads_new_row(entries, own_effects);
     }
     if (steps_in(entries) == 0) {
@@ -406,8 +407,8 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
                                  change});
       return true;
     }
-    const bool loads =
-        change->action == entry_action::load && change->decision != decision::overwrite;
+    const bool loads = change->action == entry_action::load
+                       && change->decision != decision::overwrite && !change->seen;
     if (loads && result == unchanged) {
       record({entries, entry_status::done, "no_change", {}, height});
       return true;
@@ -421,6 +422,7 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
                 ? "the chain has this row with other values"
                 : "the chain has this row, and this node cannot compare its encrypted values";
     const bool was_found = result == changed || result == unchanged;
+    if (was_found && change->restores_row()) why = "the chain has this row again";
     if (!was_found && change->overwrites() && !change->table->counters.empty()
         && first_additions(*change).empty() && !moved_keys(entries).contains(change->key))
       store_whole_counters(entries, *change, result == unknown);

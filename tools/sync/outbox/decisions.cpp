@@ -1,5 +1,7 @@
 #include "tools/sync/outbox/decisions.hpp"
 
+#include "messages/base/digest.hpp"
+
 namespace tallymesh::tally::sync {
 
 namespace {
@@ -68,6 +70,23 @@ result<std::uint64_t> decide_chain_deletes(local_database& local, decision choic
 
 } // namespace
 
+result<waiting_deletes> read_waiting_deletes(local_database& local, bool are_local) {
+  constexpr std::size_t version_digits = 32;
+  TALLYMESH_TRY(const auto rows, are_local ? local.select("local_deletes_by_table")
+                                           : local.select("chain_deletes_by_table"));
+  waiting_deletes waiting;
+  std::string summary = are_local ? "local" : "chain";
+  for (const auto& row : rows) {
+    waiting.tables.push_back({row["chain_table"], row.number("deletes"), row.number("newest")});
+    waiting.has_referenced = waiting.has_referenced || row.number("referenced") > 0;
+    summary += " " + row["chain_table"] + " " + row["deletes"] + " " + row["referenced"] + " "
+               + row["checksum"];
+  }
+  waiting.version =
+      "d" + hash(digest_kind::record, as_bytes(summary)).hex().substr(0, version_digits);
+  return waiting;
+}
+
 result<removals> removals_by(local_database& local, const selection& entries, decision choice) {
   const auto& sql = local.sql();
   TALLYMESH_TRY(const auto selected, entries_in(local, entries));
@@ -100,7 +119,10 @@ result<std::uint64_t> decide(local_database& local, const selection& entries, de
   // In a snapshot, so that PostgreSQL decides exactly the rows that it has counted.
   const auto mark_all = [&]() -> result<void> {
     TALLYMESH_TRY(const auto removed, removals_by(local, entries, choice));
-    if (confirmed && removed != *confirmed)
+    TALLYMESH_TRY(const auto waiting, entries.deletes_version.empty()
+                                          ? waiting_deletes()
+                                          : read_waiting_deletes(local, entries.local_deletes));
+    if ((confirmed && removed != *confirmed) || waiting.version != entries.deletes_version)
       return make_error(errc::conflict,
                         "other rows wait now than a moment ago; run the command again");
     TALLYMESH_TRY(const auto selected, entries_in(local, entries));
@@ -129,16 +151,50 @@ std::string entry_version(const std::string& attempts, const std::string& operat
   return "v" + attempts + "-" + operation_id;
 }
 
-/// Only the sender lets an entry fail again, so no other version can appear after the check.
-result<bool> decide_version(local_database& local, std::uint64_t number,
-                            const std::string& version, decision choice) {
+/// Its operation, if the entry has this version. Only the sender lets an entry fail again, so
+/// no other version can appear after the check.
+static result<std::optional<std::string>>
+operation_of_version(local_database& local, std::uint64_t number, const std::string& version) {
   TALLYMESH_TRY(const auto found, local.select("entry_version", {{"number", number}}));
   if (found.empty()
       || entry_version(found.front()["attempts"], found.front()["operation_id"]) != version)
-    return false;
-  const auto count = decide(local, {.numbers = {number}}, choice, std::nullopt);
+    return std::optional<std::string>();
+  return std::optional<std::string>(found.front()["operation_id"]);
+}
+
+static result<bool> decide_if_failed(local_database& local, const selection& entries,
+                                     decision choice) {
+  const auto count = decide(local, entries, choice, std::nullopt);
   if (!count && count.error().code != errc::not_found) return count.error();
   return count && *count > 0;
+}
+
+result<bool> decide_version(local_database& local, std::uint64_t number,
+                            const std::string& version, decision choice) {
+  TALLYMESH_TRY(const auto operation, operation_of_version(local, number, version));
+  if (!operation) return false;
+  return decide_if_failed(local, {.numbers = {number}}, choice);
+}
+
+/// If it ends halfway, the entries are only retried, and a person decides again.
+result<bool> replace_version(local_database& local, std::uint64_t number,
+                             const std::string& version, const value_map& seen) {
+  const auto& sql = local.sql();
+  TALLYMESH_TRY(const auto operation, operation_of_version(local, number, version));
+  if (!operation) return false;
+  TALLYMESH_TRY(const auto earlier,
+                local.select("earlier_replacements", {{"operation", sql.text(*operation)}}));
+  std::map<std::uint64_t, std::string> seen_rows{{number, json_text(seen)}};
+  for (const auto& row : earlier)
+    seen_rows.emplace(row.number("number"), row["chain_row"]);
+  TALLYMESH_TRY(const bool was_failed,
+                decide_if_failed(local, {.numbers = {number}}, decision::retry));
+  if (!was_failed) return false;
+  for (const auto& [replacing, text] : seen_rows) {
+    TALLYMESH_CHECK(
+        local.execute("replace_seen_row", {{"number", replacing}, {"seen", sql.text(text)}}));
+  }
+  return true;
 }
 
 } // namespace tallymesh::tally::sync

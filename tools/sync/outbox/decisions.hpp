@@ -13,7 +13,21 @@ struct selection {
   bool local_deletes = false;         ///< paused entries of the outbox
   bool chain_deletes = false;         ///< deletes of the chain that wait for a person
   bool incomplete = false; ///< rows of the chain that wait for the end of their transaction
+  std::string deletes_version{}; ///< if not empty, the deletes of its side must still have it
 };
+
+/// The deletes of one side that wait for a person. They are decided together, because their
+/// transactions can span tables.
+struct waiting_deletes {
+  struct of_table {
+    std::string name;
+    std::uint64_t rows = 0, newest_number = 0;
+  };
+  std::vector<of_table> tables;
+  bool has_referenced = false; ///< other local rows depend on some of them
+  std::string version;         ///< changes with the set of deletes
+};
+result<waiting_deletes> read_waiting_deletes(local_database& local, bool are_local);
 
 /// The rows that a decision would remove (R4.4).
 struct removals {
@@ -27,7 +41,8 @@ struct removals {
 result<removals> removals_by(local_database& local, const selection& entries, decision choice);
 
 /// `choice`: retry, overwrite or discard. Returns the number of entries and deletes. Errors:
-/// also not_found; conflict, if it would remove other numbers of rows than `confirmed`.
+/// also not_found; conflict, if it would remove other numbers of rows than `confirmed`, or the
+/// deletes have another version.
 result<std::uint64_t> decide(local_database& local, const selection& entries, decision choice,
                              const std::optional<removals>& confirmed);
 
@@ -39,5 +54,10 @@ std::string entry_version(const std::string& attempts, const std::string& operat
 /// whether it had.
 result<bool> decide_version(local_database& local, std::uint64_t number,
                             const std::string& version, decision choice);
+
+/// R4.6: the same for decision::replace; see entry::seen. The rest of its transaction is sent
+/// again with its own conditions.
+result<bool> replace_version(local_database& local, std::uint64_t number,
+                             const std::string& version, const value_map& seen);
 
 } // namespace tallymesh::tally::sync

@@ -183,7 +183,8 @@ outbox_row outbox_row::from(const dialect& sql, database::session::row values) {
           .is_in_doubt = text("is_in_doubt"),
           .attempts = text("attempts"),
           .height = text("height"),
-          .created_ms = text("created_ms")};
+          .created_ms = text("created_ms"),
+          .chain_row = text("chain_row")};
 }
 
 entry decode_entry(const outbox_row& stored, const table_binding* binding,
@@ -202,6 +203,9 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
                .size_bytes = stored.arguments.size() + stored.expect.size()};
   if (change.is_captured && stored.transaction.starts_with('~'))
     change.change_counter = number_in(stored.transaction.substr(1));
+  if (change.decision == decision::replace) // without the row, it is only a retry
+    if (const auto seen = parse_exactly(stored.chain_row); seen && seen->is_object())
+      change.seen = *value_of(*seen).as<value_map>();
   const auto decoded = change.is_captured ? decode_captured(change, stored, binding)
                                           : decode_written(change, stored, contract);
   if (!decoded) change.problem = decoded.error();

@@ -11,7 +11,8 @@ namespace tallymesh::tally::sync {
 /// A row of tally_outbox. NULL is an empty text.
 struct outbox_row {
   std::string number, local_table, target, action, arguments, expect, transaction, operation,
-      request, key, old_key, decision, is_split, is_in_doubt, attempts, height, created_ms;
+      request, key, old_key, decision, is_split, is_in_doubt, attempts, height, created_ms,
+      chain_row;
 
   /// `values`: of the section entry_columns.
   static outbox_row from(const dialect& sql, database::session::row values);

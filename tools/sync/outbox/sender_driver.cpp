@@ -33,12 +33,15 @@ cell_row outbox_cells(const sending::entry_update& update, std::uint64_t newest)
   const bool holds_others =
       update.status > entry_status::loading && update.status != entry_status::done;
   const auto& change = *update.changed;
+  // R4.6: a decision lasts until the entry has an outcome of its own.
+  const auto& on_chain =
+      update.reason.empty() || update.reason == "transaction" ? change.seen : update.on_chain;
   return {number_cell(change.number),
           text_or_null(name_of(update.status)),
           text_or_null(update.reason),
           text_or_null(valid_utf8(update.detail)),
           update.height > 0 ? number_cell(update.height) : database::cell(),
-          text_or_null(update.on_chain ? json_text(*update.on_chain) : ""),
+          text_or_null(on_chain ? json_text(*on_chain) : ""),
           text_or_null(change.transaction),
           text_or_null(change.operation),
           text_or_null(steps_text(change.steps)),

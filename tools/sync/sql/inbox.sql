@@ -87,6 +87,11 @@ where {waits_for_confirmation}
 select count(*) as deletes, sum(case when status = 'referenced' then 1 else 0 end) as referenced
 from {tally_inbox} where {waits_for_confirmation}
 
+-- name: chain_deletes_by_table
+select chain_table, count(*) as deletes, sum(case when status = 'referenced' then 1 else 0 end) as referenced,
+  max(number) as newest, sum(number) as checksum
+from {tally_inbox} where {waits_for_confirmation} group by chain_table order by chain_table
+
 -- name: count_deletes_behind_entries
 -- Deletes of the chain that wait for these entries of the outbox.
 select count(*) from {tally_inbox} where action = 'delete'

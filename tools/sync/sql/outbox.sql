@@ -29,7 +29,7 @@ status between {status} and {status} order by status, number limit {count}
 
 -- name: entry_columns
 number, local_table, target, action, {readable}(arguments) as arguments, {readable}(expect) as expect, transaction_id,
-  operation_id, request, row_key, old_key, decision, is_split, is_in_doubt, attempts, height, {created_ms} as created_ms
+  operation_id, request, row_key, old_key, decision, is_split, is_in_doubt, attempts, height, {created_ms} as created_ms, chain_row
 
 -- name: newest_entry
 select max(number) from {tally_outbox}
@@ -298,6 +298,18 @@ set is_in_doubt = case when reason = 'outcome_unknown' then null else is_in_doub
   attempts = attempts + case when operation_id is null then 0 else 1 end, operation_id = null, decision = {decision}
 where {condition}
 
+-- name: earlier_replacements
+select number, chain_row from {tally_outbox}
+where {is_failed} and operation_id = {operation} and decision = 'replace' and reason = 'transaction' and chain_row is not null
+
+-- name: replace_seen_row
+update {tally_outbox} set decision = 'replace', chain_row = {seen}
+where number = {number} and status = 'pending' and decision = 'retry' and operation_id is null
+
+-- name: local_deletes_by_table
+select target as chain_table, count(*) as deletes, 0 as referenced, max(number) as newest, sum(number) as checksum
+from {tally_outbox} where {is_paused_delete} group by target order by target
+
 -- name: count_deletes_sent_by_discard
 select count(*) from {tally_outbox} where ({retried}) and not ({decided}) and {is_delete}
 
@@ -318,8 +330,8 @@ select {counts} from {tally_outbox} where {is_unfinished} group by status
 select {age_ms} from {tally_outbox} where {oldest_with_status}
 
 -- name: first_failed_entries
-select number, status, reason, detail, target, request, chain_row, attempts, operation_id from {tally_outbox}
-where {is_failed} and reason <> 'transaction' order by status, number limit 20
+select number, status, reason, detail, target, request, chain_row, attempts, operation_id, row_key, old_key, {created_ms} as created_ms
+from {tally_outbox} where {is_failed} and reason <> 'transaction' order by status, number limit 20
 
 -- The rows that are held back from a log (L4). Only those from Kafka have values, in `arguments` (K7). `height` is a position
 -- in the log, and `is_in_doubt` says that later changes of the row are held too.

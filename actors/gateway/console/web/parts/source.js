@@ -4,6 +4,7 @@ import { t } from '../format.js';
 import { runJob } from '../jobs.js';
 import { html, useLayoutEffect, useState } from '../ui.js';
 import { Badge, Card, Problem, withCode } from './basics.js';
+import { Rights } from './rights.js';
 
 const contextLines = 3;
 const maxCells = 16_000_000; // beyond it, all old lines count as removed and all new ones as added
@@ -52,17 +53,24 @@ function Difference({ aspect, name, before, after }) {
     </li>`;
 }
 
-export function Differences({ before, after }) {
-  const [{ all, error }, setState] = useState({});
-  const run = () => runJob('diff', { before, after }).then((found) => setState({ all: found }), (failure) => setState({ error: failure }));
+/** First the rights in plain words, then `children`, then all that the contracts declare differently. */
+export function Differences({ before, after, mesh, children }) {
+  const [{ found, error }, setState] = useState({});
+  const run = () => runJob('diff', { before, after }).then((result) => setState({ found: result }), (failure) => setState({ error: failure }));
   useLayoutEffect(() => void run(), []);
-  if (error) return html`<${Problem} error=${error} retry=${run} />`;
-  if (!all) return html`<p class="loading" aria-busy="true">${t('loading')}</p>`;
   return html`
-    ${Array.from(Map.groupBy(all, (x) => x.subject), ([subject, own]) => html`
-      ${subject && html`<h3>${withCode(t(`diff.${subject.split(' ')[0]}`, { name: subject.split(' ')[1] }))}</h3>`}
-      <ul class="differences">${own.map(Difference)}</ul>`)}
-    <p class="muted">${t('diff.functions')}</p>`;
+    ${found ? html`<${Rights} before=${found.before} after=${found.after} mesh=${mesh} />`
+      : error ? html`<${Problem} error=${error} retry=${run} />` : html`<p class="loading" aria-busy="true">${t('loading')}</p>`}
+    ${children}
+    ${found && html`
+      <${Card} title=${t('diff')}>
+        <div class="change commands declarations">
+          ${Array.from(Map.groupBy(found.differences, (x) => x.subject), ([subject, own]) => html`
+            ${subject && html`<h3>${withCode(t(`diff.${subject.split(' ')[0]}`, { name: subject.split(' ')[1] }))}</h3>`}
+            <ul class="differences">${own.map(Difference)}</ul>`)}
+          <p class="muted">${t('diff.functions')}</p>
+        </div>
+      <//>`}`;
 }
 
 export function Source({ lines }) {

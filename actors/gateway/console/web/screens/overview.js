@@ -13,6 +13,7 @@ import { atLeast, loadInbox } from './deliveries.js';
 import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
 import { loadVotingTasks } from './proposals.js';
 import { loadPeriods, mustConfirm, netText, partnerIn } from './statements.js';
+import { loadSyncTasks } from './syncs.js';
 
 const mostLines = 4;
 const pauseMs = 10000; // this screen reads much, and stays open all day
@@ -25,13 +26,14 @@ async function ownStatements() {
 }
 
 async function load() {
-  const [lateness, accounts, { discrepancies, complete }, own, inbox, voting, tableOf] = await Promise.all([
+  const [lateness, accounts, { discrepancies, complete }, own, inbox, voting, tableOf, syncing] = await Promise.all([
     get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(), loadVotingTasks(), loadTables(),
+    loadSyncTasks(),
   ]);
-  return { partners: lateness.nodes, accounts, discrepancies, ...own, inbox, voting, complete, tableOf };
+  return { partners: lateness.nodes, accounts, discrepancies, ...own, inbox, voting, syncing, complete, tableOf };
 }
 
-function tasksIn({ discrepancies, statements, inbox, voting, tableOf }) {
+function tasksIn({ discrepancies, statements, inbox, voting, syncing, tableOf }) {
   if (isReadOnly()) return [];
   const ofDiscrepancy = (x) => ({
     href: to(['discrepancy', x.id]), icon: 'discrepancies', note: causeOf(x, tableOf(x.subject)),
@@ -44,7 +46,7 @@ function tasksIn({ discrepancies, statements, inbox, voting, tableOf }) {
   const text = inbox.rows.length ? t('task.deliveries', { n: atLeast(inbox.rows.length, !inbox.next) }) : inbox.next && t('task.inbox');
   return [
     ...discrepancies.filter(nextStep).map(ofDiscrepancy),
-    ...voting.map((task) => task()),
+    ...[...voting, ...syncing].map((task) => task()),
     ...statements.filter((x) => mustConfirm(x) || x.disputed !== '0').map(ofStatement),
     ...(text ? [{ href: '#/deliveries', icon: 'deliveries', text }] : []),
   ];

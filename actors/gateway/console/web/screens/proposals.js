@@ -4,7 +4,7 @@ import { duration, hasText, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
 import { AdminPage, isGuest, isVoter, Name, Warning } from '../parts/admin.js';
-import { Badge, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, withCode } from '../parts/basics.js';
+import { Badge, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, Value, withCode } from '../parts/basics.js';
 import { Bar } from '../parts/icons.js';
 import { AccountName, NodeName } from '../parts/party.js';
 import { compareSources, Differences, Source } from '../parts/source.js';
@@ -139,6 +139,9 @@ function factsOf(x) {
   const row = x.outcome_table && (x.misfits[0]?.row ?? x.outcome_row);
   const outcome = [`proposal.outcome.${x.outcome}`, 'proposal.outcome.other'].find(hasText);
   return [
+    [t('proposal.proposer'), html`<${AccountName} name=${x.proposer} /> · ${time(x.time_ms)}`],
+    [t('proposal.reason'), x.reason ? html`<${Value} of=${x.reason} />` : html`<i class="muted">${t('proposal.no_reason')}</i>`],
+    [t('effect'), t(x.kind === 'install' && !x.base ? 'effect.new' : x.contract === '*' ? 'effect.all_rules' : `effect.${x.kind}`, x)],
     [t('state'), html`<${State} of=${x} />`],
     x.outcome && [t('result'), html`${t(outcome)}${outcome.endsWith('.other') && html`<${Detail} text=${x.outcome} />`}`],
     x.outcome_table && [t('table'), html`<${Name}>${x.outcome_table}<//>`],
@@ -146,11 +149,7 @@ function factsOf(x) {
     x.outcome_cause && [t('proposal.cause'), html`<${Cause} code=${x.outcome_cause} detail=${x.outcome_detail} />`],
     seconds > 0 && !hasEnded(x) && [t('proposal.estimate'), t('progress.about', { time: duration(1000 * seconds) })],
     isOpen(x) && [t('votes'), t('votes.of', { n: x.votes.filter((each) => each.approve).length, needed: approvalsNeeded(x) })],
-    [t('author'), html`<${AccountName} name=${x.proposer} />`],
-    [t('time'), time(x.time_ms)],
     isOpen(x) && [t('deadline'), time(x.until_ms)],
-    x.digest && [t('proposal.digest'), html`<code>${x.digest}</code>`],
-    x.reason && [t('proposal.reason'), html`<${Name}>${x.reason}<//>`],
   ];
 }
 
@@ -184,15 +183,6 @@ function Rules({ before, after }) {
     ]} />`;
 }
 
-const Effect = ({ of: x }) => html`
-  <${Card} title=${t('effect')}>
-    <div class="change commands">
-      <p>${t(x.kind === 'install' && !x.base ? 'effect.new' : x.contract === '*' ? 'effect.all_rules' : `effect.${x.kind}`, x)}</p>
-      ${x.sources && html`<${Differences} ...${x.sources} />`}
-    </div>
-    ${x.kind === 'rules' && html`<${Rules} before=${isOpen(x) && x.rule} after=${x.proposed} />`}
-  <//>`;
-
 /** The id of a proposal stands for one source, so a vote cannot count for another. */
 function Votes({ of: x }) {
   if (!mayVote(x.rule, x.mesh) || !(isOpen(x) || x.state === 'activating')) return null;
@@ -213,13 +203,14 @@ export function Proposal({ parts: [id] }) {
   const cache = useRef({}).current;
   const loaded = useLoad(() => loadProposal(id, cache));
   return html`
-    <${Page} title=${loaded.data ? titleOf(loaded.data) : t('proposals')} about=${html`<code>${id}</code>`} back=${['#/proposals', t('proposals')]}
+    <${Page} title=${loaded.data ? titleOf(loaded.data) : t('proposals')} back=${['#/proposals', t('proposals')]}
       actions=${loaded.data && html`<${Votes} of=${loaded.data} />`}>
       <${Loaded} from=${loaded}>${(x) => html`
+        <${Card}><${Facts} of=${factsOf(x)} /><//>
         ${runsSteps(x.progress) && html`<${x.progress.phase === 'waiting' ? Waiting : Progress} ...${x} />`}
-        <${Effect} of=${x} />
-        ${x.sources && html`<${Source} ...${x.sources} />`}
-        <div class="halves"><${Card} title=${t('proposal')}><${Facts} of=${factsOf(x)} /><//><${Nodes} ...${x} /></div>`}
+        ${x.kind === 'rules' && html`<${Card}><${Rules} before=${isOpen(x) && x.rule} after=${x.proposed} /><//>`}
+        ${x.sources ? html`<${Differences} ...${x.sources} mesh=${x.mesh}><${Nodes} ...${x} /><//><${Source} ...${x.sources} />` : html`<${Nodes} ...${x} />`}
+        <${Card}><${Facts} of=${[[t('proposal.id'), html`<code>${id}</code>`], x.digest && [t('proposal.digest'), html`<code>${x.digest}</code>`]]} /><//>`}
       <//>
     <//>`;
 }

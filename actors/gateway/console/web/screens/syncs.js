@@ -4,8 +4,10 @@ import { duration, hasText, number, t } from '../format.js';
 import { live, useEvent, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { AdminPage, isGuest, Name, Shell } from '../parts/admin.js';
-import { Badge, Card, Detail, Empty, Facts, Loaded, Value, withCode } from '../parts/basics.js';
-import { html } from '../ui.js';
+import { Badge, Card, Detail, Empty, Facts, Loaded, withCode } from '../parts/basics.js';
+import { loadTheirs, RecordName, Values } from '../parts/conflict.js';
+import { loadTables, titleOf } from '../parts/values.js';
+import { html, useRef } from '../ui.js';
 
 const tones = { running: 'good', loading: 'plain', paused: 'warn', failing: 'bad', stopped: 'bad', silent: 'bad' };
 const decisionTones = { pending: 'plain', done: 'good', changed: 'warn', failed: 'bad', expired: 'bad' };
@@ -16,21 +18,22 @@ const count = (n) => (n > 0 ? html`<${Badge} tone="warn">${number(n)}<//>` : num
 const mayDecide = (sync) => live.session.admin && !isGuest() && sync.account.endsWith(`@${live.session.node}`) && sync.state !== 'loading';
 const DecisionState = ({ of }) => html`<${Badge} tone=${decisionTones[of.state]}>${t(`sync.decision.${of.state}`)}<//>`;
 
-/** The dialog keeps the version that was on the screen, so a decision never applies to a later one. */
-function Buttons({ sync, entry }) {
-  const taken = sync.decisions.find((x) => x.number === entry.number && x.version === entry.version && ['pending', 'done'].includes(x.state));
-  if (taken) return html`<div class="actions">${t(`sync.button.${taken.action}`)}<${DecisionState} of=${taken} /></div>`;
+/** Deletes of the outbox, or of the inbox. Those of one side have one version, and are decided together. */
+const sideOf = ({ version, number: entry }) => /^d[0-9a-f]{32}$/.test(version) && (entry > 0 ? 'local' : 'chain');
+const labelOfChoice = (entry, action) => t(`sync.button.${sideOf(entry) ? `${sideOf(entry)}.` : ''}${action}`);
+// A decision stays pending or done when only the chain's row changes.
+const isSameEntry = (a, b) => a.number === b.number && a.version.split('_at')[0] === b.version.split('_at')[0];
+
+/** `choices` lists {action, label, about}. The dialog keeps the version that was on the screen, so a decision never applies to a later one. */
+function Buttons({ sync, entry, choices, Form }) {
+  const taken = sync.decisions.find((x) => isSameEntry(x, entry) && ['pending', 'done'].includes(x.state));
+  if (taken) return html`<div class="actions">${labelOfChoice(taken, taken.action)}<${DecisionState} of=${taken} /></div>`;
   const request = (action) => () => send(`/v1/syncs/${sync.name}/decisions`, {
     method: 'POST',
     headers: { 'Content-Type': 'application/json', 'Tallymesh-Proof': localStorage.getItem('proof') },
     body: JSON.stringify({ account: sync.account, number: entry.number, version: entry.version, action }),
   });
-  return html`
-    <div class="actions">
-      ${['retry', ...(entry.status === 'conflict' ? ['overwrite'] : []), 'discard'].map((action) => html`
-        <${Action} label=${t(`sync.button.${action}`)} request=${request(action)}
-          about=${t(`sync.confirm.${action}`, { number: String(entry.number), name: sync.name })} />`)}
-    </div>`;
+  return html`<div class="actions">${choices.map(({ action, ...choice }) => html`<${Action} ...${choice} Form=${Form} request=${request(action)} />`)}</div>`;
 }
 
 const Decisions = ({ of }) => of.length > 0 && html`
@@ -38,38 +41,74 @@ const Decisions = ({ of }) => of.length > 0 && html`
     <small>${t('sync.decisions')}</small>
     ${of.toReversed().map((x) => html`
       <div class="about" key=${`${x.number} ${x.version}`}>
-        <${DecisionState} of=${x} /><b>${t('sync.entry', { number: String(x.number) })}</b>${t(`sync.button.${x.action}`)}
+        <${DecisionState} of=${x} /><b>${sideOf(x) ? t('sync.deletes') : t('sync.entry', { number: String(x.number) })}</b>${labelOfChoice(x, x.action)}
         <span class="muted" aria-live="off"><${Name}>${x.author}<//> · ${t('sync.ago', { time: duration(x.age_ms) })}</span>
         ${hasText(`sync.decision.${x.state}.hint`) && html`<span>${withCode(t(`sync.decision.${x.state}.hint`))}</span>`}
       </div>`)}
   </div>`;
 
-function Entry({ of: x, sync }) {
+function Entry({ of: x, sync, table }) {
   const isConflict = x.status === 'conflict';
-  const reason = isConflict ? 'sync.conflict.about' : [`code.${x.reason}`, 'sync.refused.about'].find(hasText);
+  const last = x.theirs?.[0];
+  const kind = x.action === 'delete' ? '.delete' : last && !last.after ? '.restore' : '';
+  const reason = !isConflict ? [`code.${x.reason}`, 'sync.refused.about'].find(hasText) : last ? `sync.conflict.both${kind}` : 'sync.conflict.about';
+  // The process overwrites only the row at this height, so that must be the one on the screen.
+  const height = x.version.split('_at')[1];
+  const mayOverwrite = isConflict && last && height === String(last.height);
+  const choice = (action, variant = '') => ({ action, label: t(`sync.button.${action}${variant}`), about: t(`sync.confirm.${action}${variant}`) });
+  const choices = [mayOverwrite && choice('overwrite', kind), choice('discard', isConflict ? '.conflict' : ''), choice('retry')].filter(Boolean);
+  const Shown = () => html`<${RecordName} table=${table} entry=${x} /><${Values} table=${table} entry=${x} account=${sync.account} />`;
+  const overwrite = html`<${Step} text="sync.overwrite" command="retry sync.toml ${x.number} --overwrite" />`;
   return html`
     <article class="change commands">
       <div class="about">
         <${Badge} tone="warn">${t(isConflict ? 'sync.conflict' : 'refused')}<//>
-        <b>${t('sync.entry', { number: String(x.number) })}</b><code>${x.table}</code>
-        <span>${t(reason)} ${reason === 'sync.refused.about' && html`<code>${x.reason}</code>`}</span>
+        <${RecordName} table=${table} entry=${x} /><span class="muted">${t('sync.entry', { number: String(x.number) })}</span>
       </div>
-      <ul class="diff">
-        ${Object.entries(x.row ?? {}).map(([name, value]) => html`<li><code>${name}</code><span><${Value} of=${value} /></span></li>`)}
-      </ul>
-      ${x.version && mayDecide(sync) ? html`<${Buttons} sync=${sync} entry=${x} />` : html`
+      <p>${t(reason)} ${reason === 'sync.refused.about' && html`<code>${x.reason}</code>`}</p>
+      <${Values} table=${table} entry=${x} account=${sync.account} />
+      ${x.version && mayDecide(sync) ? html`
+        <${Buttons} sync=${sync} entry=${x} choices=${choices} Form=${Shown} />
+        ${isConflict && !mayOverwrite && (height && last ? html`<p class="muted">${t('sync.outdated')}</p>` : html`<p class="muted">${t('sync.unseen')}</p>${overwrite}`)}` : html`
         <div class="halves">
-          <${Step} text=${isConflict ? 'sync.overwrite' : 'sync.retry'} command="retry sync.toml ${x.number}${isConflict ? ' --overwrite' : ''}" />
+          ${isConflict ? overwrite : html`<${Step} text="sync.retry" command="retry sync.toml ${x.number}" />`}
           <${Step} text="sync.discard" command="discard sync.toml ${x.number}" />
         </div>`}
     </article>`;
 }
 
-function Sync({ of: x }) {
-  const withButtons = mayDecide(x) ? x.entries.filter((each) => each.version).length : 0;
-  const needsCommands = (x.refused + x.conflicts > 0 && withButtons === 0) || x.rejected + x.unverified > 0 || !['running', 'loading'].includes(x.state);
+/** `of` has an entry for each table. */
+function Deletes({ of, sync, tableOf }) {
+  const [first] = of;
+  const side = first.number > 0 ? 'local' : 'chain';
+  const n = of.reduce((sum, x) => sum + x.rows, 0);
+  const isReferenced = first.reason === 'referenced';
+  const Tables = () => html`<${Facts} of=${of.map((x) => [x.table ? html`<${Name}>${titleOf(tableOf(x.table))}<//>` : t('sync.deletes.others'), t('sync.deletes.rows', { n: x.rows })])} />`;
+  const choice = (action) => ({ action, label: t(`sync.button.${side}.${action}`), about: t(`sync.confirm.${side}.${action}`, { n }) });
+  const step = (action) => html`<${Step} text="sync.button.${side}.${action}" command="${action} sync.toml --deletes --from ${side}" />`;
+  return html`
+    <article class="change commands">
+      <div class="about"><${Badge} tone="warn">${t('sync.deletes')}<//><b>${t(`sync.deletes.${side}`, { n })}</b></div>
+      <p>${t(isReferenced ? 'sync.deletes.referenced' : 'sync.deletes.about')}</p>
+      <${Tables} />
+      ${first.version && mayDecide(sync) ? html`
+        <${Buttons} sync=${sync} entry=${first} choices=${(isReferenced ? ['discard'] : ['retry', 'discard']).map(choice)} Form=${Tables} />
+        ${isReferenced && step('retry')}` : html`<div class="halves">${['retry', 'discard'].map(step)}</div>`}
+    </article>`;
+}
+
+function Sync({ of: x, tableOf }) {
+  const failed = x.entries.filter((each) => !each.rows);
+  const deletes = [...Map.groupBy(x.entries.filter((each) => each.rows), (each) => each.status)];
+  const hasButtons = (entries) => mayDecide(x) && entries.some((each) => each.version);
+  const needsCommands = (x.refused + x.conflicts > 0 && !hasButtons(failed)) || x.rejected + x.unverified > 0
+    || (x.state === 'paused' ? !hasButtons(deletes.flatMap(([, entries]) => entries)) : !['running', 'loading'].includes(x.state));
   return html`
     <${Card} title=${html`<${Name}>${x.name} · ${x.account}<//>`} actions=${html`<${Badge} tone=${tones[x.state]}>${t(`sync.state.${x.state}`)}<//>`}>
+      ${deletes.map(([status, entries]) => html`<${Deletes} key=${status} of=${entries} sync=${x} tableOf=${tableOf} />`)}
+      ${failed.map((each) => html`<${Entry} key=${each.number} of=${each} sync=${x} table=${tableOf(each.table)} />`)}
+      ${failed.length < x.refused + x.conflicts && html`<footer class="muted">${t('sync.incomplete')}</footer>`}
+      <${Decisions} of=${x.decisions} />
       <div class="halves">
         <${Facts} of=${[
           [t('lag'), x.lag_blocks ? t('lag.blocks', { n: x.lag_blocks }) : t('lag.none')],
@@ -87,26 +126,46 @@ function Sync({ of: x }) {
             ${['stopped', 'silent'].includes(x.state) && html`<${Step} text="sync.start" command="run sync.toml" />`}
             ${x.rejected > 0 && html`<${Step} text="sync.retry_all" command="retry sync.toml --all" />`}
           </div>
-          ${x.state === 'paused' && html`
-            <div class="halves">
-              <${Step} text="sync.deletes.retry" command="retry sync.toml --deletes" />
-              <${Step} text="sync.deletes.discard" command="discard sync.toml --deletes" />
-            </div>`}
         </div>`}
-      ${x.entries.map((each) => html`<${Entry} key=${each.number} of=${each} sync=${x} />`)}
-      ${x.entries.length < x.refused + x.conflicts && html`<footer class="muted">${t('sync.incomplete')}</footer>`}
-      <${Decisions} of=${x.decisions} />
     <//>`;
 }
 
+/** What waits for the decision of this account. Each task is a function, because the language can change. */
+export async function loadSyncTasks() {
+  const all = live.session.admin && !isGuest() ? await get('/v1/syncs') : [];
+  return all.filter((x) => mayDecide(x) && x.entries.length > 0).map((x) => () => ({
+    href: '#/syncs', icon: 'admin', text: t('task.sync'), note: `${x.name} · ${x.account}`,
+  }));
+}
+
+/** `cache` keeps what was read until the next block, because the node audits reads of rows. */
+async function loadSyncs(cache) {
+  const syncs = await get('/v1/syncs');
+  const height = live.mesh?.height;
+  if (!cache.read || cache.height !== height) Object.assign(cache, { height, read: new Map() });
+  const once = async (id, load) => {
+    const { read } = cache;
+    if (!read.has(id)) read.set(id, await load());
+    return read.get(id);
+  };
+  const entries = syncs.flatMap((x) => x.entries);
+  const tableOf = entries.length > 0 && await once('tables', loadTables);
+  await Promise.all(entries.filter((x) => x.row).map(async (x) => {
+    x.theirs = await once(JSON.stringify([x.table, x.version, x.row]), () => loadTheirs(tableOf(x.table), x));
+  }));
+  return { syncs, tableOf };
+}
+
 export function Syncs() {
-  const loaded = useLoad(() => get('/v1/syncs'));
+  const cache = useRef({}).current;
+  useEvent('erase', () => delete cache.read);
+  const loaded = useLoad(() => loadSyncs(cache));
   useEvent('mesh', loaded.retry); // reports cause no block
   return html`
     <${AdminPage} tab="syncs">
-      <${Loaded} from=${loaded}>${(all) => html`
-        ${all.length === 0 && html`<${Card}><${Empty} hint=${t('syncs.hint')}>${t('syncs.none')}<//><//>`}
-        ${all.map((x) => html`<${Sync} of=${x} />`)}`}
+      <${Loaded} from=${loaded}>${({ syncs, tableOf }) => html`
+        ${syncs.length === 0 && html`<${Card}><${Empty} hint=${t('syncs.hint')}>${t('syncs.none')}<//><//>`}
+        ${syncs.map((x) => html`<${Sync} of=${x} tableOf=${tableOf} />`)}`}
       <//>
     <//>`;
 }

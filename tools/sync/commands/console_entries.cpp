@@ -1,0 +1,232 @@
+#include "tools/sync/commands/console_entries.hpp"
+
+#include "contracts/rows/digests.hpp"
+#include "tools/client/declaration.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// The version of a conflict that can be overwritten ends with this, and with the height of the
+/// last change of its row.
+constexpr std::string_view height_mark = "_at";
+
+bool names_deletes(const api::sync_choice& request) { return request.version.starts_with('d'); }
+
+/// Outbox and inbox have the same numbers, so those of the inbox are negative.
+void describe_deletes(std::vector<api::sync_entry>& entries, const waiting_deletes& deletes,
+                      bool are_local) {
+  constexpr std::size_t max_tables = 6;
+  for (std::size_t i = 0; i < deletes.tables.size(); ++i) {
+    const auto& table = deletes.tables[i];
+    if (i >= max_tables) { // the last entry stands for all other tables
+      entries.back().table.clear();
+      *entries.back().rows += table.rows;
+      continue;
+    }
+    const auto number = static_cast<std::int64_t>(table.newest_number);
+    entries.push_back({.number = are_local ? number : -number,
+                       .status = are_local ? "paused" : "paused_from_chain",
+                       .reason = deletes.has_referenced ? "referenced" : "",
+                       .table = table.name,
+                       .version = deletes.version,
+                       .action = "delete",
+                       .rows = table.rows});
+  }
+}
+
+/// One field of the step that has failed.
+struct step_field {
+  std::optional<json::value> before{}, ours{};
+};
+using step_fields = std::map<std::string, step_field>;
+
+step_fields fields_of_step(const contracts::table& declared, const json::value& arguments) {
+  step_fields fields;
+  const auto *row = member(arguments, "row"), *old = member(arguments, "expect");
+  if (row != nullptr && row->is_object())
+    for (const auto& [name, content] : row->get_object())
+      fields[std::string(name)].ours = content;
+  if (old != nullptr && old->is_object())
+    for (const auto& [name, content] : old->get_object()) {
+      const auto digested = contracts::digested_field(name);
+      fields[digested.value_or(std::string(name))].before =
+          digested ? json::value(json::object()) : content;
+    }
+  if (const auto* key = member(arguments, "key")) // of a delete, or the old one of a rekey
+    for (std::size_t i = 0; i < std::min(list_of(*key).size(), declared.key.size()); ++i) {
+      auto& field = fields[declared.fields[declared.key[i]].name];
+      (row != nullptr ? field.before : field.ours) = list_of(*key)[i];
+    }
+  return fields;
+}
+
+/// An empty object stands for a value that is left out: a report has a bounded size, and the
+/// node shows it also to accounts that may not decrypt.
+json::value reported_value(const json::value& content, bool is_key, bool is_encrypted) {
+  constexpr std::size_t max_value_bytes = 100;
+  if (content.is_null()) return content;
+  if (is_encrypted || (!is_key && json::serialize(content).size() > max_value_bytes))
+    return json::value(json::object());
+  if (content.is_object() && content.get_object().empty()) return content;
+  return json::value(json::string(shown(content)));
+}
+
+/// First the key, then the fields in which `theirs` differs. Returns whether all these fit.
+bool add_step_values(api::sync_entry& entry, const contracts::table& declared,
+                     const step_fields& fields, const json::value& theirs) {
+  constexpr std::size_t max_entry_bytes = 2000, punctuation_bytes = 4;
+  enum class rank { key, differing, equal };
+  const auto rank_of = [&](const std::string& name, const step_field& field) {
+    for (const auto number : declared.key)
+      if (declared.fields[number].name == name) return rank::key;
+    const auto* other = member(theirs, name);
+    const auto& local = field.ours ? *field.ours : *field.before;
+    return (other ? shown(*other) == shown(local) : local.is_null()) ? rank::equal
+                                                                     : rank::differing;
+  };
+  json::object row, before;
+  std::size_t size_bytes = 0;
+  bool is_complete = true;
+  for (const auto next : {rank::key, rank::differing, rank::equal})
+    for (const auto& [name, field] : fields) {
+      if (rank_of(name, field) != next) continue;
+      const bool is_key = next == rank::key;
+      const bool is_encrypted = declared.find_encrypted(name) != nullptr;
+      const json::value ours =
+          reported_value(field.ours.value_or(nullptr), is_key, is_encrypted);
+      const json::value old =
+          reported_value(field.before.value_or(nullptr), is_key, is_encrypted);
+      const auto needed_bytes = json::serialize(ours).size() + json::serialize(old).size()
+                                + 2 * (name.size() + punctuation_bytes);
+      if (size_bytes + needed_bytes > max_entry_bytes || declared.find_field(name) == nullptr) {
+        if (is_key) return false; // without it, the node would not notice an erasure
+        is_complete = is_complete && next == rank::equal;
+        continue;
+      }
+      size_bytes += needed_bytes;
+      if (field.ours) row[name] = ours;
+      if (field.before) before[name] = old;
+    }
+  entry.row.json = std::move(row);
+  if (!before.empty()) entry.before.emplace().json = std::move(before);
+  return is_complete;
+}
+
+bool can_be_replaced(const last_change& theirs) {
+  return theirs.state == chain_row::presence::present
+         || theirs.state == chain_row::presence::deleted;
+}
+
+/// After an error, `entry` has what is known without the node.
+result<void> add_step(api::sync_entry& entry, const status::stuck_entry& stuck,
+                      chain_view& chain) {
+  if (list_of(stuck.request).empty()) return {};
+  const auto& failed = list_of(stuck.request).back();
+  const auto* arguments = member(failed, "arguments");
+  TALLYMESH_TRY(const auto* declared, chain.table(stuck.target));
+  if (declared == nullptr || arguments == nullptr) return {};
+  entry.action = text_at(failed, "action");
+  TALLYMESH_TRY(const auto theirs, stuck.state == entry_status::conflict && !stuck.key.empty()
+                                       ? last_change_of(chain.node, *declared, stuck.key)
+                                       : last_change());
+  if (add_step_values(entry, *declared, fields_of_step(*declared, *arguments), theirs.row)
+      && can_be_replaced(theirs))
+    entry.version += std::string(height_mark) + std::to_string(theirs.height);
+  return {};
+}
+
+result<bool> decide_deletes(const api::sync_choice& request, decision choice, const status& now,
+                            local_database& local) {
+  const bool are_local = request.number > 0;
+  if (choice == decision::overwrite)
+    return make_error(errc::refused, "only a conflict can be overwritten");
+  // R4.4: only the command counts the rows that would go with them.
+  if (!are_local && choice != decision::discard && now.chain_deletes.has_referenced)
+    return make_error(errc::refused, "other rows depend on these rows; use `tally sync retry "
+                                     "FILE --deletes --from chain`");
+  const auto count = decide(local,
+                            {.local_deletes = are_local,
+                             .chain_deletes = !are_local,
+                             .deletes_version = request.version},
+                            choice, std::nullopt);
+  if (!count && count.error().code != errc::conflict) return count.error();
+  return count && *count > 0;
+}
+
+/// See entry::seen. Nothing if the last change of the row is not that at this height.
+result<std::optional<value_map>> row_seen_at(std::uint64_t height, const row_key& key,
+                                             chain_view& chain) {
+  std::optional<value_map> seen;
+  TALLYMESH_TRY(const auto* declared, chain.table(key.table));
+  if (declared == nullptr) return seen;
+  TALLYMESH_TRY(const auto theirs, last_change_of(chain.node, *declared, key));
+  if (theirs.height != height || !can_be_replaced(theirs)) return seen;
+  seen.emplace();
+  if (theirs.state == chain_row::presence::deleted) return seen;
+  TALLYMESH_TRY(const auto values, typed_row(*declared, theirs.row));
+  const auto opaque = opaque_fields(*declared, client::principal_of(chain.self), values);
+  for (const auto& field : declared->fields)
+    if (const auto* content = find(values, field.name);
+        !opaque.contains(field.name) && (!content || unreadable_cause(*content).empty()))
+      put(*seen, field.name, content ? *content : value());
+  return seen;
+}
+
+} // namespace
+
+std::vector<api::sync_entry> console_entries::describe(const status& now, chain_view& chain,
+                                                       std::uint64_t head) {
+  constexpr std::size_t max_entries = 20;
+  auto known = std::exchange(described_, {});
+  if (std::exchange(height_, head) != head) known.clear();
+  std::vector<api::sync_entry> entries;
+  describe_deletes(entries, now.local_deletes, true);
+  describe_deletes(entries, now.chain_deletes, false);
+  for (const auto& stuck : now.stuck) {
+    if (entries.size() >= max_entries) break;
+    const std::pair id{stuck.number, stuck.version};
+    if (const auto found = known.find(id); found != known.end()) {
+      entries.push_back(described_[id] = found->second);
+      continue;
+    }
+    entries.push_back({.number = static_cast<std::int64_t>(stuck.number),
+                       .status = name_of(stuck.state),
+                       .reason = stuck.reason,
+                       .table = stuck.target,
+                       .version = stuck.version,
+                       .time_ms = static_cast<std::int64_t>(stuck.created_ms)});
+    if (add_step(entries.back(), stuck, chain)) described_[id] = entries.back();
+  }
+  return entries;
+}
+
+result<bool> take_decision(const api::sync_choice& request, const status& now,
+                           local_database& local, chain_view& chain) {
+  const auto choice = enum_named<decision>(request.action).value_or(decision::none);
+  if (choice != decision::retry && choice != decision::overwrite && choice != decision::discard)
+    return make_error(errc::refused, "this release does not know that action");
+  if (names_deletes(request)) return decide_deletes(request, choice, now, local);
+  const auto number = static_cast<std::uint64_t>(request.number);
+  const auto mark = request.version.find(height_mark);
+  const auto version = request.version.substr(0, mark);
+  if (request.number <= 0) return false;
+  if (choice != decision::overwrite) return decide_version(local, number, version, choice);
+  const auto stuck = std::ranges::find(now.stuck, number, &status::stuck_entry::number);
+  if (stuck == now.stuck.end()) return false;
+  if (mark == std::string::npos)
+    return make_error(errc::refused, "the console cannot show what this would replace; use "
+                                     "`tally sync retry FILE NUMBER --overwrite`");
+  const auto height = number_in(request.version.substr(mark + height_mark.size()));
+  TALLYMESH_TRY(const auto seen, row_seen_at(height, stuck->key, chain));
+  if (!seen) return false;
+  return replace_version(local, number, version, *seen);
+}
+
+std::string subject_of(const api::sync_choice& request) {
+  if (!names_deletes(request)) return "entry " + std::to_string(request.number);
+  return request.number > 0 ? "the paused deletes of this database"
+                            : "the paused deletes of the chain";
+}
+
+} // namespace tallymesh::tally::sync
