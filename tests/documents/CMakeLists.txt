@@ -3,4 +3,6 @@ foreach(check links security translation readme tutorial)
   add_test(NAME documents_${check} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/documents_test.py $<TARGET_FILE_DIR:tallyd> ${check})
   set_tests_properties(documents_${check} PROPERTIES LABELS documents TIMEOUT ${timeout_s})
 endforeach()
+add_test(NAME documents_advice COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/advice_test.py)
+set_tests_properties(documents_advice PROPERTIES LABELS documents TIMEOUT ${timeout_s})
 extended(documents_tutorial) # it has a client in Java

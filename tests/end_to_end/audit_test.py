@@ -190,6 +190,12 @@ class Audit(unittest.TestCase):
         wait_for(self.activity)
 
     def test_without_a_log_secrets_and_exports_are_refused_and_voting_goes_on(self):
+        def advised(code):
+            wait_for(lambda: code in json.dumps(mesh.get("/v1/why", "coop")))
+
+        def ended(code):
+            wait_for(lambda: code not in json.dumps(mesh.get("/v1/why", "coop")["findings"]))
+
         log.rename(scratch / "moved")
         log.touch()
         try:
@@ -200,11 +206,12 @@ class Audit(unittest.TestCase):
             self.assertNotIn("1385555", events)
             self.request("/v1/tables/crm.plans/rows/gold")
             mesh.call("crm.store", {"table": "plans", "row": {"id": "bronze"}}, node="coop")
-            wait_for(lambda: "audit_log_failing" in json.dumps(mesh.get("/v1/why", "coop")))
+            advised("audit_log_failing")
         finally:
             os.replace(log, scratch / "obstacle")
             shutil.copytree(scratch / "moved", log, dirs_exist_ok=True)
         self.request(f"{ROWS}/key0002")
+        ended("audit_log_failing")
         self.assertEqual(keys_in(self.entries()), ["key0002"])
         self.assertEqual(len(self.entries("crm.plans", "--kind", "read")), 1)
 

@@ -231,3 +231,48 @@ links() {
 height_at() { status_of "$1" | jq '.[0].height'; }
 # progresses NODE: by ten blocks.
 progresses() { within "$deadline_s" status_satisfies "$1" ".height > $(height_at "$1") + 10"; }
+
+# --- The advice of `why`. A test waits for a finding with `advised`, does what it says, and calls `ended`.
+# tests/documents/advice_test.py looks for these pairs.
+
+declare -A advice advised_node # by code
+why_options=()
+# why_satisfies FILTER: asks all nodes. With why_at=NODE, it asks only that one, as the console does.
+why_satisfies() {
+  if [ -n "${why_at:-}" ]; then
+    curl -s -H "Authorization: Bearer $(token_of "$why_at")" "$(url_of "$why_at")/v1/why" || true
+  else
+    "$tally" shell --all -o json -c why "${why_options[@]}" 2> /dev/null || true
+  fi > "$scratch/why"
+  json_satisfies "$1" < "$scratch/why" 2> /dev/null
+}
+await_why() { (within "$deadline_s" why_satisfies "$1") || fail "$(head -c 4000 "$scratch/why")"; }
+
+# advised CODE [NODE]
+advised() {
+  local finding="first(.findings[] | select(.code == \"$1\"${2:+ and .node == \"$2\"}))"
+  await_why "$finding != null"
+  advice[$1]=$(gojq -r "$finding.advice" "$scratch/why")
+  advised_node[$1]=$(gojq -r "$finding.node" "$scratch/why")
+}
+# ended CODE: its node must answer, because a node that does not has no other findings.
+ended() {
+  local absent='"not_running", "crashed", "disk_failed", "process_stopped", "unreachable", "unreachable_from_here", "key_refused"'
+  await_why ".findings | all(.node != \"${advised_node[$1]}\" or (.code | IN(\"$1\", $absent) | not))"
+}
+
+# run_advised EXIT_CODE CODE START [ARGUMENT...]: runs the command of the advice that begins with `tally START`.
+run_advised() {
+  [[ ${advice[$2]} =~ \`tally\ ("$3"[^\`]*)\` ]] || fail "no 'tally $3' in: ${advice[$2]}"
+  run_printed "$1" "${BASH_REMATCH[1]}" "${@:4}"
+}
+# run_printed EXIT_CODE WORDS [ARGUMENT...]: of `tally`. The arguments replace the words in capitals, and the rest is appended.
+run_printed() {
+  local code=$1 words i
+  read -ra words <<< "$2"
+  shift 2
+  for i in "${!words[@]}"; do
+    if [[ ${words[i]} =~ ^[A-Z]+(\.\.\.)?$ ]]; then words[i]=$1 && shift; fi
+  done
+  expect "$code" timeout "$deadline_s" "$tally" "${words[@]}" "$@"
+}

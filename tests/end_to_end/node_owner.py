@@ -1,7 +1,7 @@
 # What the owner of a node can do with its disk, its memory and its accounts: for the tests of encrypted fields.
 #
 #   node_owner.py COMMAND ARGUMENT...    each public function below is a command
-import contextlib, errno, glob, hashlib, io, json, os, re, struct, sys, time
+import contextlib, ctypes, errno, glob, hashlib, io, json, os, re, struct, sys, time
 import lmdb, lz4.block
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt as close_box
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_decrypt as open_box
@@ -93,6 +93,18 @@ def _forms(text, notation="text"):
 def search_files(directory, *wanted):
     for name in sorted({name for name, content in _contents(directory) if any(each in content for each in _forms(*wanted))}):
         print(name)
+
+# Replaces a text in the rows of a node that does not run. storage/README.md has the checksum.
+def change_rows(directory, old, new):
+    xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits_withSeed
+    xxh3.restype, xxh3.argtypes = ctypes.c_uint64, [ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64]
+    with lmdb.open(f"{directory}/data/ledger", max_dbs=32, map_size=64 << 20) as store:
+        with store.begin(db=store.open_db(b"rows", create=False), write=True) as tx:
+            for key, value in list(tx.cursor()):
+                content, checksum = value[CHECKSUM_BYTES:].replace(old.encode(), new.encode()), 0
+                for part in b"ledger", b"row", key, content:
+                    checksum = xxh3(part, len(part), checksum)
+                tx.put(key, struct.pack(">Q", checksum) + content)
 
 def search_memory(pid, text):
     try:

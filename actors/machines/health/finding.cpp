@@ -21,7 +21,7 @@ constexpr std::string_view raise_it =
 
 constexpr std::string_view make_room =
     "enlarge the disk, or move the history with `archive.url` and `archive.live_days`";
-constexpr std::string_view ask_sync = "run `tally sync status` with its file";
+constexpr std::string_view ask_sync = "run `tally sync status FILE` with its file";
 
 constexpr wording wordings[] = {
     // A node can find these by itself, so the console has texts for them.
@@ -42,7 +42,8 @@ constexpr wording wordings[] = {
     {"wrong_clock", "{reason}, so operations expire and its blocks get no votes",
      "set the clock and use NTP"},
     {"contradicts", "has signed contradicting statements; see `evidence` on {witness}",
-     "its data was restored with old votes, or another process uses its keys"},
+     "stop any second process with its keys, and use `tally node rekey` if they may be stolen; "
+     "{witness} reports this until it restarts"},
     {"runs_twice", "runs twice: {witness} sees two processes with its key",
      "stop one of them; the log of {witness} has their addresses"},
     {"said_to_run_twice", "may run twice, but only {witness} says so",
@@ -71,7 +72,8 @@ constexpr wording wordings[] = {
     {"disk_tight",
      "may soon lack room for an erasure, which needs {megabytes} MB; {free} MB are free",
      make_room},
-    {"backup_old", "its last backup is {days} days old", "run `tally backup create`"},
+    {"backup_old", "its last backup is {days} days old",
+     "run `tally backup create DIRECTORY` on its host"},
     {"archive_failing", "cannot use its archive: {reason}",
      "old reads and erasures need it; the node continues by itself when it is repaired"},
     {"archive_damaged", "its archive has damaged or missing segments: {segments}, first {name}",
@@ -132,14 +134,15 @@ constexpr wording wordings[] = {
     {"token_stale", "the token of {account} was not used since {day}",
      "if it is not needed, remove its line from the tokens file, or disable the account"},
     {"only_reader", "only {reader} can still read some values of {field} (data keys: {keys})",
-     "back up its encryption.key, or give the keys to a second reader with `tally encryption "
-     "share`"},
+     "run `tally encryption share NODE` there for a second reader; without one, keep a backup "
+     "of its encryption.key"},
     {"keys_missing", "{reader} may read {field}, but lacks data keys: {keys}",
      "an administrator of another reader runs `tally encryption share {reader}`"},
     {"keys_lost", "no node can read some values of {field} (data keys: {keys})",
-     "restore the encryption.key of a reader from a backup, or store the values again"},
+     "stop a reader, and append the lines of encryption.key from its backup; without one, "
+     "store the values again, but this note stays"},
     {"sync_stopped", "the synchronisation {name} of {account} does not run",
-     "start `tally sync run`, or end it for good with `tally sync remove`"},
+     "start `tally sync run FILE`, or end it for good with `tally sync remove FILE`"},
     {"sync_failing", "the synchronisation {name} of {account} is failing", ask_sync},
     {"sync_paused", "the synchronisation {name} of {account} asks before it deletes rows",
      ask_sync},
@@ -166,7 +169,9 @@ constexpr wording wordings[] = {
     {"disk_failed", "stopped because its disk is full or failed: {reason}",
      "free disk space, then run `tally up`"},
     {"not_running", "is not running", "run `tally up`"},
-    {"crashed", "is not running; last error: {reason}", "run `tally up`"},
+    {"crashed", "is not running; last error: {reason}",
+     "remove the cause, then run `tally up`; if a record is damaged, first move its data "
+     "directory away"},
     {"key_refused", "does not accept this operator key, so its state is unknown",
      "run `why` as a user who can read the link key of a member; or ask the node's operator to "
      "add this key to the [[operator]] entries in its node.toml"},
@@ -180,8 +185,8 @@ constexpr wording wordings[] = {
      "node recover accept` there only if you have agreed on that plan"},
     {"unknown_plan", "is refused by {peer}, which has accepted the recovery {plan}",
      "ask the other operators; then switch this copy off, or run `tally node recover accept`"},
-    {"link_cut",
-     "has no link to {peer}, although both are running; check the network between them"},
+    {"link_cut", "has no link to {peer}, although both are running",
+     "check the network between them"},
     {"cut_off",
      "cannot confirm writes: it has links to {links} other voters, and needs {needed}",
      "repair the links below; until then, its clients can use another node"},

@@ -362,8 +362,11 @@ a_recovery_loses_no_local_change() {
   db_gives 'select id from marks' lost
   on 1 status
   out_has 'last copy' 'discard sync.toml --lost'
+  take_advice 1 'lists the rows that differ from the chain'
+  out_has only_local
   on 2 discard --lost < /dev/null
-  on 0 discard --lost --yes
+  on 1 status
+  take_advice 0 'loads the mirrors from the chain' --yes
   once
   db_gives 'select id from marks' new
   chain_has orders 'map([.id, .amount]) == [["kept", "2.00"], ["lost", "2.00"]]'

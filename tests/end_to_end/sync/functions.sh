@@ -116,6 +116,15 @@ stop() { kill "$sync_pid" && wait "$sync_pid"; }
 state_is() { { "$tally" sync status sync.toml -o json || true; } | json_satisfies "$1"; }
 first_stuck() { db "select min(number) from tally_outbox where status in ('refused', 'conflict') and reason <> 'transaction'"; }
 
+# take_advice CODE EFFECT [ARGUMENT...]: runs the command that the last screen has printed with this comment; see run_printed.
+# tests/documents/advice_test.py looks for these calls.
+take_advice() {
+  local line
+  line=$(grep -m 1 -e "^  tally .*# $2\$" "$scratch/out") || fail "nothing is advised with '$2' in: $(cat "$scratch/out")"
+  line=${line%%#*}
+  run_printed "$1" "${line#  tally }" "${@:3}"
+}
+
 # set_in_file KEY VALUE: wherever the file has this key.
 set_in_file() {
   grep -q "^$1 = " sync.toml || fail "no $1 in: $(cat sync.toml)"

@@ -153,7 +153,8 @@ a_bad_event_holds_only_its_row() {
   chain_gives 'select * from shop.items order by id' '1|much_too_long|newest|x' '2|healed|n' '3|healed|n' '4|fine|n'
   on 2 verify
   err_has connection
-  on 0 verify --accept
+  on 1 status
+  take_advice 0 'stops this report'
   once
 }
 

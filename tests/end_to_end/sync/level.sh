@@ -176,7 +176,7 @@ a_table_that_is_not_loaded_yet_is_reported() {
   on 0 status
   lines '[[table]]' 'chain = "trade.parts"' 'local = "parts"' 'direction = "capture"' 'columns = ["id"]' >> sync.toml
   on 1 status
-  once
+  take_advice 0 'does that' --once
   on 0 status
 }
 
@@ -187,12 +187,12 @@ why_and_the_metrics_show_a_difference() {
   bypass_capture "update items set name = 'hidden'"
   start
   soon has_unverified_tables 1
-  get /v1/why admin
-  out_satisfies 'any(.findings[]; .code == "sync_unverified")'
-  on 0 verify --accept
+  why_at=hq advised sync_unverified
+  run_advised 1 sync_unverified 'sync status' sync.toml
+  take_advice 1 'lists the differences'
+  take_advice 0 'leave both as they are'
   soon has_unverified_tables 0
-  get /v1/why admin
-  out_satisfies 'all(.findings[]; .code != "sync_unverified")'
+  why_at=hq ended sync_unverified
   stop
   chain_gives 'select name from trade.items' item item
 }

@@ -189,7 +189,7 @@ a_person_can_apply_a_transaction_that_never_ends() {
   out_has --incomplete
   at_partner db "update tally_inbox set created_at = '2001-01-01'"
   at_partner on 1 status
-  at_partner on 0 retry --incomplete
+  take_advice 0 'apply the rows that have come'
   at_partner once
   at_partner db_gives 'select count(*) from mirrored' "$(count_of orders)"
 }

@@ -177,12 +177,49 @@ an_erasure_names_what_it_cannot_clear_and_cannot_be_discarded() {
   once 1
   on 1 status -o json
   out_satisfies '.referenced_rows[0].problem | test("\\bname\\b") and (test("quantity") | not)'
-  on 0 discard --deletes
+  on 1 status
+  out_lacks 'sync discard'
+  on 2 discard --deletes
   once 1
   out_satisfies '.referenced == 1'
-  db 'delete from notes'
+  ! has_reported_the_erasure || fail 'the erasure counts as carried out'
+  db 'update notes set parent = null'
   once
   db_gives 'select count(*) from items' 0
+  has_reported_the_erasure || fail 'the erasure is not reported'
+}
+has_reported_the_erasure() {
+  [ "$(on_chain 'select erased_through from distribution.syncs')" -ge "$(on_chain 'select max(height) from erasure.erasures')" ]
+}
+
+scenario an_erased_row_can_stay_empty_for_its_invoices
+an_erased_row_can_stay_empty_for_its_invoices() {
+  create_items
+  create_children invoices restrict
+  db "insert into items values (1, 'SECRET', 1, 0), (2, 'other', 1, 0); insert into invoices values (7, 1)"
+  init 0 --both-ways items=trade.items --on-conflict local
+  start
+  soon chain_is items 'length == 2'
+  transact "$(store_step items '{"id":2,"name":"with it"}')" \
+    '{"contract":"trade","action":"erase","arguments":{"table":"items","key":[1],"reason":"asked"}}'
+  soon has_reported_the_erasure
+  db_gives "select id, coalesce(name, '-') from items order by id" '1|-' '2|with it'
+  soon state_is '.state == "running" and .referenced == 1'
+  stop
+  on 2 retry --deletes --yes
+  err_has invoices
+  on 1 status
+  out_lacks 'sync retry'
+  take_advice 0 'keep them here; the erased ones stay empty'
+  on 1 run --once
+  take_advice 1 'lists the differences'
+  take_advice 0 'leave both as they are'
+  once
+  db_gives 'select invoices.id, count(name) from invoices join items on items.id = parent group by invoices.id' '7|0'
+
+  db 'update items set quantity = 2 where id = 1'
+  once_any
+  chain_gives 'select id from trade.items' 2
 }
 
 # --- Anonymising, and certificates

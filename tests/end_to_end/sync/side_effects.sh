@@ -486,7 +486,8 @@ a_delete_never_cascades_into_a_shared_table() {
   once
   delete items 1
   sends_nothing 1
-  on 0 retry --deletes --yes
+  on 2 retry --deletes --yes
+  err_has 'That table is shared'
   sends_nothing 1
   out_satisfies '.referenced == 1'
   both_give 'select id, parent from parts' '7|1'

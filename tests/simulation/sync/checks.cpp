@@ -365,11 +365,13 @@ void world::check_row(database& db, row_id row, const record& old) {
 
 /// Transactions and erasures of the blocks that were just applied.
 void world::check_batch(database& db, const records& before) {
-  std::set<row_id> stuck;
+  std::set<row_id> stuck, cleared;
   for (const auto& [number, change] : db.data.inbox) {
     require(change.action != change_action::erase || change.status != inbox_status::paused,
             "R4.2", db, id_of(change.key), "has an erasure that is paused");
     if (change.status != inbox_status::waiting) stuck.insert(id_of(change.key));
+    if (change.status == inbox_status::referenced && change.action == change_action::erase)
+      cleared.insert(id_of(change.key));
   }
   for (const auto& event : db.batch.events) {
     const auto row = event.row;
@@ -391,7 +393,8 @@ void world::check_batch(database& db, const records& before) {
       continue;
     const bool is_own = created_ms_of(event.operation, db.options.instance).has_value();
     for (const auto& other : db.batch.events)
-      require(is_own || other.operation != event.operation || !stuck.contains(other.row),
+      require(is_own || other.operation != event.operation || !stuck.contains(other.row)
+                  || cleared.contains(other.row),
               "R2.6", db, row, "is applied without the rest of its transaction");
   }
   for (const int table : {0, 1}) {

@@ -376,6 +376,14 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
   TALLYMESH_TRY(const auto count,
                 decide(local.ours(), entries, options.overwrites ? decision::overwrite : choice,
                        options.is_confirmed ? std::nullopt : std::optional(removed)));
+  if (count == 0 && entries.chain_deletes && !entries.all) {
+    TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
+    for (const auto& stuck : now.stuck_rows)
+      if (stuck.state == inbox_status::referenced)
+        return make_error(errc::refused, "this changes nothing for the deleted row of "
+                                             + stuck.key.table + ": " + stuck.problem
+                                             + "; see `tally sync status " + file.path + "`");
+  }
   if (args.json())
     print_json(json::object{{"entries", count}});
   else

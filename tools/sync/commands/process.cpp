@@ -176,7 +176,8 @@ public:
     auto now = read_status(local_, &newest_plan_, false);
     if (now) last_status_ = std::move(*now);
     if (now && source_) last_status_.add(source_->unsent());
-    if (state == process_state::running && last_status_.paused_deletes() > 0)
+    if (state == process_state::running // nothing waits for an emptied row
+        && last_status_.paused_deletes() > last_status_.referenced.emptied)
       state = process_state::paused;
     const auto head = head_height(chain_.node, false);
     auto report = report_of(last_status_, state, problem, head ? *head : 0);

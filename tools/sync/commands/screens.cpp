@@ -166,6 +166,25 @@ void print_stuck_rows(const status& now, inbox_status state, const std::string& 
   print_lines(title, lines);
 }
 
+/// Offers only the commands that change something.
+void print_chain_deletes(const settings& file, const status& now) {
+  print_stuck_rows(now, inbox_status::referenced,
+                   "deleted on the chain, but other rows depend on them:");
+  const auto count = now.count(inbox_status::paused) + now.count(inbox_status::referenced);
+  std::vector<std::array<std::string, 3>> commands;
+  if (count > now.referenced.beyond_retry)
+    commands.push_back({"retry", " --deletes --from chain", "delete them here too"});
+  if (now.referenced.emptied > 0)
+    commands.push_back(
+        {"discard", " --deletes --from chain", "keep them here; the erased ones stay empty"});
+  else if (count > now.referenced.erased)
+    commands.push_back({"discard", " --deletes --from chain", "keep them here"});
+  print_commands(file,
+                 "the chain has deleted " + counted(count, "row that is", "rows that are")
+                     + " still here:",
+                 commands);
+}
+
 std::string values_text(const exact_row& row) {
   return join(
       row,
@@ -259,15 +278,7 @@ void print_status(const settings& file, const status& now, const process_view& p
                        + " still on the chain:",
                    {{"retry", " --deletes --from local", "delete them for all organisations"},
                     {"discard", " --deletes --from local", "keep them on the chain"}});
-  print_stuck_rows(now, inbox_status::referenced,
-                   "deleted on the chain, but other rows depend on them:");
-  if (const auto count = now.count(inbox_status::paused) + now.count(inbox_status::referenced);
-      count > 0)
-    print_commands(file,
-                   "the chain has deleted " + counted(count, "row that is", "rows that are")
-                       + " still here:",
-                   {{"retry", " --deletes --from chain", "delete them here too"},
-                    {"discard", " --deletes --from chain", "keep them here"}});
+  print_chain_deletes(file, now);
   if (now.count(inbox_status::incomplete) > 0)
     print_commands(file,
                    "a large transaction has lacked its end for "
@@ -324,6 +335,7 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
   json::array all;
   std::vector<std::vector<cell>> lines, rows;
   std::uint64_t differences = 0, repairs = 0;
+  bool receives = false, sends = false; // any table that differs
   for (const auto& [compared, repaired] : tables) {
     const auto& table = compared.binding->settings;
     const auto count = compared.differences.size();
@@ -352,6 +364,8 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
                      grouped(compared.skipped.size()),
                      grouped(compared.of_others)});
     differences += count;
+    receives = receives || (count > 0 && compared.binding->receives);
+    sends = sends || (count > 0 && table.sends());
     repairs += repaired.rows();
   }
   if (args.json()) return print_json(all);
@@ -387,11 +401,10 @@ void print_comparisons(const settings& file, const std::vector<verified_table>& 
                         "changes none of your own rows in the database\n"
                       : "\n");
   } else {
-    std::vector<std::array<std::string, 3>> commands{
-        {"verify", " --repair-from chain", "change the database"},
-        {"verify", " --repair-from local", "change the chain"},
-        {"verify", " --accept", "leave both as they are"}};
-    if (file.kafka) commands.erase(commands.begin());
+    std::vector<std::array<std::string, 3>> commands;
+    if (receives) commands.push_back({"verify", " --repair-from chain", "change the database"});
+    if (sends) commands.push_back({"verify", " --repair-from local", "change the chain"});
+    commands.push_back({"verify", " --accept", "leave both as they are"});
     print_commands(file, "name the side that is right:", commands);
   }
 }

@@ -81,6 +81,11 @@ static result<void> read_inbox(local_database& local, status& now) {
   if (now.count(inbox_status::paused) + now.count(inbox_status::referenced) > 0) {
     TALLYMESH_TRY(now.chain_deletes, read_waiting_deletes(local, false));
   }
+  if (now.count(inbox_status::referenced) > 0) {
+    TALLYMESH_TRY(const auto kinds, local.select("count_referenced_rows"));
+    now.referenced = {kinds.at(0).number("erased"), kinds.at(0).number("emptied"),
+                      kinds.at(0).number("beyond_retry")};
+  }
   for (const auto state : {inbox_status::rejected, inbox_status::referenced}) {
     TALLYMESH_TRY(const auto rows,
                   local.select("first_inbox_problems", {{"status", constant(state)}}));
@@ -137,7 +142,7 @@ api::sync_report report_of(const status& now, process_state state, std::string_v
            .oldest_pending_ms = now.oldest_pending_ms,
            .refused = now.count(entry_status::refused),
            .conflicts = now.count(entry_status::conflict),
-           .rejected = now.count(inbox_status::rejected) + now.overdue_rows(),
+           .rejected = now.count(inbox_status::rejected) + now.overdue_rows() + now.referenced.emptied,
            .unverified = std::max<std::size_t>(
                {now.unverified.size(), now.schema_changes.size(), now.keeps_lost_rows}),
            .retained_log_bytes = now.retained_log_bytes},

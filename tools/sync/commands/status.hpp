@@ -48,6 +48,10 @@ struct status {
   std::map<inbox_status, std::uint64_t> inbox;
   std::uint64_t oldest_pending_ms = 0, oldest_incomplete_ms = 0, split = 0, superseded = 0,
                 copies = 0;
+  /// Among the referenced rows of the inbox; see count_referenced_rows in inbox.sql.
+  struct {
+    std::uint64_t erased = 0, emptied = 0, beyond_retry = 0;
+  } referenced;
   std::vector<stuck_entry> stuck;    ///< the first ones
   std::vector<stuck_row> stuck_rows; ///< the first ones
   waiting_deletes local_deletes, chain_deletes;

@@ -638,16 +638,22 @@ private:
           key.child_table == key.parent_table ? " and not (" + row.condition + ")" : "";
       TALLYMESH_TRY(const auto count,
                     replica_.count_children(key, children.condition + others));
-      if (count > 0) return dependents_text(key, count);
+      if (count > 0) return dependents_text(key, count, !row.values);
     }
     return std::string();
   }
 
-  std::string dependents_text(const foreign_key& key, std::uint64_t count) const {
+  /// `is_beyond_retry` in inbox.sql reads this text.
+  std::string dependents_text(const foreign_key& key, std::uint64_t count,
+                              bool is_delete = false) const {
+    const bool follows = key.on_delete == foreign_key::action::cascade
+                         || key.on_delete == foreign_key::action::set_null;
     return grouped(count) + (count == 1 ? " row of " : " rows of ") + key.child
            + (count == 1 ? " refers" : " refer") + " to it"
            + (is_shared(key.child_table) ? ". That table is shared, so no retry helps; their "
                                            "writer must delete or change them"
+              : is_delete && !follows    ? ". The foreign key does not cascade, so no retry "
+                                           "helps; the row goes when nothing refers to it"
                                          : "");
   }
 
@@ -882,7 +888,7 @@ private:
     }
     for (const auto& [key, children] : row.referrers) {
       TALLYMESH_TRY(const auto orphans, replica_.count_orphans(key, children));
-      if (orphans > 0) blame(row, dependents_text(key, orphans), true);
+      if (orphans > 0) blame(row, dependents_text(key, orphans, !row.values), true);
     }
     return {};
   }

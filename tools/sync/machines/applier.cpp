@@ -10,6 +10,8 @@ namespace {
 constexpr std::size_t max_lock_attempts = 3;
 /// Each rejected row can take others along that refer to it, so a batch could need many.
 constexpr std::size_t max_write_attempts = 4;
+/// Follows the problem of a row that is cleared. `is_emptied` in inbox.sql reads the rest.
+constexpr char erased_note[] = "; it is erased, ";
 
 bool has_value(const value_map& row, const std::string& name, const value& expected) {
   const auto* found = find(row, name);
@@ -37,11 +39,25 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
   return stored(left) == stored(right);
 }
 
+/// Only a confirmed attempt finds out what stops a cascade, so the later ones keep its reason.
+std::string problem_of_delete(const row_change& change, std::string found) {
+  const std::string failed = "the last retry has failed: ";
+  if (change.confirmed > consent::many) return failed + found;
+  return change.problem.starts_with(failed)
+             ? change.problem.substr(0, change.problem.find(erased_note))
+             : found;
+}
+
 /// R7.2: whether the local table lacks the row of this held change, or has another with its
 /// key. The rows of a snapshot have no changed fields.
 bool is_missing(const row_change& change, inbox_status status) {
   return !change.is_delete()
          && (change.is_new || (change.fields.empty() && status != inbox_status::waiting));
+}
+
+/// R4.2: an erased row that cannot be deleted loses its shared values instead.
+bool is_cleared(const row_change& change, inbox_status status) {
+  return status == inbox_status::referenced && change.action == change_action::erase;
 }
 
 /// The action for a row that gets a request to fetch it, and has this action already.
@@ -226,9 +242,7 @@ void applier::lock() {
   lock_rows request;
   for (auto& [key, row] : batch_.tasks) {
     row.write.reset();
-    const bool clears =
-        row.held == inbox_status::referenced && row.change.action == change_action::erase;
-    if (row.held && !clears) continue;
+    if (row.held && !is_cleared(row.change, *row.held)) continue;
     request.keys.insert(key);
     const bool deletes =
         row.change.is_delete() || row.fetched.state >= chain_row::presence::deleted;
@@ -399,16 +413,25 @@ void applier::pause_mass_deletes(const std::map<std::string, std::size_t>& table
 void applier::on(rows_written answer) {
   TALLYMESH_INVARIANT(batch_.now == phase::writing);
   if (answer.violations.empty()) {
-    for (const auto& [key, columns] : answer.not_cleared)
-      batch_.tasks.at(key).change.problem +=
-          "; it is erased, but these columns take no other value: " + columns;
+    for (auto& [key, row] : batch_.tasks)
+      if (row.write && row.write->action == row_write::kind::clear)
+        row.change.problem +=
+            erased_note
+            + (answer.not_cleared.contains(key)
+                   ? "but these columns take no other value: " + answer.not_cleared.at(key)
+                         + ". The erasure is not confirmed until nothing refers to the row"
+                   : "and its shared values are gone");
     return finish();
   }
   effects_.emplace_back(roll_back{});
-  for (auto& [key, found] : answer.violations) // R2.4, R2.5
-    hold(batch_.tasks.at(key),
-         found.is_referenced ? inbox_status::referenced : inbox_status::rejected,
-         std::move(found.problem));
+  for (auto& [key, found] : answer.violations) { // R2.4, R2.5
+    auto& row = batch_.tasks.at(key);
+    if (found.is_referenced)
+      hold(row, inbox_status::referenced,
+           problem_of_delete(row.change, std::move(found.problem)));
+    else
+      hold(row, inbox_status::rejected, std::move(found.problem));
+  }
   hold_dependents();
   if (++batch_.write_attempts >= max_write_attempts)
     for (auto& [key, row] : batch_.tasks)
@@ -488,7 +511,8 @@ bool applier::hold_children() {
 void applier::hold_transactions() {
   std::vector<task*> causes;
   for (auto& [key, row] : batch_.tasks)
-    if (row.held && row.held != inbox_status::waiting && !row.transactions.empty())
+    if (row.held && row.held != inbox_status::waiting && !row.transactions.empty()
+        && !is_cleared(row.change, *row.held))
       causes.push_back(&row);
   if (causes.empty()) return;
   std::map<std::string, std::vector<task*>> members;

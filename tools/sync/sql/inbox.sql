@@ -3,6 +3,14 @@
 -- name: waits_for_confirmation
 status in ('paused', 'referenced')
 
+-- name: is_emptied
+-- An erased row that others refer to, and that has none of its shared values any more. The applier writes this text.
+(status = 'referenced' and action = 'erase' and problem like '%and its shared values are gone')
+
+-- name: is_beyond_retry
+-- No consent lets this delete pass. The row writer writes this text.
+(status = 'referenced' and problem like '%so no retry helps%')
+
 -- name: inbox_columns
 number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left, was_deleted
 
@@ -23,7 +31,7 @@ select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erased = 1 or action = 'erase') limit 1
 
 -- name: has_waiting_erasures
-select 1 from {tally_inbox} where was_erased = 1 or action = 'erase' or fields like '%*anonymised%' limit 1
+select 1 from {tally_inbox} where (was_erased = 1 or action = 'erase' or fields like '%*anonymised%') and not {is_emptied} limit 1
 
 -- name: inbox_moves
 -- With a range, the index serves it.
@@ -76,16 +84,21 @@ select distinct chain_table from {tally_inbox} where status = 'paused'
 select distinct chain_table from {tally_inbox} where {waits_for_confirmation}
 
 -- name: discard_waiting_deletes
-delete from {tally_inbox} where {waits_for_confirmation} and action <> 'erase'
+delete from {tally_inbox} where {waits_for_confirmation} and (action <> 'erase' or {is_emptied})
 
 -- name: confirm_waiting_deletes
 -- MySQL assigns from left to right.
 update {tally_inbox} set confirmed = case when status = 'paused' then 'many' else 'cascade' end, status = 'waiting'
-where {waits_for_confirmation}
+where {waits_for_confirmation} and not {is_beyond_retry}
 
 -- name: count_waiting_deletes
 select count(*) as deletes, sum(case when status = 'referenced' then 1 else 0 end) as referenced
-from {tally_inbox} where {waits_for_confirmation}
+from {tally_inbox} where {waits_for_confirmation} and not {is_beyond_retry}
+
+-- name: count_referenced_rows
+select sum(case when action = 'erase' then 1 else 0 end) as erased, sum(case when {is_emptied} then 1 else 0 end) as emptied,
+  sum(case when {is_beyond_retry} then 1 else 0 end) as beyond_retry
+from {tally_inbox} where status = 'referenced'
 
 -- name: chain_deletes_by_table
 select chain_table, count(*) as deletes, sum(case when status = 'referenced' then 1 else 0 end) as referenced,

@@ -16,6 +16,7 @@ struct preload_control {
   std::atomic<std::uint32_t> gateway_port{0}; ///< sends from this port are not to peers
   // The process is killed at the nth commit, or message to a peer, from now; 0: never.
   std::atomic<std::int32_t> before_sync{0}, after_sync{0}, before_send{0}, after_send{0};
+  std::atomic<std::uint32_t> free_megabytes{0}; ///< that each disk reports; 0: the real number
 };
 static_assert(std::atomic<std::int64_t>::is_always_lock_free
               && std::atomic<std::int32_t>::is_always_lock_free);

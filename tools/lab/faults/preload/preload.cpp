@@ -19,6 +19,7 @@
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/time.h>
 #include <sys/types.h>
 #include <sys/uio.h>
@@ -48,6 +49,8 @@ struct calls {
   decltype(&::unlink) unlink = next_of<decltype(::unlink)>("unlink");
   decltype(&::unlinkat) unlinkat = next_of<decltype(::unlinkat)>("unlinkat");
   decltype(&::send) send = next_of<decltype(::send)>("send");
+  int (*statvfs)(const char*,
+                 struct statvfs*) = next_of<int(const char*, struct statvfs*)>("statvfs");
   int (*clock_gettime)(clockid_t,
                        timespec*) = next_of<int(clockid_t, timespec*)>("clock_gettime");
 };
@@ -406,6 +409,15 @@ ssize_t send(int number, const void* buffer, size_t size, int flags) {
   if (control) count_down(control->before_send);
   const auto done = real().send(number, buffer, size, flags);
   if (control && done > 0) count_down(control->after_send);
+  return done;
+}
+
+int statvfs(const char* path, struct statvfs* out) noexcept {
+  const int done = real().statvfs(path, out);
+  const auto* control = here().control();
+  if (const auto megabytes = control ? control->free_megabytes.load() : 0;
+      done == 0 && megabytes > 0)
+    out->f_bavail = megabytes * std::uint64_t{1'000'000} / out->f_frsize;
   return done;
 }
 

@@ -1,0 +1,114 @@
+#!/usr/bin/python3
+"""Each piece of advice has a test that follows it and sees the problem end, or is listed here with the reason. Prints them all.
+
+- A finding of `why`, in the shell or the console: one test has `advised CODE` and `ended CODE`; see tests/end_to_end/lib.sh.
+- A command that a screen of `tally sync` prints with a comment: a test has `take_advice EXIT_CODE COMMENT`.
+- A command in another text that `tally sync status` can show: SYNC_TEXTS names the test.
+"""
+import collections, pathlib, re, sys
+
+SOURCE = pathlib.Path(__file__).resolve().parents[2]
+
+# These only say what happens by itself, or what to avoid meanwhile.
+NOTHING_TO_DO = """actor_down bootstrapping catching_up converting erasure_awaits_archive erasure_awaits_backup erasure_rewrites
+    erasure_rows fetching fetching_history few_copies joining queue_full""".split()
+
+NOT_FOLLOWED = {
+    "actor_hung": "it appears only after a minute; actor_stuck is followed with the same cause",
+    "actor_overloaded": "it only says where to look",
+    "actor_restarted": "it only says where to look, and the note stays until the node restarts",
+    "core_restarted": "it only says where to look, and the note stays until the node restarts",
+    "impaired": "it says to ask an administrator",
+    "waiting": "it says to ask all nodes, which leads to another finding",
+    "contradicts": "it needs a node that signs twice, which only the fault scripts have, and they do not ask `why`",
+    "said_to_run_twice": "it needs a faulty witness; with a second process, it becomes runs_twice",
+    "halted": "a node halts only if more than f nodes are faulty; the same steps are followed for table_differs",
+    "history_stuck": "it appears only after a minute without a source; `checkpoints growth` takes these steps earlier",
+    "unreachable_from_here": "it needs a network that fails only for the shell",
+    "conversion_lacks_space": "it needs the next release; the same step is followed for erasure_lacks_space",
+    "release_lacks_version": "it needs the next release; tests/upgrade installs that without asking `why`",
+    "release_too_old": "it needs two releases that cannot be linked",
+    "release_too_new": "it needs two releases that cannot be linked",
+}
+
+# By source in tools/sync and advised command: a function of tests/end_to_end/sync, or why there is none.
+SYNC_TEXTS = {
+    ("commands/file_target.cpp", "discard"): "lost_blocks_are_kept_aside",
+    ("commands/origin.cpp", "promote"): "a_promoted_copy_takes_the_place_of_the_original",
+    ("commands/origin.cpp", "run"): "only `promote` says this",
+    ("commands/process.cpp", "check"): "it needs rights that end during the set-up; the same step is followed for planning/plan.cpp",
+    ("commands/process.cpp", "discard"): "it needs a new contract during a recovery; the same step is followed for the screen",
+    ("local_database.cpp", "remove"): "it needs tables of another release",
+    ("log/slot.cpp", "promote"): "a_restored_log_waits_for_a_person",
+    ("outbox/entries.cpp", "verify"): "it needs a trigger that fails; both steps are followed for the screen",
+    ("planning/plan.cpp", "check"): "an_administrator_sets_up_an_ordinary_user",
+    ("planning/planner.cpp", "remove"): "a_database_can_start_again_with_another_mesh",
+    ("planning/publications.cpp", "remove"): "no test changes from triggers to the log yet",
+    ("planning/table_plans.cpp", "accept"): "accept_agrees_to_a_range_of_keys",
+    ("publishing/publisher.cpp", "discard"): "lost_blocks_wait_for_a_person",
+    ("topics/topic_source.cpp", "promote"): "another_cluster_needs_a_promotion",
+}
+
+
+def code_of(path):
+    """With adjacent string literals joined."""
+    return re.sub(r'"\s+"', "", (SOURCE / path).read_text(encoding="utf-8"))
+
+
+TESTS = {str(path.relative_to(SOURCE)): re.sub(r"(?m)^ *#.*", "", path.read_text(encoding="utf-8"))
+         for path in sorted((SOURCE / "tests/end_to_end").rglob("*")) if path.is_file() and path.suffix in ("", ".sh", ".py")}
+
+
+def tests_with(*patterns):
+    return [name for name, text in TESTS.items() if all(re.search(pattern, text, re.M) for pattern in patterns)]
+
+
+def findings():
+    table = re.search(r"wordings\[\] = \{(.*?)\n\};", code_of("actors/machines/health/finding.cpp"), re.S)[1]
+    codes = set(re.findall(r'^ *\{"(\w+)",\s*"[^"]*",', table, re.M))
+    codes |= set(re.findall(r"'advice\.(\w+)'", code_of("actors/gateway/console/web/texts/health.js")))
+    reasons = NOT_FOLLOWED | dict.fromkeys(NOTHING_TO_DO, "")
+    for code in sorted(codes | reasons.keys()):
+        tests = tests_with(*(rf'{step}(?: |\("){code}\b' for step in ("advised", "ended")))
+        if code not in codes:
+            yield "WRONG", code, "it is listed, but has no advice"
+        elif bool(tests) == (code in reasons):
+            yield "WRONG", code, "it is followed, but listed" if tests else f"no test has `advised {code}` and `ended {code}`"
+        else:
+            yield "followed" if tests else "not followed" if reasons[code] else "nothing to do", code, " ".join(tests) or reasons[code]
+
+
+def sync_commands():
+    for effect in sorted(set(re.findall(r'\{"\w+",\s*"(?: [^"]*)?",\s*"([^"]+)"\}', code_of("tools/sync/commands/screens.cpp")))):
+        tests = tests_with(rf"take_advice \d (?:'{re.escape(effect)}'|{re.escape(effect)}(?: |$))")
+        yield "followed" if tests else "WRONG", effect, " ".join(tests) or "no test has `take_advice` with this comment"
+
+
+def sync_texts():
+    folder = SOURCE / "tools/sync"
+    of_other_commands = ("commands/adoption.cpp", "commands/commands.cpp", "commands/common.cpp", "commands/screens.cpp")
+    found = {(str(path.relative_to(folder)), command) for path in folder.rglob("*.cpp")
+             for command in re.findall(r"(?:(?:run|with) `|need: )tally sync (\w+)", code_of(path))}
+    found = {(source, command) for source, command in found if source not in of_other_commands}
+    for key in sorted(found | SYNC_TEXTS.keys()):
+        name, test = " ".join(key), SYNC_TEXTS.get(key)
+        if test is None or key not in found:
+            yield "WRONG", name, "SYNC_TEXTS and the sources disagree"
+        elif " " in test:
+            yield "not followed", name, test
+        else:
+            exists = tests_with(rf"{test}\(\)", rf"\b(?:on \d|sync) {key[1]}\b")
+            yield "followed" if exists else "WRONG", name, test if exists else f"there is no test {test} with this command"
+
+
+if __name__ == "__main__":
+    problems = []
+    for check in findings, sync_commands, sync_texts:
+        rows = list(check())
+        print(f"\n{check.__name__}:", dict(collections.Counter(state for state, _, _ in rows)))
+        for state, name, detail in rows:
+            print(f"  {state:14}{name}: {detail}")
+        problems += [f"{name}: {detail}" for state, name, detail in rows if state == "WRONG"]
+        if not rows:
+            problems.append(f"{check.__name__}: found no advice")
+    sys.exit("\n".join(problems) or None)
