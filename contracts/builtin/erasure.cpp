@@ -104,8 +104,13 @@ struct order_writer {
                                    scope rows = scope::named_row) const {
     TALLYMESH_TRY(auto row_key, key_of(table, key));
     TALLYMESH_TRY(const auto held, tx.held(table, row_key));
-    if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key))
-      return refuse(outcome::not_found, table.name);
+    if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key)) {
+      // A discrepancy can have the values of a row that the table has never had.
+      TALLYMESH_TRY(const auto attached,
+                    tx.range(reconciliation::attachments_table,
+                             {table.full_name, reconciliation::attached_row(row_key)}, 1));
+      if (attached.empty()) return refuse(outcome::not_found, table.name);
+    }
     // The order that has spared this row would contradict a second one.
     if (held.row && tx.has_erased(table, row_key))
       return refuse(outcome::wrong_state, table.name);

@@ -2,6 +2,7 @@
 
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/builtin/sources.hpp"
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
 
 #include <algorithm>
@@ -76,7 +77,7 @@ result<value_map, refusal> held_by(transaction& tx, const value_map& arguments) 
   return *stored;
 }
 
-/// Only for rows that are on the chain, because only their erasure reaches the values.
+/// The erasure of the row reaches the values, even if the table has never had it.
 result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
                              const value_map& arguments) {
   const auto& author = tx.facts().author;
@@ -96,7 +97,15 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
       || (covers_author(subject->readers, author) && may_store(*subject, author, owners));
   if (!tx.facts().caller.empty() || !may_know) return refuse(outcome::forbidden, name);
   TALLYMESH_TRY(const auto held, tx.held(*subject, key));
-  if (!held.row) return refuse(outcome::not_found, subject->name);
+  if (!held.row) {
+    TALLYMESH_TRY(const auto erasure, tx.get(erased_rows_table, {erased_row_id(name, key)}));
+    if (erasure) return refuse(outcome::not_found, subject->name);
+    // Nobody could erase the values of a key that is not valid.
+    const auto parts = decode_key(*subject, subject->key, key);
+    if (!parts) return refuse(outcome::wrong_type, "row_key");
+    TALLYMESH_TRY(const auto valid_key, key_of(*subject, *parts));
+    if (valid_key != key) return refuse(outcome::wrong_type, "row_key");
+  }
   TALLYMESH_CHECK(tx.check_not_erased(*subject, key));
   return tx.put(attachments_table, make_row({{"subject", name},
                                              {"row", attached_row(key)},

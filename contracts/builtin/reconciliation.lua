@@ -69,7 +69,7 @@ return {
       params = { subject = text{max=130, min=3}, height = int64{min=0}, cause = text{max=400, min=1},
                  rows = int64{min=1}, keys = optional(text{max=20000}), fields = optional(text{max=20000}),
                  to = node, due_ms = optional(int64), note = optional(note) } },
-    attach = { may = anyone, doc = "Show the asked node one's own values of a row that is on the chain.",
+    attach = { may = anyone, doc = "Show the asked node one's own values of a row.",
       params = { id = id, subject = text{max=130, min=3}, row_key = bytes{max=255, min=1}, values = values } },
     take = { may = anyone, doc = "Say that one takes care of a discrepancy, for the asked node.",
       params = { id = id } },

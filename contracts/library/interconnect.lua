@@ -109,6 +109,14 @@ local function balance(t, node) return t.get("settlement.accounts", "CNY", node)
 
 return {
   contract = "interconnect", version = 1,
+  refusals = {
+    no_company      = { en = "No company is entered for this province.", zh = "该省份尚未登记公司。" },
+    same_province   = { en = "The two provinces must differ.", zh = "两个省份不能相同。" },
+    not_the_carrier = { en = "Only the carrier can report this record.", zh = "只有承载方可以上报该话单。" },
+    no_such_record  = { en = "There is no record with this ID.", zh = "没有这个话单编号。" },
+    not_reported    = { en = "The record does not wait to be priced.", zh = "该话单不在待批价状态。" },
+    no_tariff       = { en = "No tariff applies on this day.", zh = "该日期没有适用的资费。" },
+  },
   tables = {
     companies = { -- the node responsible for each province
       key    = { "province" },

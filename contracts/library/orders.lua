@@ -76,6 +76,13 @@ local function deliveries_to(t, recipient) return t.find("distribution.deliverie
 
 return {
   contract = "orders", version = 1,
+  refusals = {
+    order_exists     = { en = "This order number exists already.", zh = "该工单号已存在。" },
+    no_such_order    = { en = "The province has no order with this number.", zh = "该省份没有这个工单号。" },
+    no_route         = { en = "The province has no route yet.", zh = "该省份尚未设置工单路由。" },
+    not_the_platform = { en = "Another platform serves this province.", zh = "该省份由其他二级平台负责。" },
+    wrong_state      = { en = "The state of the order does not allow this.", zh = "工单的当前状态不允许此操作。" },
+  },
   tables = {
     routes = {
       label  = { en = "Routes", zh = "工单路由" },
@@ -110,7 +117,15 @@ return {
                  time = datetime },
       labels = { province = { zh = "省份" }, order_id = { zh = "工单号" }, step = { zh = "步骤" },
                  action = { zh = "操作" }, state = { zh = "状态" }, node = { zh = "节点" },
-                 account = { zh = "账号" }, note = { zh = "备注" }, time = { zh = "时间" } },
+                 account = { zh = "账号" }, note = { zh = "备注" }, time = { zh = "时间" },
+                 ["action.start"] = { zh = "发起" }, ["action.change"] = { zh = "变更" },
+                 ["action.process"] = { zh = "处理" }, ["action.reject"] = { zh = "驳回" },
+                 ["action.receive"] = { zh = "接收" }, ["action.answer"] = { zh = "回复" },
+                 ["action.file"] = { zh = "归档" }, ["action.cancel"] = { zh = "撤销" },
+                 ["state.new"] = { zh = "新建" }, ["state.processed"] = { zh = "已处理" },
+                 ["state.rejected"] = { zh = "已驳回" }, ["state.received"] = { zh = "已接收" },
+                 ["state.done"] = { zh = "已完成" }, ["state.failed"] = { zh = "已失败" },
+                 ["state.filed"] = { zh = "已归档" }, ["state.cancelled"] = { zh = "已撤销" } },
       read   = readers,
     },
   },

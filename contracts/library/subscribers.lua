@@ -10,6 +10,10 @@ local readers = { "level1", own }
 
 return {
   contract = "subscribers", version = 1,
+  refusals = {
+    no_such_subscriber = { en = "There is no subscriber with this number.", zh = "没有这个用户编号。" },
+    suspended          = { en = "The subscriber is suspended.", zh = "该用户已停机。" },
+  },
   tables = {
     subscribers = {
       label  = { en = "Subscribers", zh = "用户" },

@@ -212,7 +212,7 @@ class Comparing(Clerk):
             self.click("a.line")
             browser.find("td")
             shown += " ".join(browser.texts("td"))
-            self.click(".heading button.primary", "答复")
+            self.click(".heading button", "答复")
             self.click("[value=yours_is_wrong]")
             self.click("dialog .primary")
             browser.find(".badge", "已答复")

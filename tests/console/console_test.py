@@ -1084,10 +1084,11 @@ class SessionsAndFailures(unittest.TestCase):
         report(f"a killed node is named after {time.monotonic() - killed:.1f} s")
         finding = mesh.get("/v1/why")["findings"][0]
         self.assertEqual((finding["node"], finding["code"]), ("service", "disconnected"))
-        self.assertIn(finding["advice"].replace("`", ""), verdict.text.lower())
+        self.assertIn("service is not connected. If this lasts, tell the administrator of your node.", verdict.text)
         browser.open(mesh.link())  # an administrator, whose console reads /v1/why
         browser.find("button", "Switch to").click()
         browser.find("nav", "admin@hq")
+        self.assertIn(finding["advice"].replace("`", ""), browser.find(".verdict", "service needs attention").text.lower())
         browser.go("mesh")
         browser.find(".tile").click()
         browser.find(".change", "service is not connected")

@@ -66,6 +66,16 @@ result<void> require_token_logins(const sessions& known) {
                "other_login_method"};
 }
 
+/// Stores rows, and records that in a discrepancy.
+bool is_linked_correction(const operation& sent) {
+  const auto steps = steps_of(sent);
+  const auto is_part = [](const operation_step& step) {
+    return step.contract == "reconciliation" ? step.action == "answer" || step.action == "link"
+                                             : step.action == "store";
+  };
+  return !steps.empty() && steps.back().action == "link" && std::ranges::all_of(steps, is_part);
+}
+
 error too_many_sessions() {
   return {errc::unavailable, "this node has too many sessions; try again later", "overloaded"};
 }
@@ -153,6 +163,7 @@ result<void> check_session_operation(const operation& sent, bool has_recent_logi
       "settlement.cancel",      "settlement.confirm",    "settlement.dispute",
       "settlement.withdraw"};
 
+  if (is_linked_correction(sent)) return {};
   // A transaction has no contract. Unknown contracts and actions were refused before.
   if (!sent.contract.empty() && contracts::find_builtin(sent.contract) == nullptr
       && !is_native_action(sent.action))

@@ -4,6 +4,7 @@
 #include "contracts/builtin/reconciliation.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/rows/row.hpp"
+#include "messages/encoding/encoding.hpp"
 #include "messages/text/json_out.hpp"
 #include "storage/ledger/ledger.hpp"
 
@@ -86,10 +87,14 @@ public:
     }
     if (!(key ? visible_.has_key(*key) : visible_.has_all()) && !row.compared && !row.current)
       return std::optional<disputed_row>();
-    if (row.compared) {
-      row.hidden = visible_.hidden_fields({*key, compared.created}, *compared.row);
+    if (row.compared || (key && visible_.has_key(*key))) {
+      // Nobody is the author of a row that the table lacks.
+      row.hidden = row.compared
+                       ? visible_.hidden_fields({*key, compared.created}, *compared.row)
+                       : visible_.hidden_fields({*key, {}}, encode(value_map()));
       std::erase_if(row.hidden, [&](const auto& name) { return !is_disputed(name); });
       TALLYMESH_TRY(row.attached, attached_values(*key, row.hidden));
+      if (!row.compared && !row.current && row.attached.empty()) row.hidden.clear();
     }
     return std::optional(std::move(row));
   }

@@ -136,7 +136,7 @@ public:
     for (auto& [key, sync] : all_) {
       sync.problem.clear();
       for (auto& entry : sync.entries)
-        if (entry.table == table) entry.row.clear();
+        if (entry.table == table) entry.row = entry.before = {};
     }
   }
 

@@ -4,6 +4,7 @@
 #include "contracts/lua/loading/constructors.hpp"
 #include "contracts/lua/loading/reading.hpp"
 #include "contracts/lua/loading/source_map.hpp"
+#include "contracts/lua/program_run.hpp"
 #include "contracts/lua/sandbox.hpp"
 #include "contracts/lua/vm_gas.hpp"
 #include "contracts/model/contract.hpp"
@@ -116,6 +117,7 @@ private:
   label read_label(const std::string& path);
   label_map read_labels(const std::string& path, const std::vector<field>& fields);
   void inherit_labels(contract& parsed);
+  void read_refusals(contract& parsed);
   void count_mapped_text(const std::string& path);
   bool read_function(const std::string& path, const char* example) const;
   action read_action(const contract& owner, const std::string& name);
@@ -695,6 +697,30 @@ void declaration_parser::inherit_labels(contract& parsed) {
     });
 }
 
+/// All that can refuse gets these labels, at "!" and the code, which is no path of a field.
+void declaration_parser::read_refusals(contract& parsed) {
+  static constexpr char example[] = "refusals = { sold_out = { en = \"This is sold out.\" } }";
+  constexpr std::size_t max_refusals = 256;
+  if (lua_isnil(lua_, -1)) return;
+  need_table("refusals", example);
+  for (const auto& code : keys("refusals", max_refusals, example)) {
+    if (!is_code(code))
+      fail("refusals",
+           in_quotes(code) + " is no code: use letters, digits, _ - and ., at most 64");
+    label texts;
+    with(code, [&] { texts = read_label("refusals." + code); });
+    const auto add_to = [&](label_map& labels) {
+      labels["!" + code] = texts;
+      for (std::size_t i = 0; i < texts.size(); ++i)
+        count_mapped_text("refusals");
+    };
+    for (auto& each : parsed.actions)
+      add_to(each.labels);
+    for (auto& each : parsed.tables)
+      if (each.has_check) add_to(each.labels);
+  }
+}
+
 bool declaration_parser::read_flag(const std::string& path) const {
   if (!lua_isnil(lua_, -1) && !lua_isboolean(lua_, -1)) fail(path, "must be true or false");
   return lua_toboolean(lua_, -1);
@@ -1067,10 +1093,10 @@ contract declaration_parser::read_contract() {
       "return { contract = \"orders\", version = 1, tables = { … } }";
   contract parsed;
   if (!lua_istable(lua_, -1)) fail("", std::string("returns no table: write ") + example);
-  only(
-      "",
-      {"contract", "version", "signed", "tables", "actions", "migrate", "tests", "serial_keys"},
-      example);
+  only("",
+       {"contract", "version", "signed", "tables", "actions", "migrate", "tests", "serial_keys",
+        "refusals"},
+       example);
   with("contract", [&] {
     if (lua_type(lua_, -1) != LUA_TSTRING || !is_identifier(text_at(lua_, -1), false))
       fail("contract", "must be the contract's name, of a-z, 0-9 and _, at most 64: write "
@@ -1103,6 +1129,7 @@ contract declaration_parser::read_contract() {
   check_references(parsed);
   read_code(parsed);
   inherit_labels(parsed);
+  with("refusals", [&] { read_refusals(parsed); });
   return parsed;
 }
 

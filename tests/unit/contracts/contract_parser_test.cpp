@@ -484,6 +484,23 @@ BOOST_AUTO_TEST_CASE(labels_name_fields_and_values_that_exist) {
   CHECK_SAYS(with_labels(R"(state = { en = "a\nb" })"), "one line");
 }
 
+BOOST_AUTO_TEST_CASE(actions_and_checks_get_the_labels_of_refusals) {
+  const auto with_refusals = [](const std::string& refusals) {
+    return R"(local fields = { id = int64 }
+      return { contract = "o", version = 1, refusals = { )"
+           + refusals + R"( },
+        tables = { checked = { key = {"id"}, fields = fields, check = function() end },
+                   plain = { key = {"id"}, fields = fields } },
+        actions = { go = { run = function() end } } })";
+  };
+  const auto declared = parsed(with_refusals(R"(sold_out = { zh = "售罄" })")).value();
+  BOOST_TEST(declared.actions[0].labels.at("!sold_out").at("zh") == "售罄");
+  BOOST_TEST(declared.find_table("checked")->labels.contains("!sold_out"));
+  BOOST_TEST(declared.find_table("plain")->labels.empty());
+  CHECK_SAYS(with_refusals(R"(["sold out"] = { en = "S" })"), "is no code");
+  CHECK_SAYS(with_refusals(R"(sold_out = "S")"), "refusals.sold_out");
+}
+
 BOOST_AUTO_TEST_CASE(fields_keep_the_order_of_the_file) {
   const auto declared = parsed(R"(local shared = { z = int64, ["id"] = int64, m = int64 }
     return { contract = "c", version = 1, tables = {

@@ -125,7 +125,8 @@ std::string declarations_of(const table_draft& table, const std::string& head) {
       defaults.push_back(lua_key(field.type.name) + lua_value(field.type.default_value));
   }
   for (const auto& [subject, label] : table.labels)
-    if (!subject.empty()) labels += item_indent + lua_key(subject) + lua_map(label) + ",\n";
+    if (!subject.empty() && !subject.starts_with('!')) // those are in `refusals`
+      labels += item_indent + lua_key(subject) + lua_map(label) + ",\n";
   for (const auto& [alias, field] : table.aliases)
     aliases.push_back(alias);
   if (!table.sql.table.empty()) sql.push_back("table = " + lua_string(table.sql.table));

@@ -15,6 +15,8 @@ public:
   /// client::connection.
   static result<erased_rows> read(client::connection& client, const contracts::table& table);
 
+  bool has(const bytes& encoded_key) const { return orders_.contains(encoded_key); }
+
   /// Gives the row a problem if its key was erased and the table has no new row with this key.
   /// Errors: those of client::connection.
   result<void> refuse_if_erased(client::connection& client, input_row& row) const;

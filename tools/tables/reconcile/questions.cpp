@@ -1,12 +1,15 @@
 #include "tools/tables/reconcile/questions.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/client/declaration.hpp"
 #include "tools/client/loader.hpp"
 #include "tools/common/operations.hpp"
+#include "tools/tables/reconcile/erased_rows.hpp"
 #include "tools/tables/reconcile/report.hpp"
 
 #include <algorithm>
 #include <iostream>
+#include <set>
 
 namespace tallymesh::tally {
 
@@ -130,29 +133,64 @@ result<client::receipt> perform_once(client::connection& client, client::operati
   return perform(client, open);
 }
 
+/// What the asked node lacks: the fields that differ, or all of a row that is only in yours.
+std::vector<const contracts::field*> fields_to_attach(const contracts::table& table,
+                                                      const row_difference& row) {
+  std::vector<const contracts::field*> fields;
+  for (std::size_t number = 0; number < table.fields.size(); ++number) {
+    const auto& name = table.fields[number].name;
+    const auto* own = find(row.yours, name);
+    if (row.type == row_difference::kind::only_yours
+            ? own != nullptr && !own->is_null() && std::ranges::count(table.key, number) == 0
+            : std::ranges::count(row.fields, name, &field_difference::field) > 0)
+      fields.push_back(&table.fields[number]);
+  }
+  return fields;
+}
+
+json::value attached_value(const row_difference& row, const std::string& field) {
+  const auto differing = std::ranges::find(row.fields, field, &field_difference::field);
+  const auto& own = differing != row.fields.end() ? differing->yours : *find(row.yours, field);
+  return own.is_null() ? json::value() : json::value(own.to_text());
+}
+
 /// Each row has an operation of its own, so that it can be erased alone. Returns the number of
 /// rows of which a value is left out.
 result<std::size_t> attach_values(const gateway& own_node, const std::string& table,
                                   const question& asked, const std::string& id) {
+  if (asked.rows.front()->type == row_difference::kind::only_chain) return 0;
+  client::connection client(own_node.target);
+  TALLYMESH_TRY(const auto name, client::table_name::from_text(table));
+  TALLYMESH_TRY(const auto contract, client::contract_in_force(client, name.contract));
+  const auto* declared = contract.find_table(name.table);
+  if (declared == nullptr) return make_error(errc::conflict, "there is no table " + table);
+  TALLYMESH_TRY(const auto erased, erased_rows::read(client, *declared));
   client::loader sending({own_node.target}, {"reconciliation", "attach"}, {.calls = true});
-  for (const auto& each : asked.rows.front()->fields)
-    if (each.is_encrypted)
-      std::cerr << "not attached, because they are encrypted: the values of " << each.field
-                << '\n';
+  std::set<std::string> encrypted;
   std::size_t complete = 0;
   for (const auto* row : named_rows(asked)) {
+    // An old export must not bring erased values back.
+    if (erased.has(row->encoded_key)) continue;
+    // The row may exist, and the account could not learn of its erasure.
+    if (row->type == row_difference::kind::only_yours
+        && (!row->is_explained || row->may_be_hidden))
+      continue;
+    const auto fields = fields_to_attach(*declared, *row);
     json::object values;
-    for (const auto& each : row->fields)
-      if (!each.is_encrypted)
-        values[each.field] =
-            each.yours.is_null() ? json::value() : json::value(each.yours.to_text());
-    if (values.empty()) continue; // only one side has the row, or all is encrypted
+    for (const auto* field : fields)
+      if (!field->is_encrypted)
+        values[field->name] = attached_value(*row, field->name);
+      else if (encrypted.insert(field->name).second)
+        std::cerr << "not attached, because they are encrypted: the values of " << field->name
+                  << '\n';
+    complete += fields.empty();
+    if (values.empty()) continue;
     if (json::serialize(values).size() > max_values_bytes) {
       std::cerr << "not attached, because they are too long: the values of "
                 << printable(row->key) << '\n';
       continue;
     }
-    complete += values.size() == row->fields.size();
+    complete += values.size() == fields.size();
     const json::object arguments{{"id", id},
                                  {"subject", table},
                                  {"row_key", to_hex(row->encoded_key)},
@@ -160,8 +198,7 @@ result<std::size_t> attach_values(const gateway& own_node, const std::string& ta
     if (!sending.add(0, {row->line, json::serialize(arguments), {}}, [] {})) break;
   }
   TALLYMESH_TRY(const auto done, sending.finish([] {}));
-  if (done.refused == 0)
-    return asked.rows.front()->fields.empty() ? 0 : asked.rows.size() - complete;
+  if (done.refused == 0) return asked.rows.size() - complete;
   return make_error(errc::conflict, "the values of " + rows_text(done.refused)
                                         + " are not attached, as in line "
                                         + std::to_string(done.first_refused[0].line) + ": "

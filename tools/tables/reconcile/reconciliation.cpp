@@ -62,8 +62,8 @@ public:
     TALLYMESH_CHECK(compare_rows(reader, std::move(terms)));
     out_.footers = reader.footers();
     TALLYMESH_CHECK(explain());
-    if (request_.keeps_rows)
-      for (auto& each : out_.differences)
+    for (auto& each : out_.differences)
+      if (request_.keeps_rows || each.type == kind::only_yours)
         if (auto own = local_rows_.extract(each.line)) each.yours = std::move(own.mapped());
     return std::move(out_);
   }

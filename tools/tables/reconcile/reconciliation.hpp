@@ -60,7 +60,7 @@ struct row_difference {
   std::size_t line = 0; ///< in the file; 0: there is none
   std::vector<field_difference> fields;
   value_map chain; ///< the row, if it is only on the chain, or with `keeps_rows`
-  value_map yours; ///< only with `keeps_rows`
+  value_map yours; ///< the row, if it is only in yours, or with `keeps_rows`
   std::string problem;
   client::row_fault fault;          ///< stays if a number that does not fit is compared
   bool is_explained = false;        ///< its history was read

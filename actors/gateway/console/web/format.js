@@ -1,4 +1,5 @@
 // Texts, numbers, money and times in the chosen language.
+import { live } from './live.js';
 import admin from './texts/admin.js';
 import audit from './texts/audit.js';
 import codes from './texts/codes.js';
@@ -28,10 +29,13 @@ function format(kind, options) {
 
 export const hasText = (key) => texts.has(key);
 
-/** In a text, {name} is a parameter, and {n|row|rows} a word that depends on the number n. */
+/**
+ * In a text, {name} is a parameter, and {n|row|rows} a word that depends on the number n.
+ * Only administrators are told to run commands. If there is a text KEY.user, other accounts get that.
+ */
 export function t(key, parameters = {}) {
   if (!hasText(key)) console.error(`no text for ${key}`);
-  const text = texts.get(key)?.[locale === 'zh-CN' ? 1 : 0] ?? key;
+  const text = ((!live.session?.admin && texts.get(`${key}.user`)) || texts.get(key))?.[locale === 'zh-CN' ? 1 : 0] ?? key;
   return text.replace(/\{(\w+)(?:\|(.*?)\|(.*?))?\}/g, (_, name, one, many) => {
     const value = parameters[name];
     if (value === undefined) console.error(`no ${name} for the text ${key}`);
@@ -61,6 +65,9 @@ export function time(ms, options = { dateStyle: 'medium', timeStyle: 'medium' })
   const date = new Date(Number(ms));
   return isNaN(date) ? String(ms) : format('DateTimeFormat', { hourCycle: 'h23', ...options }).format(date);
 }
+
+/** For paper, whose reader can be anywhere. */
+export const zoned = (ms) => time(ms, { dateStyle: 'long', timeStyle: 'long' });
 
 export function duration(ms) {
   const sizes = { day: 86400000, hour: 3600000, minute: 60000, second: 1000 };

@@ -6,7 +6,7 @@ import { toOperation } from '../routes.js';
 import { html, useLayoutEffect, useRef, useState } from '../ui.js';
 import { Card, Problem, withCode } from './basics.js';
 import { Icon } from './icons.js';
-import { hasReturned, Returned, typeOf } from './values.js';
+import { hasReturned, loadRefusalLabel, Returned, typeOf } from './values.js';
 
 const contractPauseMs = 30000;
 
@@ -16,6 +16,7 @@ const contractPauseMs = 30000;
  * - `Form`: optional inputs, a component with {values, set(name, value), error, field}
  * - `fieldAt(error)`: optional; the `field` at which the form shows this error
  * - `args(values)`: the arguments of the operation, a list of them for several operations, or null while there is nothing to send
+ * - `operation(arguments, id)`: optional; makes a transaction from the result of `args`
  * - `request()`: in place of `call` and `args`, for a request that is no operation. It must be safe to repeat
  */
 export const Action = ({ primary, ...action }) => !isReadOnly() && html`
@@ -34,10 +35,13 @@ const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
 function Command({ contract, action, given }) {
   const line = `tally call ${contract} ${action} --json ${quoted(JSON.stringify(given))} `
     + `--url ${quoted(location.origin)} --sign-with ${live.session.name}.key`;
-  return html`<p>${withCode(t('action.signed'))}</p>${given && html`<pre tabindex="0">${line}</pre>`}`;
+  const command = given && html`<pre tabindex="0">${line}</pre>`;
+  return html`
+    <p>${withCode(t('action.signed'))}</p>
+    ${live.session.admin ? command : command && html`<details><summary>${t('detail')}</summary>${command}</details>`}`;
 }
 
-function Dialog({ label, about, call, signed, Form, args, fieldAt, request, close }) {
+function Dialog({ label, about, call, signed, Form, args, fieldAt, operation, request, close }) {
   const dialog = useRef();
   // The mesh executes an id once, however often it is sent.
   const attempt = useRef({ ids: new Map() }).current;
@@ -59,10 +63,12 @@ function Dialog({ label, about, call, signed, Form, args, fieldAt, request, clos
       for (const each of request ? [] : [given].flat()) {
         key = JSON.stringify(each);
         if (!attempt.ids.has(key)) attempt.ids.set(key, newOperationId());
-        announce('performed', await perform({ id: attempt.ids.get(key), contract, action, arguments: each }));
+        const id = attempt.ids.get(key);
+        announce('performed', await perform({ id, ...(operation?.(each, id) ?? { contract, action, arguments: each }) }));
       }
       dialog.current?.close();
     } catch (failure) {
+      failure.label = await loadRefusalLabel(contract, failure);
       if (!dialog.current) return announce('failed', failure); // it was closed meanwhile
       // Only a receipt uses up the id. Without one, an earlier attempt may still be executed.
       const hasReceipt = failure.status === 200;

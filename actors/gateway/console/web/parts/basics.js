@@ -93,7 +93,7 @@ export function Problem({ error, retry, children }) {
   return html`
     <div class="notice bad" role="alert">
       <${Icon} name="warn" />
-      <div class="grow">${children} ${t(key)}<${Detail} text=${error.message} /></div>
+      <div class="grow">${children} ${error.label ? html`<bdi translate=${false}>${error.label}</bdi>` : t(key)}<${Detail} text=${error.message} /></div>
       ${retry && html`<button onClick=${() => retry()}>${t('retry')}</button>`}
     </div>`;
 }

@@ -51,7 +51,7 @@ export function Diff({ table, before, after }) {
         </li>`)}
     </ul>
     ${shown.length < names.length && html`
-      <button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: names.length })}</button>`}`;
+      <button type="button" class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: names.length })}</button>`}`;
 }
 
 /** A change from a history or a trace. `children` say which row it is, and `end` closes the first line. */

@@ -1,6 +1,6 @@
 // The verdict on the mesh, and the findings of `why` in the chosen language.
 import { duration, list, t } from '../format.js';
-import { useLive } from '../live.js';
+import { live, useLive } from '../live.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 import { withCode } from './basics.js';
@@ -19,7 +19,7 @@ export function findingsOf(node, why) {
     found.push({ code: node.state, parameters: { blocks: node.lag, height: node.differs_at } });
   return found.map(({ code, parameters }) => {
     const all = { ...parameters, node: node.node, time: duration(parameters.for_ms ?? 0) };
-    return { what: t(`finding.${code}`, all), advice: withCode(t(`advice.${code}`, all)), reason: parameters.reason };
+    return { what: t(`finding.${code}`, all), advice: withCode(t(live.session.admin ? `advice.${code}` : 'advice.user', all)), reason: parameters.reason };
   });
 }
 

@@ -21,17 +21,20 @@ export const verifyCommand = (file) => `tally verify ${file} --trust mesh.trust`
 export const proofFile = (table, key) => `${[table, ...key].join('-').replace(/[^\p{L}\p{N}._-]/gu, '_').slice(0, 80)}.proof`;
 export const saveProof = (proof, table, key) => download([proof], proofFile(table, key), 'application/octet-stream');
 
-export function Proof({ table, row, rights }) {
-  const [{ busy, error }, setState] = useState({});
-  const key = table.key.map((name) => row[name]);
-  const isWhole = rights.every((x) => x.given || !x.right.startsWith('see '));
-
+/** Returns {busy, error, save}. */
+export function useProofDownload(table, key) {
+  const [state, setState] = useState({});
   function save() {
     setState({ busy: true });
-    fetchProof(rowPath(table.table, key)).then((proof) => saveProof(proof, table.table, key))
-      .then(() => setState({}), (failure) => setState({ error: failure }));
+    fetchProof(rowPath(table, key)).then((proof) => saveProof(proof, table, key)).then(() => setState({}), (error) => setState({ error }));
   }
+  return { ...state, save };
+}
 
+export function Proof({ table, row, rights }) {
+  const key = table.key.map((name) => row[name]);
+  const { busy, error, save } = useProofDownload(table.table, key);
+  const isWhole = rights.every((x) => x.given || !x.right.startsWith('see '));
   return html`
     <${Card} title=${t('proof')} actions=${isWhole && html`<button disabled=${busy} onClick=${save}>${t('proof.download')}</button>`}>
       ${error && html`<${Problem} error=${error} />`}

@@ -54,6 +54,18 @@ export const titleOf = (owner, name = owner.table ?? owner.action) => inLanguage
 export const labelOf = (owner, name) => inLanguage(fieldOf(owner?.labels, name)) || name;
 export const choiceOf = (owner, name, choice) => inLanguage(fieldOf(owner?.labels, `${name}.${choice}`)) || choice;
 
+const isOwnRefusal = (code) => code === 'refused_by_contract' || code === 'check_failed';
+/** What the contract calls a refusal by its own code. `owners` are its tables or actions. */
+export const refusalLabel = (owners, code, detail) => isOwnRefusal(code) && owners.map((x) => inLanguage(fieldOf(x.labels, `!${detail}`))).find(Boolean);
+
+/** For the `label` of an error. Without an answer of the node, the general text remains. */
+export async function loadRefusalLabel(contract, { code, detail }) {
+  if (!contract || !isOwnRefusal(code)) return undefined;
+  const [{ actions }, tables] = await Promise.all([
+    get(`/v1/contracts/${contract}`).catch(() => ({ actions: [] })), get('/v1/tables').catch(() => [])]);
+  return refusalLabel([...actions, ...tables.filter((x) => x.table.startsWith(`${contract}.`))], code, detail);
+}
+
 /** For a label inside a sentence, so that its direction of writing does not reorder the rest. */
 export const isolated = (text) => `\u2068${text}\u2069`;
 export const Name = ({ children }) => html`<bdi translate=${false}>${children}</bdi>`;
@@ -78,6 +90,11 @@ export function textOf(owner, name, value) {
 
 /** A key as command lines and the node write it. */
 export const joinedKey = (parts) => parts.map((part) => part.replace(/[\\,]/g, '\\$&')).join();
+/** The reverse. Null if the text is no key of the table. */
+export function keyParts(table, text) {
+  const parts = Array.from(`${text},`.matchAll(/((?:\\.|[^\\,])*),/gs), ([, part]) => part.replace(/\\(.)/gs, '$1'));
+  return parts.length === table.key.length && joinedKey(parts) === text ? parts : null;
+}
 export const keyText = (table, key) => key.map((value, i) => textOf(table, table.key[i], value)).join(', ');
 
 /** The node leaves out hidden fields as well as missing ones. `table.hidden` says in which rows a field is hidden. */

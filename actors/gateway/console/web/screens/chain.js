@@ -5,7 +5,7 @@ import { useLive, useLoad } from '../live.js';
 import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
 import { Change } from '../parts/changes.js';
 import { AccountName, NodeName } from '../parts/party.js';
-import { hasReturned, keyText, loadTables, Name, Returned, Structure, titleOf } from '../parts/values.js';
+import { hasReturned, keyText, loadRefusalLabel, loadTables, Name, Returned, Structure, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
@@ -44,11 +44,14 @@ function Changes({ changes, changes_left_out: leftOut, tableOf }) {
 }
 
 export function Operation({ parts: [id], query: { author, height } }) {
-  const loaded = useLoad(() => Promise.all([get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, height, calls: true }), loadTables()]));
+  const loaded = useLoad(async () => {
+    const [trace, tableOf] = await Promise.all([get(`/v1/operations/${encodeURIComponent(id)}/trace`, { author, height, calls: true }), loadTables()]);
+    return [trace, tableOf, await loadRefusalLabel(trace.call?.split('.')[0], { code: trace.receipt.result, detail: trace.receipt.detail })];
+  });
   return html`
     <${Page} title=${t('operation')} about=${html`<code>${id}</code>`}>
-      <${Loaded} from=${loaded}>${([trace, tableOf]) => html`
-        ${!trace.receipt.ok && html`<${Problem} error=${{ code: trace.receipt.result, message: trace.receipt.detail }} />`}
+      <${Loaded} from=${loaded}>${([trace, tableOf, label]) => html`
+        ${!trace.receipt.ok && html`<${Problem} error=${{ code: trace.receipt.result, message: trace.receipt.detail, label }} />`}
         <div class="sides"><${Receipt} ...${trace} /><${Changes} ...${trace} tableOf=${tableOf} /></div>`}
       <//>
     <//>`;

@@ -6,7 +6,8 @@ import { Action, TextInput } from '../parts/action.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Pager, Table, Tabs, Withheld } from '../parts/basics.js';
 import { EarlierForm, inForms } from '../parts/changes.js';
 import { useReveal } from '../parts/reveal.js';
-import { FieldValue, inOrder, isolated, joinedKey, keyText, Label, labelOf, loadTables, Name, titleOf } from '../parts/values.js';
+import { loadTaking, Obstacles, Take, typedValues } from '../parts/taking.js';
+import { fieldOf, FieldValue, inOrder, isolated, keyParts, keyText, Label, labelOf, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toOperation } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -22,11 +23,9 @@ const linesOf = (text = '') => text.split('\n').filter(Boolean);
 export const causeOf = (x, subject) => x.cause.replace(/(?<=^|; )(?:(\w+): )?([^:;]+)(?=;|$)/g, (part, field, cause) =>
   (hasText(`cause.${cause}`) ? (field ? `${isolated(labelOf(subject, field))}: ` : '') + t(`cause.${cause}`, x) : part));
 
-/** Commas separate the parts of a key, and a backslash escapes a comma or itself. */
 function keyOf(subject, text) {
-  const parts = Array.from(`${text},`.matchAll(/((?:\\.|[^\\,])*),/gs), ([, part]) => part.replace(/\\(.)/gs, '$1'));
-  const fits = parts.length === subject.key.length && joinedKey(parts) === text;
-  return fits ? keyText(subject, parts) : text;
+  const parts = keyParts(subject, text);
+  return parts ? keyText(subject, parts) : text;
 }
 
 /** What the account's node must do next: "answer", "close" or null. */
@@ -101,7 +100,7 @@ async function loadSiblings(of) {
   return (await loadDiscrepancies()).discrepancies.filter((x) => isSibling(x) && nextStep(x) === 'close');
 }
 
-function Close({ of, siblings, subject }) {
+function Close({ of, siblings, subject, primary }) {
   const isChosen = (values, x) => values[x.id] ?? (x.answer === of.answer && x.note === of.note);
   const Form = ({ values, set }) => html`
     ${siblings.length > 0 && html`<p>${t('step.close.also')}</p>`}
@@ -112,11 +111,11 @@ function Close({ of, siblings, subject }) {
       </label>`)}
     <${Note} set=${set} />`;
   return html`
-    <${Action} primary label=${t('step.close')} about=${t('step.close.about', of)} call="reconciliation.close" Form=${Form}
+    <${Action} primary=${primary} label=${t('step.close')} about=${t('step.close.about', of)} call="reconciliation.close" Form=${Form}
       args=${(values) => [of, ...siblings.filter((x) => isChosen(values, x))].map((x) => ({ id: x.id, note: values.note }))} />`;
 }
 
-function Steps({ of, ...others }) {
+function Steps({ of, stores, ...others }) {
   const Answer = ({ set }) => html`
     ${answers.map((each) => html`
       <label class="choice">
@@ -124,7 +123,7 @@ function Steps({ of, ...others }) {
       </label>`)}
     <${Note} set=${set} />`;
   const step = (name, Form) => html`
-    <${Action} primary=${name === nextStep(of)} label=${t(`step.${name}`)} about=${t(`step.${name}.about`, of)}
+    <${Action} primary=${name === nextStep(of) && !stores.length} label=${t(`step.${name}`)} about=${t(`step.${name}.about`, of)}
       call="reconciliation.${name}" Form=${Form} args=${(values) => ({ id: of.id, ...values })} />`;
   const isAsked = ownSide(of) === 'to';
   return !hasEnded(of) && [
@@ -132,7 +131,8 @@ function Steps({ of, ...others }) {
     isAsked && of.owner !== live.session.account && step('take'),
     of.state !== 'open' && step('link', OperationId),
     isAsked && step('answer', Answer),
-    nextStep(of) === 'close' && html`<${Close} of=${of} ...${others} />`,
+    nextStep(of) === 'close' && html`<${Close} of=${of} primary=${!stores.length} ...${others} />`,
+    stores.length > 0 && html`<${Take} discrepancy=${of} table=${others.subject} stores=${stores} />`,
   ];
 }
 
@@ -146,19 +146,25 @@ const factsOf = (x, subject) => [
   x.answer && [t('step.answer'), t(`answer.${x.answer}`, x)],
   x.note && [t('note'), x.note],
   x.state !== 'open' && [t('discrepancy.agreed'), x[x.agreed] ?? t(`agreed.${x.agreed}`)],
-  ...linesOf(x.corrections).map((line) => [t('discrepancy.correction'), html`<a href=${toOperation(...line.split(' '))}><code>${line}</code></a>`]),
+  ...linesOf(x.corrections).map((line) => [t('discrepancy.correction'), html`
+    <a href=${toOperation(...line.split(' '))}>${t('discrepancy.corrected_by', { account: line.split(' ')[1] })}<small><code>${line.split(' ')[0]}</code></small></a>`]),
 ];
 
 /** One line for each field that differs. */
 function Differences({ discrepancy, subject, rows }) {
-  const fieldsIn = (row) => inOrder(subject, [...row.hidden, ...Object.keys({ ...row.attached, ...row.compared, ...row.current })]);
-  const lines = rows.flatMap((row) => (fieldsIn(row).length ? fieldsIn(row) : ['']).map((field) => ({ ...row, field })));
+  const fieldsIn = (row) => inOrder(subject, [...row.hidden, ...Object.keys({ ...row.attached, ...row.compared, ...row.current })])
+    .filter((name) => !subject.key.includes(name));
+  const lines = rows.flatMap((row) => (fieldsIn(row).length ? fieldsIn(row) : [''])
+    .map((field) => ({ ...row, attached: typedValues(subject, row.attached), field })));
   const remark = (key) => html`<i class="muted">${t(`discrepancy.${key}`)}</i>`;
   const valueIn = (side) => (x) => {
-    if (!x[side]) return remark('no_row');
+    if (!x[side] || (side === 'attached' && discrepancy.cause === 'only on the chain')) return remark('no_row');
     if (x.hidden.includes(x.field)) return html`<${Withheld} icon="hidden">${t('discrepancy.hidden')}<//>`;
     if (side === 'attached' && !Object.hasOwn(x.attached, x.field)) return remark('not_attached');
-    return html`<${FieldValue} table=${{ ...subject, hidden: {} }} name=${x.field} row=${x[side]} />`;
+    const isEqual = side === 'current' && fieldOf(x.attached, x.field) === (fieldOf(x.current, x.field) ?? null);
+    return html`
+      <${FieldValue} table=${{ ...subject, hidden: {} }} name=${x.field} row=${x[side]} />
+      ${isEqual && html` <${Badge} tone="good">${t('discrepancy.equal')}<//>`}`;
   };
   return html`
     <${Table} rows=${lines} columns=${[
@@ -174,18 +180,21 @@ export function Discrepancy({ parts: [id], query: { after } }) {
   const loadPage = (options) => get(`/v1/discrepancies/${encodeURIComponent(id)}`, { after }, options);
   const loaded = useLoad(async () => {
     const [page, tableOf] = await Promise.all([loadPage(), loadTables()]);
-    return [page, tableOf, await loadSiblings(page.discrepancy)];
+    return [page, tableOf, ...await Promise.all([loadSiblings(page.discrepancy), loadTaking(page, tableOf(page.discrepancy.subject))])];
   });
   const [rows, button] = useReveal(loaded.data?.[0].rows, async (options) => (await loadPage(options)).rows);
   const shown = loaded.data?.[0].discrepancy;
   return html`
     <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown, loaded.data[1](shown.subject))} back=${['#/discrepancies', t('discrepancies')]}
-      actions=${shown && html`<${Steps} of=${shown} siblings=${loaded.data[2]} subject=${loaded.data[1](shown.subject)} />`}>
-      <${Loaded} from=${loaded}>${([{ discrepancy, next, form }, tableOf]) => html`
+      actions=${shown && html`<${Steps} of=${shown} siblings=${loaded.data[2]} stores=${loaded.data[3].stores} subject=${loaded.data[1](shown.subject)} />`}>
+      <${Loaded} from=${loaded}>${([{ discrepancy, next, form }, tableOf, , { obstacles }]) => html`
+        ${!hasEnded(discrepancy) && discrepancy.agreed === ownSide(discrepancy) && html`
+          <p class="notice good">${t('discrepancy.waits', { node: discrepancy[ownSide(discrepancy) === 'to' ? 'from' : 'to'] })}</p>`}
         <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>
         <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })} actions=${button}>
           ${rows.length ? html`<${Differences} discrepancy=${discrepancy} subject=${inForms(tableOf(discrepancy.subject), form)} rows=${rows} />`
             : html`<${Empty}>${t('discrepancy.no_keys')}<//>`}
+          <${Obstacles} table=${tableOf(discrepancy.subject)} obstacles=${obstacles} />
           ${form && html`<footer><${EarlierForm} of=${form} /></footer>`}
           <${Pager} name="after" next=${next} />
         <//>`}

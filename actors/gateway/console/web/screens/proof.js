@@ -1,6 +1,6 @@
 // A page to print that goes with the file of a proof. The browser verifies nothing, and the page says so.
 import { describeTable, Failure, get, rowPath } from '../api.js';
-import { list, number, t, time } from '../format.js';
+import { list, number, t, zoned } from '../format.js';
 import { live } from '../live.js';
 import { Card, Facts, Page, PrintButton, Problem, withCode, Withheld } from '../parts/basics.js';
 import { fetchProof, proofFile, saveProof, verifyCommand } from '../parts/proof.js';
@@ -32,7 +32,6 @@ async function load(name, key) {
   return { ...facts, proof, table, change, madeMs: Date.now() };
 }
 
-const zoned = (ms) => time(ms, { dateStyle: 'long', timeStyle: 'long' });
 const named = (label, name) => html`<${Name}>${label}<//> ${label !== name && html`<code>${name}</code>`}`;
 
 function Row({ table, row }) {

@@ -37,7 +37,12 @@ function Filter({ table, sort, conditions }) {
     location.hash = to(['table', table.table], { ...conditionsOf(table, filters), sort });
   }
 
+  // On a phone, the form would push the rows off the screen.
+  const [isOpen, setOpen] = useState(false);
   return html`
+    <button class="unfold" aria-expanded=${isOpen} onClick=${() => setOpen(!isOpen)}>
+      ${given.length ? html`<b translate=${false}>${t('filter.active', { names: list(given.map((x) => isolated(labelOf(table, x.field)))) })}</b>` : t('filter.open')}
+    </button>
     <form class="card padded chooser" onSubmit=${submit}>
       <${Filters} table=${table} filters=${filters} change=${setFilters}>
         <span class="actions">

@@ -76,6 +76,8 @@ export default {
   'audit.verify.start': ['Verify the log', '校验日志'],
   'audit.verify.elsewhere': ['The node checks its own log here. For an independent check, copy the log with `tally audit export`, and have another organisation verify it.',
     '此处由节点自行校验。如需独立校验，请用 `tally audit export` 导出日志，交由其他单位校验。'],
+  'audit.verify.elsewhere.user': ['The node checks its own log here. For an independent check, ask its administrator for a copy of the log, and have another organisation verify it.',
+    '此处由节点自行校验。如需独立校验，请向节点管理员索取日志副本，交由其他单位校验。'],
   'audit.verified.good': ['{n} {n|entry matches|entries match} the chain', '{n} 条日志与链上摘要一致'],
   'audit.verified.good.hint': ['Not anchored on the chain yet, and so not verified: {size}.', '另有 {size} 日志的摘要尚未上链，未经校验。'],
   'audit.verified.warn': ['Nothing is verified: no entry is anchored on the chain yet', '暂无法校验：现有日志的摘要尚未上链'],

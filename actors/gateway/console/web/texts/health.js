@@ -56,6 +56,7 @@ export default {
   'state.observer': ['Observer', '观察节点'],
   'state.impaired': ['Has a problem', '异常'],
 
+  'advice.user': ['If this lasts, tell the administrator of your node.', '如果这种情况持续，请告知本节点管理员。'],
   'finding.disconnected': ['{node} is not connected.', '与 {node} 的连接已中断。'],
   'advice.disconnected': ['Check that it is running (`tally up` starts it), then check the network to it.',
     '请先确认该节点正在运行（可用 `tally up` 启动），再检查到该节点的网络。'],
@@ -167,6 +168,7 @@ export default {
   'upgrade.waits': ['Version {version} needs a newer release on {nodes}.', '版本 {version} 需要 {nodes} 安装更新的发行版。'],
   'upgrade.ready': ['All nodes support it. Administrators vote with `tally node upgrade --to {version}`. Until then, each node can go back.',
     '所有节点均已支持。请各管理员用 `tally node upgrade --to {version}` 投票；表决通过之前，节点仍可退回旧的发行版。'],
+  'upgrade.ready.user': ['All nodes support it. Their administrators decide on it.', '所有节点均已支持，有待各管理员表决。'],
   'upgrade.decided': ['It is decided, and begins with the next epoch.', '已表决通过，将从下一纪元起生效。'],
   'finding.release_lacks_version': ['{node} runs release {release}, which lacks mesh version {version}.', '{node} 运行的发行版 {release} 不支持网络版本 {version}。'],
   'advice.release_lacks_version': ['Install a newer release. Otherwise the node stops when the next epoch begins.', '请安装更新的发行版，否则节点将在下一纪元开始时停止。'],

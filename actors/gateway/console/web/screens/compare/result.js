@@ -2,7 +2,7 @@
 import { decimal, hasText, list, locale, number, t, time } from '../../format.js';
 import { Card, Detail, Table, Value, Withheld } from '../../parts/basics.js';
 import { Icon } from '../../parts/icons.js';
-import { inOrder, isolated, keyText, Label, labelOf, Name, textOf, titleOf } from '../../parts/values.js';
+import { inOrder, isolated, keyText, Label, labelOf, Name, refusalLabel, textOf, titleOf } from '../../parts/values.js';
 import { toRecord } from '../../routes.js';
 import { html } from '../../ui.js';
 
@@ -11,8 +11,11 @@ const fieldCause = (cause) => (cause === 'missing in yours' ? t('row.missing_in_
 const declared = (table, fields) => inOrder(table, fields.map((x) => x.field)).map((name) => fields.find((x) => x.field === name));
 
 /** `code` is that of a row of the file, or the result of its operation. */
-export const Reason = ({ column, code, detail }) => html`
-  ${column && html`<${Name}>${column}<//>${colon()}`}${t([`row.${code}`, `code.${code}`, 'code.refused'].find(hasText))}<${Detail} text=${detail} />`;
+export function Reason({ table, column, code, detail }) {
+  const label = table && refusalLabel([table], code, detail?.match(/\(([\w.-]+)\)$/)?.[1]);
+  const text = label ? html`<${Name}>${label}<//>` : t([`row.${code}`, `code.${code}`, 'code.refused'].find(hasText));
+  return html`${column && html`<${Name}>${column}<//>${colon()}`}${text}<${Detail} text=${detail} />`;
+}
 
 /** `table.masked` lists the fields whose values wait for a click. */
 const unlessMasked = (table, name, content) => (table.masked.includes(name) ? html`<${Withheld} icon="encrypted">****<//>` : content);

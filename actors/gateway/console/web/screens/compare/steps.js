@@ -85,7 +85,7 @@ function Change({ table, row, tense }) {
         ${isNew ? names.map((name, i) => html`
           ${i > 0 && ' · '}<span class="muted"><${Label} owner=${table} name=${name} /></span> <${Side} table=${table} name=${name} value=${row.after[name]} />`) : html`
           <${Pairs} table=${table} of=${names.map((name) => ({ name, left: row.before[name], right: row.after[name] }))} titles=${[t('store.before'), t('store.after')]} />`}
-        ${row.effect === 'refused' && html`<div><${Reason} ...${row} /></div>`}
+        ${row.effect === 'refused' && html`<div><${Reason} ...${row} table=${table} /></div>`}
       </div>
       <div>
         <${Badge} tone=${tones[row.effect]}>${t(`store.${row.effect}`)}<//>
