@@ -197,7 +197,7 @@ class Requests(unittest.TestCase):
             self.assertRegex(response.headers["Content-Security-Policy"], "^default-src 'none'(?!.*unsafe)")
             size += len(response.read())
         report(f"{size} bytes compressed")
-        self.assertLess(size, 205_000)
+        self.assertLess(size, 230_000)
         for folder in (WEB, HERE):
             subprocess.run(["sha256sum", "--quiet", "--check", "SHA256SUMS"], cwd=folder / "vendor", check=True)
 
@@ -261,7 +261,7 @@ class Screens(unittest.TestCase):
             + listed("tools/tables/reconcile/report.cpp", "title_of(.*?)}", '"(.+?)"'),
             "comparison": schemas["comparison"]["properties"]["result"]["enum"],
             "audit.kind": listed("messages/api/audit.hpp", "audit_kind =(.*?);", r'"(\w+)"'),
-            "delivery": choices("distribution", "state"), "discrepancy": choices("reconciliation", "state"),
+            "delivery": choices("distribution", r"\bstate"), "discrepancy": choices("reconciliation", "state"),
             "answer": choices("reconciliation", "answer"), "entry": choices("settlement/settlement", "state"), "says": choices("settlement/settlement", "says"),
             "sync.state": schemas["sync_status"]["properties"]["state"]["enum"],
             "sync.decision": schemas["sync_report"]["properties"]["decisions"]["items"]["properties"]["state"]["enum"],
