@@ -77,7 +77,7 @@ class Masking(Screen):
                                           "rows": 1, "keys": "A\\,1", "fields": "phone", "to": "coop"})
         discrepancy = mesh.get("/v1/discrepancies")["discrepancies"][0]["id"]
         for screen, part in (("find?q=B", None), ("changes/crm.customers", None), ("table/crm.customers", "td"),
-                             ("record/crm.customers/A%2C1", ".sides > .card"), (f"discrepancy/{discrepancy}", ".card")):
+                             ("record/crm.customers/A%2C1", ".sides > .cards"), (f"discrepancy/{discrepancy}", ".card")):
             browser.go(screen)
             browser.find("main", MASK)
             self.assert_nothing_is_revealed()

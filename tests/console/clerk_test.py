@@ -108,11 +108,14 @@ class Differences(Clerk):
             self.click("td a", cause)
             self.click("button", "采用 coop 的值")
             self.assertRegex(browser.find("dialog fieldset").text, shown)
+            self.assertRegex(browser.find("dialog p").text, "同步数据库也会随之更新.*我方数据有误")
             self.submit()
             browser.find(".badge", "已更正")
             browser.find("td .badge", "已一致")
             browser.find(".notice", "待 coop 复核")
             self.assertNotIn("采用", browser.texts(".heading")[0])
+        browser.go("overview")
+        browser.find(".line", "待 coop 复核")
         self.assertEqual([invoice("A1"), invoice("A2")], [{"number": "A1", "customer": "K0", "amount": "1250.50", "paid": True},
                                                           {"number": "A2", "customer": "K0", "amount": "80.00", "paid": False}])
 

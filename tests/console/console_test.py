@@ -962,11 +962,14 @@ class Administration(unittest.TestCase):
         self.assertEqual(decide(entries[0], "discard", account="clerk@coop"), 403)
         self.assertEqual(decide(entries[0], "confirm"), 400)
 
-        for key, label in (("S-1", "保留我方的，替换对方的"), ("S-2", "保留对方的，放弃我方的"), ("S-3", "原样重试")):
+        for key, label in (("S-1", "保留我方的，替换对方的"), ("S-2", "保留对方的，放弃我方的")):
             click(key, label)
             self.assertEqual(browser.violations(), [])
             self.submit()
             browser.find(".decisions .about:has(.good)", label.split("，")[-1][:4])
+        self.assertNotIn("原样重试", browser.texts("article button"))  # it cannot help while the rows exist
+        self.assertEqual(decide(entries[2], "retry"), 202)
+        browser.find(".decisions .about:has(.good)", "原样重试")
         wait_for(lambda: outbox() == [("done", 1), ("discarded", 1), ("conflict", 1), ("conflict", 0)], outbox)
         self.assertEqual([count(key) for key in keys], ["2", "1", "1", "1"])
         self.assertEqual([decide(entries[2], "retry"), decide(entries[2], "discard")], [202, 409])

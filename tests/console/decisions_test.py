@@ -125,8 +125,9 @@ class Conflicts(Synchronisation):
             database.execute("update people set plan = '商务版', phone = '13700022222', remark = null, score = 4711 where id = 'A'")
         wait_for(lambda: mesh.get("/v1/syncs")[0]["entries"])
         browser.go("overview")
-        browser.find(".line", "数据库同步有变更等待您决定").click()
+        browser.find(".line", "数据库同步有 1 条冲突").click()
         browser.find("article button", KEEP_OURS)
+        self.assertEqual(browser.texts("article button"), [KEEP_OURS, KEEP_THEIRS])
         self.assertEqual(lines_of("article tr"), ["字段 原值 我方的值 对方的值（链上）", "套餐 冲突 基础版 商务版 家庭版", "备注 常客 未填写 常客",
                                                   "电话 **** **** 139****1111"])
         self.assertRegex(" ".join(lines_of("article li")), r"我方数据库修改： erp@hq · \d{4}年.*:\d\d 对方最近修改： admin@coop · \d{4}年.*:\d\d")
@@ -145,6 +146,14 @@ class Conflicts(Synchronisation):
         confirm()
         wait_for(lambda: in_database("B", "plan") == ("家庭版",))
         self.assertEqual(on_chain("B", "plan"), ("家庭版",))
+
+    def test_ours_can_be_sent_again_when_the_partner_has_taken_its_change_back(self):
+        self.start_conflict("U")
+        partner_stores("U", plan="基础版")
+        wait_for(lambda: browser.texts("article button") == [KEEP_OURS, KEEP_THEIRS, "原样重试"], lambda: browser.texts("main"))
+        click("原样重试")
+        confirm()
+        wait_for(lambda: on_chain("U", "plan") == ("商务版",))
 
     def test_a_value_that_has_changed_since_it_was_shown_stays(self):
         self.start_conflict("C")
@@ -288,7 +297,7 @@ class Proposals(Screen):
         self.assertRegex(lines_of("main .card")[0], "^提案人 admin@coop · .* 提案理由 与总部共用会员名单")
         both = "hq 的所有账号；coop 的所有账号"
         self.assertEqual([re.sub("[\u2068\u2069]", "", line) for line in lines_of(".rights :is(h3, dl > div)")][:7], [
-            "数据表 会员 (gym.people)", f"可以查看 {both}", f"可以新增和修改 {both}", f"可以删除（保留历史） {both}", "可以彻底清除（含历史） hq 的所有账号",
+            "数据表 会员 (gym.people)", f"可以查看 {both}", f"可以新增和修改 {both}", f"可以删除（保留历史） {both}", "可以擦除（含历史） hq 的所有账号",
             "可以看到“评分” coop 的所有账号；hq 的所有账号中有 scorer 角色的", f"可以解密“电话” {both}"])
         self.assertEqual([title[:2] for title in lines_of("main h2")], ["通过", "验证", "字段", "源码"])
         self.check_screen()
@@ -298,12 +307,22 @@ class Proposals(Screen):
 
     def test_a_new_version_says_which_rights_change(self):
         source = CONTRACT.read_text().replace("version = 1", "version = 2").replace('erase = { "hq" }', 'erase = { "anyone" }')
+        source = source.replace("score = optional(int64)", "score = optional(int64), email = optional(text{max=64})")
+        source = source.replace("32}, both)", '32}, { "hq", "platform" })')
         browser.go("proposal/" + self.propose(re.sub(r"hide = .*", "", source)))
         browser.find(".rights")
         browser.find("dl", "提案人未填写理由")
         self.assertEqual([re.sub("[\u2068\u2069]", "", line) for line in lines_of(".rights :is(h3, dl > div)")], [
-            "修改 数据表 会员 (club.people)", "可以彻底清除（含历史） 网络中的所有账号 现在： hq 的所有账号",
-            "可以看到“评分” 所有可以查看该记录的账号 现在： coop 的所有账号；hq 的所有账号中有 scorer 角色的"])
+            "修改 数据表 会员 (club.people)", "新增字段 email（不加密）", "可以查看 hq 的所有账号；coop 的所有账号 不变",
+            "可以擦除（含历史） 新授予 网络中的所有账号",
+            "可以解密“电话” 新授予 platform 的所有账号 不再授予 coop 的所有账号 通过后： hq 的所有账号；platform 的所有账号 "
+            "新获授权的节点，须由原本能解密的节点共享密钥后，才能解密此前的值。",
+            "可以看到“评分” 新授予 所有可以查看该记录的账号"])
+        self.assertRegex(lines_of("tbody tr")[0], "检查无误 .* 未投票$")
+        click("反对")
+        confirm()
+        browser.find(".heading button:not(.primary)", "改投赞成")
+        self.assertIn("反对票 1 票（hq） 我方（hq）的表决 反对", lines_of("main .card")[0])
         self.check_screen()
 
 

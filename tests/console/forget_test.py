@@ -43,15 +43,21 @@ class Forgetting(unittest.TestCase):
         browser.fill("main textarea", "工单 4711")
         self.assertEqual(browser.violations(), [])
         browser.find("main button.primary", "永久擦除").click()
+        self.assertRegex(browser.find("dialog p").text, "客户.*记录 .?1.*姓名.*手机号")
         browser.find("dialog button.primary", "永久擦除").click()
 
         browser.find("main .notice", "coop 的数据库中仍有这些数据")
         mesh.tally("sync", "run", scratch / "crm.toml", "--once")
-        browser.find("main h2", "擦除已完成")
+        self.assertIn("日志、空闲空间和备份", browser.find("main .card", "擦除已完成").text)
         copy = sqlite3.connect(scratch / "crm.db")
         self.assertEqual(copy.execute("select name, phone, city from shop_customers").fetchall(), [("***", None, "杭州")])
         browser.go("record/shop.customers/1")
         self.assertNotIn("王芳", browser.find("main", "杭州").text)
+        self.assertEqual(browser.texts("main dd")[:4], ["1", "已擦除", "已擦除", "杭州"])
+        self.assertEqual(browser.texts("article .badge"), ["匿名化", "已擦除", "已擦除"])
+        self.assertEqual(browser.violations(), [])
+        browser.find("main .notice a", "查看擦除结果").click()
+        browser.find("main h2", "擦除已完成")
 
 
 if __name__ == "__main__":

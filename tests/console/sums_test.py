@@ -320,7 +320,7 @@ class Sums(unittest.TestCase):
         chosen = sorted((x for x in ORDERS if x["amount"] >= 500), key=lambda x: -x["amount"])
         browser.go("table/sales.orders?amount.gte=500&sort=-amount")
         browser.find("button", "导出 CSV").click()
-        file = wait_for(lambda: next(scratch.glob("*.csv"), None), lambda: browser.texts(".notice"))
+        file = wait_for(lambda: next((x for x in scratch.glob("*.csv") if x.stat().st_size), None), lambda: browser.texts(".notice"))
         self.addCleanup(file.unlink)
         self.assertEqual([x.split(",")[0] for x in file.read_text("utf-8-sig").splitlines()[1:]], [str(x["number"]) for x in chosen])
 

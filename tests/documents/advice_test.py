@@ -18,6 +18,7 @@ NOT_FOLLOWED = {
     "actor_overloaded": "it only says where to look",
     "actor_restarted": "it only says where to look, and the note stays until the node restarts",
     "core_restarted": "it only says where to look, and the note stays until the node restarts",
+    "user": "it says to tell an administrator, who gets the finding's own advice",
     "impaired": "it says to ask an administrator",
     "waiting": "it says to ask all nodes, which leads to another finding",
     "contradicts": "it needs a node that signs twice, which only the fault scripts have, and they do not ask `why`",

@@ -171,12 +171,19 @@ chain_gives() {
 both_give() { db_gives "$@" && chain_gives "${1/ from / from trade.}" "${@:2}"; }
 count_of() { on_chain "select count(*) from trade.$1"; }
 height() { "$tally" list mesh.accounts -o json | jq .height; }
-# sends_nothing [CODE]: the same as `once`, and the chain gets no block.
+# blocks_with_reports AFTER THROUGH: how many of these blocks say that a synchronisation exists, or that something is erased.
+blocks_with_reports() {
+  for table in distribution.syncs erasure.attestations; do "$tally" history table $table -o json; done |
+    jq -s "[.[].changes[].height | select(. > $1 and . <= $2)] | unique | length"
+}
+# sends_nothing [CODE]: the same as `once`, and the chain gets no other block.
 sends_nothing() {
-  local before
+  local before after
   before=$(height)
   once "$@"
-  [ "$(height)" -eq "$before" ] || fail "something was sent: $(db 'select * from tally_outbox')"
+  after=$(height)
+  [ "$after" -eq "$before" ] || [ "$after" -eq $((before + $(blocks_with_reports "$before" "$after"))) ] ||
+    fail "something was sent: $(db 'select * from tally_outbox')"
 }
 
 # change_contract ARGUMENT...: of `tally contract`.

@@ -205,10 +205,10 @@ return { contract = "people", version = 1, tables = {
     ["it does not take over the rights of the author"] = function(t)
       t.as("clerk@hq", "level1")
       t.store("notes", { id = 1, body = "mine" })
+      t.transaction{ { action = "store", arguments = { table = "notes", row = { id = 2, body = "mine" } } },
+                     { action = "erase", arguments = { table = "notes", key = { 2 }, fields = { "body" }, reason = "asked" } } }
       t.as("other@hq", "level1")
       t.refused("forbidden", "erase", order("notes", { "body" }))
-      t.as("clerk@hq", "level1")
-      t.run("erase", order("notes", { "body" }))
     end } })",
                                  "people");
   BOOST_TEST_REQUIRE(tests.has_value(), tests.error().context);

@@ -678,6 +678,14 @@ BOOST_AUTO_TEST_CASE(blocks_are_read_singly_or_in_ranges) {
   BOOST_TEST(at.get("/v1/blocks?from=9223372036854775807&limit=100").get().status == 200u);
 }
 
+/// With it, an account could test guesses of hidden and erased values.
+BOOST_AUTO_TEST_CASE(a_block_does_not_show_the_digests_of_its_batches) {
+  test_gateway at;
+  fill_cities(at, 1);
+  const auto batch = at.node.ledger->blocks.at(1).value().block->content.cut.at(0).batch;
+  BOOST_TEST(at.get("/v1/blocks/1").get().body.find(batch.hex()) == std::string::npos);
+}
+
 BOOST_AUTO_TEST_CASE(the_digest_covers_every_table_at_one_height) {
   test_gateway at;
   fill_cities(at, 5);

@@ -142,7 +142,8 @@ api::sync_report report_of(const status& now, process_state state, std::string_v
            .oldest_pending_ms = now.oldest_pending_ms,
            .refused = now.count(entry_status::refused),
            .conflicts = now.count(entry_status::conflict),
-           .rejected = now.count(inbox_status::rejected) + now.overdue_rows() + now.referenced.emptied,
+           .rejected =
+               now.count(inbox_status::rejected) + now.overdue_rows() + now.referenced.emptied,
            .unverified = std::max<std::size_t>(
                {now.unverified.size(), now.schema_changes.size(), now.keeps_lost_rows}),
            .retained_log_bytes = now.retained_log_bytes},

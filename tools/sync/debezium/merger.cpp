@@ -552,9 +552,11 @@ std::optional<merged_event> merger::next() {
     has_all_partitions = has_all_partitions && knows_next(i);
   auto* first = has_all_partitions ? first_in_order() : nullptr;
   const bool may_have_more =
-      !has_all_partitions || std::ranges::any_of(partitions_, [&](const partition_state& partition) {
-        return !partition.events.empty() && open_.contains(partition.events.front().content.transaction);
-      });
+      !has_all_partitions
+      || std::ranges::any_of(partitions_, [&](const partition_state& partition) {
+           return !partition.events.empty()
+                  && open_.contains(partition.events.front().content.transaction);
+         });
   const bool is_between =
       open_.empty() || (!may_have_more && close_transactions(first != nullptr));
   if (!doubts_.empty()) {

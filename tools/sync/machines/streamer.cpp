@@ -37,6 +37,15 @@ held_row erased_row(row_key origin) {
           std::move(origin), true};
 }
 
+/// In an append-only table, the same refusal names the table.
+static bool changes_anonymised_field(const step& request, const sending::receipt& receipt) {
+  const auto* row = request.arguments.as<value_map>();
+  return receipt.reason == "wrong_state" && row != nullptr
+         && std::ranges::any_of(*row, [&](const auto& field) {
+              return receipt.detail.ends_with("(" + field.first + ")");
+            });
+}
+
 held_row anonymised_row() {
   return {entry_status::refused,
           anonymised_reason,
@@ -566,8 +575,7 @@ void streamer::explain(transaction& whole, logged_change& cause,
   } else if (receipt.result == outcome::conflict && cause.request.action == entry_action::store
              && cause.request.expect == value("not_erased")) {
     drop(whole, cause, erased_row());
-  } else if (const auto* row = cause.request.arguments.as<value_map>();
-             receipt.reason == "wrong_state" && row && find(*row, receipt.detail) != nullptr) {
+  } else if (changes_anonymised_field(cause.request, receipt)) {
     drop(whole, cause, anonymised_row());
   } else if (!whole.repair && (lacks_row || (needs_order && whole.is_split))) {
     drop(whole, cause,

@@ -59,6 +59,8 @@ export function size(bytes) {
   return `${number(Math.round(10 * bytes / 1024 ** power) / 10)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
 }
 export const list = (names) => (locale === 'zh-CN' ? names.join('、') : format('ListFormat').format(names));
+/** For parts that have commas of their own. */
+export const clauses = (parts) => parts.join(locale === 'zh-CN' ? '；' : '; ');
 
 /** Milliseconds since 1970. Other nodes can store numbers that are no valid time. */
 export function time(ms, options = { dateStyle: 'medium', timeStyle: 'medium' }) {

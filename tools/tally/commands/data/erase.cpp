@@ -428,7 +428,8 @@ void add_erase(command& program) {
   const auto options = std::make_shared<erase_options>();
   auto& erase = program.add(
       "erase",
-      "Erase a row and its complete history on all nodes.\nOnly digests, the key and the "
+      "Erase a row, or some of its fields, with its history on all nodes.\nOnly digests, the "
+      "key and the "
       "reason remain, so the chain can still be verified. The account\nneeds the right `erase` "
       "for the table. Each node signs when it and its synchronisations have\nerased the data. "
       "The certificate contains "

@@ -26,6 +26,14 @@ const isLeftOut = (value) => JSON.stringify(value) === '{}';
 const isComparable = (value) => !isUnreadable(value) && !isLeftOut(value);
 const isSame = (a, b) => JSON.stringify(a ?? null) === JSON.stringify(b ?? null);
 
+/** Whether the chain visibly lacks what the entry expects, so that sending it again must fail. */
+export function stillConflicts({ before, theirs }) {
+  if (!theirs) return false;
+  const { after } = theirs[0];
+  if (!before || !after) return Boolean(before || after);
+  return Object.entries(before).some(([name, old]) => [old, fieldOf(after, name)].every(isComparable) && !isSame(old, fieldOf(after, name)));
+}
+
 const Author = ({ name, ms }) => html`<${AccountName} name=${name} /> · ${time(ms)}`;
 
 export function RecordName({ table, entry }) {

@@ -93,11 +93,11 @@ export function ReferringRows({ table, fields, conditions, rows, hasMore, error 
 }
 
 /** One card for each table that has such rows. */
-export function Referrers({ table, rowKey }) {
+export function Referrers({ table, rowKey, maxScannedRows }) {
   const scans = useRef(new Map()).current;
   useEvent('performed', () => scans.clear());
   useEvent('erase', () => scans.clear());
-  const { data, error, retry } = useLoad(() => loadReferrers(table, rowKey, { scans }));
+  const { data, error, retry } = useLoad(() => loadReferrers(table, rowKey, { scans, maxScannedRows }));
   if (error) return html`<${Problem} error=${error} retry=${retry} />`;
   if (!data) return html`<span hidden aria-busy="true" />`;
   return data.filter((x) => x.table.readable && (x.rows.length > 0 || x.hasMore)).map((x) => html`<${ReferringRows} ...${x} />`);

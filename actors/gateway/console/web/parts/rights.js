@@ -1,5 +1,5 @@
 // Who could do what under a proposed contract, in plain words. The job `diff` has the rights before and after.
-import { list, t } from '../format.js';
+import { clauses, list, t } from '../format.js';
 import { html } from '../ui.js';
 import { Badge, Card, Facts } from './basics.js';
 import { isolated, labelOf, Name, titleOf } from './values.js';
@@ -18,26 +18,52 @@ function granteeText({ kind, name, role, nodes }, owner, mesh) {
 
 /** A field without an entry is neither hidden nor encrypted. */
 const granteesText = (grantees, { right }, owner, mesh) => (!grantees ? t(`grantee.unlimited.${right}`)
-  : grantees.map((x) => granteeText(x, owner, mesh)).join(t('grantee.separator')) || t('diff.no_one'));
+  : clauses(grantees.map((x) => granteeText(x, owner, mesh))) || t('diff.no_one'));
 
-/** All rights of a new table or action, and otherwise those that change. */
-function linesOf(owner, earlier, mesh) {
-  const dropped = earlier?.rights.filter((x) => !find(owner, x) && owner.fields.includes(x.field)) ?? [];
-  return [...owner.rights, ...dropped]
-    .filter((x) => (earlier ? !isSame(find(earlier, x), find(owner, x)) : x.right !== 'distribute' || x.grantees.length > 0))
-    .map((x) => ({
-      label: t(`may.${x.right}`, { name: isolated(labelOf(owner, x.field)) }),
-      after: granteesText(find(owner, x), x, owner, mesh),
-      before: earlier && (!x.field || earlier.fields.includes(x.field)) && granteesText(find(earlier, x), x, earlier, mesh),
-    }));
+/** Whether the grantee `wide` includes `narrow`, whatever nodes and rows there are. */
+const includes = (wide, narrow) => (!wide.role || wide.role === narrow.role)
+  && (wide.kind === 'anyone' ? narrow.kind !== 'contract' : isSame([{ ...wide, role: '' }], [{ ...narrow, role: '' }]));
+
+/** Those of `grantees` whom `others` do not include. */
+function beyond(grantees, others, owner, mesh) {
+  if (!grantees || !others) return others && t('grantee.unlimited.hide');
+  return clauses(grantees.filter((x) => !others.some((other) => includes(other, x))).map((x) => granteeText(x, owner, mesh)));
 }
 
-export function Rights({ before, after, mesh }) {
+/** All rights of a new table or action. Otherwise who may read, the new fields, and the rights that change. */
+function linesOf(owner, earlier, mesh) {
+  const dropped = earlier?.rights.filter((x) => !find(owner, x) && owner.fields.includes(x.field)) ?? [];
+  const lines = [...owner.rights, ...dropped].flatMap((x) => {
+    const [old, next] = [find(earlier, x), find(owner, x)];
+    const stays = earlier ? isSame(old, next) : x.right === 'distribute' && next.length === 0;
+    if (stays && x.right !== 'read') return [];
+    const existed = earlier && (!x.field || earlier.fields.includes(x.field));
+    const gains = existed && beyond(next, old, owner, mesh);
+    return {
+      label: t(`may.${x.right}`, { name: isolated(labelOf(owner, x.field)) }), text: granteesText(next, x, owner, mesh), stays,
+      gains, loses: existed && beyond(old, next, earlier, mesh), needsKeys: gains && next && x.right === 'decrypt',
+    };
+  });
+  const added = (earlier?.fields ? owner.fields : []).filter((field) => !earlier.fields.includes(field))
+    .map((field) => t(find(owner, { right: 'decrypt', field }) ? 'may.field.encrypted' : 'may.field.clear', { name: isolated(labelOf(owner, field)) }));
+  return added.length > 0 ? [{ label: t('may.fields'), text: list(added) }, ...lines] : lines;
+}
+
+function Grantees({ text, stays, gains, loses, needsKeys }) {
+  if (!gains && !loses) return html`<${Name}>${text}<//> ${stays && html`<${Badge}>${t('may.stays')}<//>`}`;
+  return html`
+    ${gains && html`<p><${Badge} tone="warn">${t('may.gains')}<//> <${Name}>${gains}<//></p>`}
+    ${loses && html`<p><${Badge} tone="bad">${t('may.loses')}<//> <${Name}>${loses}<//></p>`}
+    ${text !== gains && html`<small>${t('may.then')} <${Name}>${text}<//></small>`}
+    ${needsKeys && html`<small>${t('may.keys')}</small>`}`;
+}
+
+export function Rights({ before, after, differences, mesh }) {
   const counterpart = (all, owner) => all.find((x) => nameOf(x) === nameOf(owner));
   const parts = [
     ...after.map((owner) => [owner, counterpart(before, owner)])
       .map(([owner, earlier]) => ({ owner, change: earlier ? 'changed' : 'added', lines: linesOf(owner, earlier, mesh) }))
-      .filter((x) => x.lines.length > 0),
+      .filter((x) => x.lines.some((line) => !line.stays) || differences.some(({ subject }) => subject === `table ${x.owner.table}`)),
     ...before.filter((owner) => !counterpart(after, owner)).map((owner) => ({ owner, change: 'removed', lines: [] })),
   ];
   // Tables with the same rights are listed together.
@@ -45,15 +71,14 @@ export function Rights({ before, after, mesh }) {
   const title = ({ labels, ...owner }) => (labels[''] ? `${isolated(titleOf({ ...owner, label: labels[''] }))} (${nameOf(owner)})` : nameOf(owner));
   return html`
     <${Card} title=${t(before.length ? 'may.changes' : 'may')}>
-      ${groups.length === 0 && html`<p class="padded">${t('may.same')}</p>`}
+      ${parts.every((x) => x.change === 'changed' && x.lines.every((line) => line.stays !== false)) && html`<p class="padded">${t('may.same')}</p>`}
       ${groups.map(([{ owner, change, lines }], i) => html`
         <div class="change commands rights">
           <h3>
             ${before.length > 0 && html`<${Badge} tone=${{ added: 'good', removed: 'bad', changed: 'warn' }[change]}>${t(`diff.${change}`)}<//>`}
             ${' '}${t(owner.table ? 'table' : 'may.action')} <${Name}>${list(groups[i].map((x) => title(x.owner)))}<//>
           </h3>
-          ${lines.length > 0 && html`<${Facts} of=${lines.map((x) => [html`<${Name}>${x.label}<//>`,
-            html`<${Name}>${x.after}<//>${x.before && html`<small>${t('may.before')} <${Name}>${x.before}<//></small>`}`])} />`}
+          ${lines.length > 0 && html`<${Facts} of=${lines.map((x) => [html`<${Name}>${x.label}<//>`, html`<${Grantees} ...${x} />`])} />`}
         </div>`)}
       ${after.some((x) => x.action) && html`<footer class="muted">${t('may.actions')}</footer>`}
     <//>`;

@@ -59,7 +59,7 @@ export function Differences({ before, after, mesh, children }) {
   const run = () => runJob('diff', { before, after }).then((result) => setState({ found: result }), (failure) => setState({ error: failure }));
   useLayoutEffect(() => void run(), []);
   return html`
-    ${found ? html`<${Rights} before=${found.before} after=${found.after} mesh=${mesh} />`
+    ${found ? html`<${Rights} ...${found} mesh=${mesh} />`
       : error ? html`<${Problem} error=${error} retry=${run} />` : html`<p class="loading" aria-busy="true">${t('loading')}</p>`}
     ${children}
     ${found && html`

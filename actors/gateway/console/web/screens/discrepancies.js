@@ -34,6 +34,9 @@ export function nextStep(x) {
   return hasEnded(x) || x.agreed === ownSide(x) ? null : 'close';
 }
 
+/** Says that only the partner's review is missing, if so. */
+export const waitsText = (x) => !hasEnded(x) && x.agreed === ownSide(x) && t('discrepancy.waits', { node: ownSide(x) === 'to' ? x.from : x.to });
+
 /** Those of the account's node, newest first, and the scheduled comparisons. */
 export async function loadDiscrepancies(ended = false) {
   const discrepancies = [];
@@ -188,8 +191,7 @@ export function Discrepancy({ parts: [id], query: { after } }) {
     <${Page} title=${t('discrepancy')} about=${shown && causeOf(shown, loaded.data[1](shown.subject))} back=${['#/discrepancies', t('discrepancies')]}
       actions=${shown && html`<${Steps} of=${shown} siblings=${loaded.data[2]} stores=${loaded.data[3].stores} subject=${loaded.data[1](shown.subject)} />`}>
       <${Loaded} from=${loaded}>${([{ discrepancy, next, form }, tableOf, , { obstacles }]) => html`
-        ${!hasEnded(discrepancy) && discrepancy.agreed === ownSide(discrepancy) && html`
-          <p class="notice good">${t('discrepancy.waits', { node: discrepancy[ownSide(discrepancy) === 'to' ? 'from' : 'to'] })}</p>`}
+        ${waitsText(discrepancy) && html`<p class="notice good">${waitsText(discrepancy)}</p>`}
         <${Card} title=${t('details')}><${Facts} of=${factsOf(discrepancy, tableOf(discrepancy.subject))} /><//>
         <${Card} title=${t('discrepancy.rows', { n: number(discrepancy.rows) })} actions=${button}>
           ${rows.length ? html`<${Differences} discrepancy=${discrepancy} subject=${inForms(tableOf(discrepancy.subject), form)} rows=${rows} />`

@@ -4,7 +4,7 @@ import { list, t, time } from '../format.js';
 import { live, useLive, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { atThisNode, Shell, Warning } from '../parts/admin.js';
-import { Badge, Card, Empty, Facts, Loaded, Page } from '../parts/basics.js';
+import { Badge, Card, Empty, Facts, Loaded, Page, withCode } from '../parts/basics.js';
 import { AccountName, NodeName } from '../parts/party.js';
 import { Referrers } from '../parts/referrers.js';
 import { FieldValue, isEncrypted, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
@@ -14,12 +14,18 @@ import { html, useState } from '../ui.js';
 const namesIn = (text) => text?.split(' ') ?? [];
 const covers = (names, table) => namesIn(names).some((name) => name === table || name === table.split('.')[0]);
 
-/** The last order that has anonymised the row, with the nodes that have confirmed it. */
-async function loadOrder(name, changes) {
-  const removal = changes.find((change) => change.erased);
-  const orders = removal ? await rowsOf('erasure.erasures', { id: removal.operation }) : [];
+/** The last order that has anonymised the row, if `changes` of its history reach back to it. `orders` are all of that operation. */
+export async function loadOrder(name, changes) {
+  const place = changes.findIndex((change) => change.erased);
+  // A row that was deleted and stored anew is another one.
+  if (place < 0 || changes.slice(1, place).some((change) => !change.after)) return null;
+  const orders = await rowsOf('erasure.erasures', { id: changes[place].operation }).catch((failure) => (failure.status === 403 ? [] : Promise.reject(failure)));
   const order = orders.find((found) => found.table === name && found.fields);
-  if (!order) return null;
+  return order && { ...order, fields: namesIn(order.fields), orders };
+}
+
+/** Adds who has confirmed the order, and who must. */
+async function withProgress(name, { orders, ...order }) {
   const [attestations, syncs] = await Promise.all([rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs')]);
   const hasConfirmed = (node) => attestations.filter((signed) => signed.by === node).length >= orders.filter((other) => other.node === order.node).length;
   return { ...order, hasConfirmed, syncs: syncs.filter((sync) => covers(sync.tables, name)),
@@ -29,18 +35,22 @@ async function loadOrder(name, changes) {
 async function load(name, key) {
   const path = rowPath(name, key);
   const [table, { changes }, contracts] = await Promise.all([describeTable(name), get(`${path}/history`, { limit: 100 }), get('/v1/contracts')]);
-  return { table, row: changes[0]?.after, order: await loadOrder(name, changes), contract: contracts.find((found) => found.tables.includes(name)) };
+  const row = changes[0]?.after;
+  const [order, access] = await Promise.all([loadOrder(name, changes), row && get(`${path}/access`)]);
+  return { table, row, order: order && await withProgress(name, order), contract: contracts.find((found) => found.tables.includes(name)),
+    mayErase: access?.rights.some(({ right, given }) => right === 'erase' && given) };
 }
 
-function Choice({ table, row, rowKey, contract, order }) {
+function Choice({ table, row, rowKey, contract, order, mayErase }) {
   const [marked, setMarked] = useState([]);
   const [reason, setReason] = useState('');
-  const offered = table.columns.filter((name) => !table.key.includes(name) && !namesIn(order?.fields).includes(name));
+  const offered = table.columns.filter((name) => !table.key.includes(name) && !order?.fields.includes(name));
   const fields = offered.filter((name) => marked.includes(name));
   const labels = (names) => list(names.map((name) => isolated(labelOf(table, name))));
   const guessable = fields.filter((name) => !isEncrypted(table.fields[name]));
+  const about = t('forget.confirm', { names: labels(fields), table: isolated(titleOf(table)), key: isolated(keyText(table, rowKey)) });
   const toggle = (name, isChosen) => setMarked(isChosen ? [...marked, name] : marked.filter((other) => other !== name));
-  return offered.length > 0 && html`
+  return mayErase && offered.length > 0 && html`
     <${Card} title=${t(order ? 'forget.choose_more' : 'forget.choose')}>
       <${Facts} of=${offered.map((name) => [
         html`<label class="choice">
@@ -54,7 +64,7 @@ function Choice({ table, row, rowKey, contract, order }) {
         ${guessable.length > 0 && html`<small>${t('forget.guessable', { names: labels(guessable) })}</small>`}
         <div class="actions">
           ${fields.length > 0 && reason.trim() ? html`
-            <${Action} primary label=${t('forget.do')} about=${t('forget.confirm', { names: labels(fields) })} call="${contract.contract}.erase"
+            <${Action} primary label=${t('forget.do')} about=${about} call="${contract.contract}.erase"
               signed=${contract.signed} args=${() => ({ table: table.table.split('.')[1], key: rowKey, fields, reason: reason.trim() })} />`
             : html`<button disabled>${t('forget.do')}</button><small>${t('forget.incomplete')}</small>`}
         </div>
@@ -74,14 +84,16 @@ function Progress({ table, order }) {
   return html`
     <${Card} title=${t(order.state === 'done' ? 'forget.finished' : 'forget.running')}>
       <${Facts} of=${[
-        [t('forget.fields'), list(namesIn(order.fields).map((name) => isolated(labelOf(table, name))))],
+        [t('forget.fields'), list(order.fields.map((name) => isolated(labelOf(table, name))))],
         [t('forget.ordered'), html`<${AccountName} name="${order.author}@${order.node}" /> ${time(Number(order.ordered_ms))}`],
         [t('forget.reason'), html`<bdi>${order.reason}</bdi>`],
         ...nodes.flatMap(linesOf)]} />
       ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map((sync) => sync.node))]) })}<//></div>`}
       ${order.sources.map((sync) => html`<div class="padded"><${Warning}>${t('forget.source', sync)}<//></div>`)}
+      <p class="padded">${t('forget.uncovered')}</p>
       ${live.session.admin && html`
         <details class="padded"><summary>${t('forget.certificate')}</summary>
+          <p>${withCode(t('forget.certificate.command'))}</p>
           <${Shell} line=${atThisNode(`erase --certificate ${order.id} --to erased.json`)} /></details>`}
     <//>`;
 }
@@ -95,7 +107,7 @@ export function Forget({ parts: [name, ...key] }) {
         <div class="stack">
           ${data.order && html`<${Progress} ...${data} />`}
           ${data.row ? html`<${Choice} ...${data} rowKey=${key} />` : html`<${Card}><${Empty}>${t('record.deleted')}<//><//>`}
-          ${data.row && html`<p class="muted">${t('forget.referrers')}</p><${Referrers} table=${table} rowKey=${key} />`}
+          ${data.row && html`<p class="muted">${t('forget.referrers')}</p><${Referrers} table=${table} rowKey=${key} maxScannedRows=${1e6} />`}
         </div>`}
       <//>
     <//>`;

@@ -10,7 +10,7 @@ import { to, toStatement } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { DropZone } from './compare/drop.js';
 import { atLeast, loadInbox } from './deliveries.js';
-import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep } from './discrepancies.js';
+import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep, waitsText } from './discrepancies.js';
 import { loadVotingTasks } from './proposals.js';
 import { loadPeriods, mustConfirm, netText, partnerIn } from './statements.js';
 import { loadSyncTasks } from './syncs.js';
@@ -101,7 +101,7 @@ function AsOf() {
 }
 
 const discrepancyLine = (x, subject) => html`
-  <${Line} href=${to(['discrepancy', x.id])} note=${causeOf(x, subject)} end=${html`<${DiscrepancyState} of=${x} />`}>
+  <${Line} href=${to(['discrepancy', x.id])} note=${html`${causeOf(x, subject)}<br />${waitsText(x)}`} end=${html`<${DiscrepancyState} of=${x} />`}>
     ${x.from} → ${x.to} · <${Name}>${titleOf(subject)}<//>
   <//>`;
 

@@ -1,6 +1,6 @@
 // Proposals to change contracts, the votes on them, and the progress of those that run in steps (CONTRACTS.md).
 import { get, rowPath, rowsOf } from '../api.js';
-import { duration, hasText, number, t, time } from '../format.js';
+import { duration, hasText, list, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
 import { AdminPage, isGuest, isVoter, Name, Warning } from '../parts/admin.js';
@@ -24,6 +24,8 @@ const titleOf = (x) => t(`proposal.kind.${x.kind}`, x);
 const State = ({ of }) => (hasExpired(of) ? html`<${Badge}>${t('proposal.expired')}<//>`
   : html`<${Badge} tone=${tones[of.state] ?? 'warn'}>${t(`proposal.state.${of.state}`)}<//>`);
 const ownVote = (votes) => votes.find((x) => x.node === live.session.home);
+const Vote = ({ of }) => (of ? html`<${Badge} tone=${of.approve ? 'good' : 'bad'}>${t(`proposal.vote.${of.approve}`)}<//>`
+  : html`<span class="muted">${t('proposal.vote.none')}</span>`);
 
 const rulesFor = (rules, contract) => rules.find((x) => x.contract === contract) ?? rules.find((x) => x.contract === '*')
   ?? { propose: 'admins', approve: 'admins', approvals: '0', verdicts: '0' };
@@ -137,6 +139,8 @@ function approvalsNeeded({ rule, mesh }) {
 function factsOf(x) {
   const seconds = median(x.verdicts, 'seconds');
   const row = x.outcome_table && (x.misfits[0]?.row ?? x.outcome_row);
+  const own = ownVote(x.votes);
+  const against = x.votes.filter((each) => !each.approve).map((each) => each.node);
   const outcome = [`proposal.outcome.${x.outcome}`, 'proposal.outcome.other'].find(hasText);
   return [
     [t('proposal.proposer'), html`<${AccountName} name=${x.proposer} /> · ${time(x.time_ms)}`],
@@ -149,6 +153,8 @@ function factsOf(x) {
     x.outcome_cause && [t('proposal.cause'), html`<${Cause} code=${x.outcome_cause} detail=${x.outcome_detail} />`],
     seconds > 0 && !hasEnded(x) && [t('proposal.estimate'), t('progress.about', { time: duration(1000 * seconds) })],
     isOpen(x) && [t('votes'), t('votes.of', { n: x.votes.filter((each) => each.approve).length, needed: approvalsNeeded(x) })],
+    against.length > 0 && [t('votes.against'), t('votes.by', { n: against.length, names: list(against) })],
+    (own || (isOpen(x) && isVoter(x.mesh, live.session.home))) && [t('vote.own', live.session), html`<${Vote} of=${own} />`],
     isOpen(x) && [t('deadline'), time(x.until_ms)],
   ];
 }
@@ -156,13 +162,12 @@ function factsOf(x) {
 function Nodes({ verdicts, votes }) {
   const at = (rows, node) => rows.find((x) => x.node === node);
   const nodes = [...new Set([...verdicts, ...votes].map((x) => x.node))].sort();
-  const answer = (kind, yes) => html`<${Badge} tone=${yes ? 'good' : 'bad'}>${t(`proposal.${kind}.${yes}`)}<//>`;
   const verdictOf = (x) => x && html`
-    ${answer('verdict', x.good)}
+    <${Badge} tone=${x.good ? 'plain' : 'bad'}>${t(`proposal.verdict.${x.good}`)}<//>
     <small>${t('verdict.checked', { tests: Number(x.tests), rows: Number(x.rows) })}</small>
     ${x.replayed !== '0' && html`<small>${t('verdict.replayed', { n: Number(x.replayed), differing: Number(x.differing) })}</small>`}
     <${Detail} text=${x.findings} />`;
-  const voteOf = (x) => x && html`${answer('vote', x.approve)}${x.reason && html`<small><${Name}>${x.reason}<//></small>`}`;
+  const voteOf = (x) => html`<${Vote} of=${x} />${x?.reason && html`<small><${Name}>${x.reason}<//></small>`}`;
   return nodes.length > 0 && html`
     <${Card} title=${t('proposal.verdicts')}>
       <${Table} rows=${nodes} columns=${[
@@ -193,8 +198,10 @@ function Votes({ of: x }) {
     ${action === 'approve' && x.state === 'verifying' && html`<${Warning}>${t('vote.unverified')}<//>`}
     <${TextInput} label=${t('vote.reason')} param=${['mesh', 'reject', 'reason']} onText=${(text) => set('reason', text)} />`;
   const cast = ownVote(x.votes)?.approve;
+  const isFirst = cast === undefined;
   return [cast !== false && 'reject', cast !== true && isOpen(x) && 'approve'].filter(Boolean).map((action) => html`
-    <${Action} key=${action} primary=${action === 'approve'} label=${t(`vote.${action}`)} call="mesh.${action}" signed=${isGuest()} Form=${Form(action)}
+    <${Action} key=${action} primary=${isFirst && action === 'approve'} label=${t(`vote.${action}${isFirst ? '' : '.instead'}`)}
+      call="mesh.${action}" signed=${isGuest()} Form=${Form(action)}
       about=${t(isOpen(x) ? `vote.${action}.about` : 'vote.cancel.about', { node: live.session.home, title: titleOf(x) })}
       args=${(values) => ({ ...values, proposal: x.id })} />`);
 }

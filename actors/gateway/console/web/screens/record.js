@@ -15,6 +15,7 @@ import { fieldOf, FieldValue, isEncrypted, isolated, joinedKey, keyText, Label, 
 import { to } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { DeliveryState, recipientOf } from './deliveries.js';
+import { loadOrder } from './forget.js';
 
 const firstFields = 16;
 // Survives a change of the page, so that versions on different pages can be compared.
@@ -29,8 +30,8 @@ async function load(name, key, before) {
   const row = before || history.changes[0]?.after_form
     ? (await rowsOf(name, Object.fromEntries(table.key.map((field, i) => [`${field}.eq`, key[i]])), 1))[0]
     : history.changes[0]?.after;
-  const [access, sent] = row ? await Promise.all([get(`${path}/access`), get(`${path}/deliveries`)]) : [];
-  return { table, history, row, rights: access?.rights, sent, contract: contracts.find((x) => x.tables.includes(name)) };
+  const [access, sent, order] = row ? await Promise.all([get(`${path}/access`), get(`${path}/deliveries`), loadOrder(name, history.changes)]) : [];
+  return { table, history, row, rights: access?.rights, sent, order, contract: contracts.find((x) => x.tables.includes(name)) };
 }
 
 const hasRetired = ({ changes }) => changes.some((x) => isRetirement(x) && !x.erased);
@@ -44,12 +45,12 @@ const [mayStore, mayErase] = ['store', 'erase'].map(hasRight);
 const mayExpect = (rights, name) => rights.every(({ right, by }) => !['read', `see ${name}`].includes(right) || !/\bauthor\)?$/.test(by));
 
 /** Sends the edited fields with their old values, so it overwrites nothing that others have changed meanwhile. */
-function Correction({ table, row, rights, contract, loadRow }) {
+function Correction({ table, row, rights, contract, order, loadRow }) {
   const clearRow = '.clear'; // among the values of the form; no field has this name
   const oldValue = (values, name) => fieldOf((isMasked(fieldOf(row, name)) && values[clearRow]) || row, name);
   // The input for an unreadable value starts empty, so the value can be replaced, but not cleared.
   const textOf = (value) => (isUnreadable(value) ? '' : String(value ?? ''));
-  const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name));
+  const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name) && !order?.fields.includes(name));
   const Form = ({ values, set, error, field }) => editable.map((name) => {
     const old = oldValue(values, name);
     const text = fieldOf(values, name) ?? textOf(old);
@@ -78,17 +79,18 @@ function Correction({ table, row, rights, contract, loadRow }) {
       Form=${Form} args=${args} fieldAt=${(error) => refusedField(editable, error)} />`;
 }
 
-function Now({ table, row, rights }) {
+function Now({ table, row, rights, order }) {
   const [expanded, setExpanded] = useState(false);
   const names = expanded ? table.columns : table.columns.slice(0, firstFields);
   const shown = forRow(table, rights);
+  const valueOf = (name) => (order?.fields.includes(name) ? html`<${Badge}>${t('change.erased')}<//>` : html`<${FieldValue} table=${shown} name=${name} row=${row} />`);
   return html`
-    <${Facts} of=${names.map((name) => [html`<${Label} owner=${table} name=${name} />`, html`<${FieldValue} table=${shown} name=${name} row=${row} />`])} />
+    <${Facts} of=${names.map((name) => [html`<${Label} owner=${table} name=${name} />`, valueOf(name)])} />
     ${names.length < table.columns.length && html`
       <footer><button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: table.columns.length })}</button></footer>`}`;
 }
 
-function History({ table, path, before, changes, next }) {
+function History({ table, path, before, changes, next, order }) {
   // Newer changes can be waiting to be shown.
   const [clear, button] = useReveal(changes, async (options) =>
     (await get(`${path}/history`, { before, calls: true }, options)).changes.filter((x) => x.height <= changes[0].height));
@@ -107,7 +109,7 @@ function History({ table, path, before, changes, next }) {
   return html`
     <${Card} title=${t('history')} actions=${[changes.length > 1 && html`<small>${t('compare.hint')}</small>`, button]}>
       ${changes.map((x, place) => html`
-        <${Change} table=${table} of=${clear[place] ?? x} end=${html`
+        <${Change} table=${table} of=${clear[place] ?? x} anonymises=${order && x.operation === order.id && !x.before} end=${html`
           <input type="checkbox" aria-label=${t('compare.choose', x)} checked=${isChosen(x)} onChange=${() => toggle(x, place)} />`} />`)}
       <${Pager} name="before" next=${next} />
       ${newer && html`
@@ -164,6 +166,10 @@ export function Record({ parts: [name, ...key], query: { before } }) {
       actions=${newest?.row && html`${mayErase(newest.rights) && html`<a class="button" href=${to(['forget', name, ...key])}>${t('forget')}</a>`}
         <${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} row=${row} loadRow=${loadRow} />`}`}>
       <${Loaded} from=${loaded}>${(data) => html`
+        ${newest.order && html`
+          <p class="notice plain"><span>
+            ${t(`forget.notice.${newest.order.state}`, { time: time(newest.order.ordered_ms) })} <a href=${to(['forget', name, ...key])}>${t('forget.result')}</a>
+          </span></p>`}
         <div class="sides">
           <div class="stack">
             <${Card} title=${t('record.now')} actions=${button}>
@@ -174,7 +180,7 @@ export function Record({ parts: [name, ...key], query: { before } }) {
           </div>
           <div class="cards">
             ${newest.row && html`<${Referrers} table=${table} rowKey=${key} />`}
-            <${History} table=${table} path=${rowPath(name, key)} before=${before} ...${data.history} />
+            <${History} table=${table} path=${rowPath(name, key)} before=${before} order=${newest.order} ...${data.history} />
           </div>
         </div>`}
       <//>

@@ -1,11 +1,11 @@
 // What the processes of `tally sync` have reported. The node cannot reach their databases, so it passes decisions on to them.
 import { get, send } from '../api.js';
-import { duration, hasText, number, t } from '../format.js';
+import { duration, hasText, list, number, t } from '../format.js';
 import { live, useEvent, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { AdminPage, isGuest, Name, Shell } from '../parts/admin.js';
 import { Badge, Card, Detail, Empty, Facts, Loaded, withCode } from '../parts/basics.js';
-import { loadTheirs, RecordName, Values } from '../parts/conflict.js';
+import { loadTheirs, RecordName, stillConflicts, Values } from '../parts/conflict.js';
 import { loadTables, titleOf } from '../parts/values.js';
 import { html, useRef } from '../ui.js';
 
@@ -56,14 +56,15 @@ function Entry({ of: x, sync, table }) {
   const height = x.version.split('_at')[1];
   const mayOverwrite = isConflict && last && height === String(last.height);
   const choice = (action, variant = '') => ({ action, label: t(`sync.button.${action}${variant}`), about: t(`sync.confirm.${action}${variant}`) });
-  const choices = [mayOverwrite && choice('overwrite', kind), choice('discard', isConflict ? '.conflict' : ''), choice('retry')].filter(Boolean);
+  const choices = [mayOverwrite && choice('overwrite', kind), choice('discard', isConflict ? '.conflict' : ''), !stillConflicts(x) && choice('retry')]
+    .filter(Boolean);
   const Shown = () => html`<${RecordName} table=${table} entry=${x} /><${Values} table=${table} entry=${x} account=${sync.account} />`;
   const overwrite = html`<${Step} text="sync.overwrite" command="retry sync.toml ${x.number} --overwrite" />`;
   return html`
     <article class="change commands">
       <div class="about">
         <${Badge} tone="warn">${t(isConflict ? 'sync.conflict' : 'refused')}<//>
-        <${RecordName} table=${table} entry=${x} /><span class="muted">${t('sync.entry', { number: String(x.number) })}</span>
+        <${RecordName} table=${table} entry=${x} /><span class="grow" /><span class="muted">${t('sync.entry', { number: String(x.number) })}</span>
       </div>
       <p>${t(reason)} ${reason === 'sync.refused.about' && html`<code>${x.reason}</code>`}</p>
       <${Values} table=${table} entry=${x} account=${sync.account} />
@@ -130,11 +131,15 @@ function Sync({ of: x, tableOf }) {
     <//>`;
 }
 
+const waitingIn = ({ conflicts, refused, entries }) =>
+  Object.entries({ conflicts, refused, deletes: entries.reduce((sum, x) => sum + (x.rows ?? 0), 0) })
+    .filter(([, n]) => n > 0).map(([kind, n]) => t(`task.sync.${kind}`, { n }));
+
 /** What waits for the decision of this account. Each task is a function, because the language can change. */
 export async function loadSyncTasks() {
   const all = live.session.admin && !isGuest() ? await get('/v1/syncs') : [];
   return all.filter((x) => mayDecide(x) && x.entries.length > 0).map((x) => () => ({
-    href: '#/syncs', icon: 'admin', text: t('task.sync'), note: `${x.name} · ${x.account}`,
+    href: '#/syncs', icon: 'admin', text: t('task.sync', { what: list(waitingIn(x)) }), note: `${x.name} · ${x.account}`,
   }));
 }
 
