@@ -252,7 +252,14 @@ void add_rows(priced_mesh& mesh, examples& all) {
        {"tables", "shop.items"},
        {"instance", ""},
        {"erased_through", n(1)}});
-  add(all, "distribution.sign_off_sync", {{"account", "admin"}, {"name", "sync"}});
+  mesh.act(0, "distribution.report_sync",
+           {{"name", "gone"},
+            {"contracts", ""},
+            {"state", "running"},
+            {"tables", "shop.items"},
+            {"instance", ""},
+            {"erased_through", n(1)}});
+  add(all, "distribution.sign_off_sync", {{"account", "admin"}, {"name", "gone"}});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "erasure.attest",
       {{"id", erased}, {"node", me}, {"number", n(0)}, {"signature", bytes(64, 1)}}, "node");
