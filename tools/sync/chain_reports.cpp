@@ -25,7 +25,7 @@ std::string written_contracts(const settings& file) {
   return join(names, std::identity(), " ");
 }
 
-/// Their contracts instead, if the list is too long for the chain.
+/// If the list of tables is too long for the chain, it names their contracts.
 std::string received_tables(const settings& file) {
   constexpr std::size_t max_bytes = 8192;
   std::set<std::string> tables, whole_contracts;
@@ -99,11 +99,10 @@ result<void> chain_reporter::report(const settings& file, chain_view& chain,
   if (!state_) TALLYMESH_CHECK(read_last_report(file, chain));
   const bool is_listed = state_ != writer_state::removed;
   if (!new_state && tables.empty()) return {};
-  const auto state = new_state == writer_state::removed || (written.empty() && tables.empty())
-                         ? writer_state::removed
-                     : written.empty()
-                         ? writer_state::running // no partner depends on it
-                         : new_state.value_or(is_listed ? *state_ : writer_state::running);
+  auto state = new_state.value_or(is_listed ? *state_ : writer_state::running);
+  // No partner depends on the state of one that does not write.
+  if (written.empty() && state != writer_state::removed)
+    state = tables.empty() ? writer_state::removed : writer_state::running;
   if (state == writer_state::removed && !is_listed) return {};
   const bool has_changed = state != state_ || written != contracts_ || tables != tables_;
   const bool is_old =

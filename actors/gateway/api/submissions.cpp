@@ -70,7 +70,8 @@ void waiting_client::keep(std::size_t index, const receipt& executed,
                           std::size_t max_event_bytes) {
   auto& status = result.operations[index];
   if (status.receipt) return; // from the ledger, and then from its block
-  // If the first one is erased, a refusal would tell wrong guesses of it from the right one.
+  // check_repeated decides, because a refusal could confirm a guess of erased arguments.
+  // An empty digest says that this operation is known to differ.
   if (requests[index] && *requests[index] != executed.request)
     result.repeated.emplace_back(index,
                                  is_encrypted(index) ? *clear_requests[index] : digest());

@@ -269,7 +269,8 @@ private:
   /// A database that is down for a moment has not paused.
   void report_to_partners(process_state state) {
     if (state == process_state::failing && plan_.can_send) return;
-    if (const auto stored = reporter_ ? sync_state() : local_.state(); !reporter_) {
+    if (!reporter_) { // the start has failed
+      const auto stored = local_.state();
       if (!stored || !stored->is_set_up()) return;
       reporter_.emplace(stored->instance);
     }
@@ -282,7 +283,7 @@ private:
                                     erased_through ? *erased_through : 0);
   }
 
-  /// Up to which the database has carried out all erasures; 0 if that is not certain.
+  /// The height up to which the database has carried out all erasures; 0 if it is unknown.
   result<std::uint64_t> erased_height() {
     for (const auto& binding : plan_.tables) {
       const auto& table = binding.settings;

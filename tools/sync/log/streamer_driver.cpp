@@ -6,9 +6,10 @@
 
 namespace tallymesh::tally::sync {
 
-step position_step(const std::string& stream, const std::string& from, const std::string& to) {
-  value_map positions{{"stream", stream}, {"to", to}};
-  if (!from.empty()) put(positions, "from", from);
+step position_step(const std::string& stream, const std::string& expected_position,
+                   const std::string& new_position) {
+  value_map positions{{"stream", stream}, {"to", new_position}};
+  if (!expected_position.empty()) put(positions, "from", expected_position);
   return {entry_action::call, "distribution.move_position", std::move(positions)};
 }
 

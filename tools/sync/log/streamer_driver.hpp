@@ -10,8 +10,9 @@
 
 namespace tallymesh::tally::sync {
 
-/// L1: the call of distribution.move_position. `from`: empty if the stream has no position yet.
-step position_step(const std::string& stream, const std::string& from, const std::string& to);
+/// L1: the call of distribution.move_position. `expected_position`: empty if there is none yet.
+step position_step(const std::string& stream, const std::string& expected_position,
+                   const std::string& new_position);
 
 class streamer_driver {
 public:
