@@ -17,7 +17,8 @@ namespace {
 
 struct erase_options {
   place where;
-  std::string table, key, reason, certificate, to, anonymise, sign_off;
+  std::string table, key, reason, certificate, to, sign_off;
+  std::vector<std::string> anonymise; ///< a list of fields for each use of the option
   bool only_deleted = false, is_confirmed = false;
   trust_options trust{.allows_few_voters = true};
 };
@@ -130,8 +131,14 @@ exit_code run_order(const erase_options& options, const invocation& args) {
   json::object arguments{
       {"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}};
   if (options.only_deleted) arguments["expect"] = "absent";
-  const auto fields =
-      options.anonymise.empty() ? std::vector<std::string>() : key_parts(options.anonymise);
+  std::vector<std::string> fields;
+  for (const auto& list : options.anonymise) {
+    if (list.empty()) // without fields, the whole row would go
+      return report(make_error(
+          errc::bad_config,
+          "--anonymise needs the names of fields, such as name,phone; nothing was erased"));
+    std::ranges::copy(key_parts(list), std::back_inserter(fields));
+  }
   if (!fields.empty()) arguments["fields"] = json::value_from(fields);
   const auto gateway = find_gateway(options.where);
   if (!gateway) return report(gateway.error());
