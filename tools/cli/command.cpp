@@ -42,6 +42,12 @@ std::string nearest(std::string_view word, const std::vector<std::string>& known
       configs::nearest(word, std::vector<std::string_view>(known.begin(), known.end())));
 }
 
+/// An empty value often comes from a variable that is not set. It would count as no option, and
+/// the command would use another account, check less, or change more.
+std::string check_not_empty(const std::string& input) {
+  return input.empty() ? "its value is empty; give one, or leave the option out" : "";
+}
+
 /// A closed standard stream would give its number to the next file or socket, which would then
 /// get our output. This makes writing to it fail instead.
 void occupy_closed_streams() {
@@ -127,6 +133,7 @@ void command::option(std::string name, std::string& out, std::string help,
   };
   auto* added = state_->app->add_option_function<std::string>(name, assign, help)
                     ->option_text(with_default("TEXT", out));
+  if (out.empty()) added->check(check_not_empty);
   if (environment.empty()) return;
   added->envname(environment)
       ->option_text(with_default("TEXT", out) + " (or " + environment + ")");
@@ -148,6 +155,7 @@ void command::option(std::string name, std::vector<std::string>& out, std::strin
   state_->app->add_option(name, out, help)
       ->expected(1)
       ->multi_option_policy(CLI::MultiOptionPolicy::TakeAll)
+      ->check(check_not_empty)
       ->option_text("TEXT ...");
 }
 
