@@ -361,6 +361,20 @@ journaled::record_map batches_at(const journaled::snapshot& now, const bytes& pl
 
 } // namespace
 
+result<std::vector<batch_ptr>> batch_store::all_at(const batch_place& place) const {
+  TALLYMESH_TRY(auto stored, records_->read([&](const journaled::snapshot& now) {
+    return batches_at(now, key_of(place));
+  }));
+  return environment::guarded([&] {
+    if (const auto archived = archived_at(place))
+      stored.emplace(archived->first, bytes_view(archived->second)); // unless it is live
+    std::vector<batch_ptr> found;
+    for (const auto& [key, value] : stored)
+      found.push_back(open_stored(key, value));
+    return found;
+  });
+}
+
 result<std::vector<batch_place>> batch_store::forks_after(batch_place after,
                                                           std::size_t limit) const {
   return env_->read([&](const read_transaction& t) {
@@ -394,7 +408,8 @@ result<bool> batch_store::has_batch_without_block() const {
 }
 
 result<std::size_t> batch_store::erase(std::span<const batch_place> places, const picker& which,
-                                       std::size_t max_bytes, bool only_live) {
+                                       std::size_t max_bytes, bool only_live,
+                                       const std::function<result<void>()>& before_writing) {
   // Not `writing_`, so that new batches need not wait for the decoding.
   const std::lock_guard no_other_erasure(erasing_);
   std::map<bytes, bytes> edited;
@@ -415,6 +430,7 @@ result<std::size_t> batch_store::erase(std::span<const batch_place> places, cons
     }));
   }
   if (edited.empty()) return done;
+  if (before_writing) TALLYMESH_CHECK(before_writing());
   const std::lock_guard one_at_a_time(writing_);
   TALLYMESH_CHECK(records_->commit([&](write_transaction& t) {
     for (const auto& [key, value] : edited) {

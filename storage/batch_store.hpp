@@ -45,6 +45,8 @@ public:
   result<bool> contains(const lane_tip& tip) const;
   /// Errors: not_found, damaged, storage.
   result<batch_ptr> get(const lane_tip& tip) const;
+  /// All batches at this place. Errors: damaged, storage.
+  result<std::vector<batch_ptr>> all_at(const batch_place& place) const;
 
   /// `newest` and the batches before it, newest first, down to `after_seq` (excluded). Ends
   /// early at `max_bytes` or `max_count`, or if a batch is missing, but has at least `newest`.
@@ -68,11 +70,13 @@ public:
 
   /// Erases the arguments of the operations that `which` selects, in all batches at these
   /// places. Ends after the place that exceeds `max_bytes`, and returns how many are done. Can
-  /// be repeated. `only_live`: it reads no segment. Errors: damaged, storage.
+  /// be repeated. `only_live`: it reads no segment. `before_writing`: called if there is
+  /// something to erase. Errors: its own, damaged, storage.
   result<std::size_t>
   erase(std::span<const batch_place> places,
         const std::function<bool(const batch& batch, const operation& operation)>& which,
-        std::size_t max_bytes, bool only_live = false);
+        std::size_t max_bytes, bool only_live = false,
+        const std::function<result<void>()>& before_writing = {});
   /// Removes erased data from the journal, and begins to remove it from the file; see
   /// rewrite.hpp.
   result<std::unique_ptr<rewrite>> begin_rewrite(std::optional<mesh_version> version = {});

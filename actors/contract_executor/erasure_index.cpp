@@ -34,13 +34,6 @@ bytes plain_row_subject(std::string_view table, bytes_view key) {
   return make_subject(subject_kind::row, {bytes_view(name.raw).first(4), key});
 }
 
-/// For operations that can lose their arguments because of another row. The key must not stay
-/// behind then.
-bytes hashed_row_subject(std::string_view table, bytes_view key) {
-  const auto name = hash(digest_kind::table, {as_bytes(table), key});
-  return make_subject(subject_kind::hashed_row, {bytes_view(name.raw).first(16)});
-}
-
 class mention_finder {
 public:
   mention_finder(storage::ledger_commit& commit, const contracts::contract_set& rules)
@@ -118,6 +111,11 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
 
 storage::history_cursor history_of(const erasure& order) {
   return {order.table, order.key, {order.height, order.position, order.only_row, order.spared}};
+}
+
+bytes hashed_row_subject(std::string_view table, bytes_view key) {
+  const auto name = hash(digest_kind::table, {as_bytes(table), key});
+  return make_subject(subject_kind::hashed_row, {bytes_view(name.raw).first(16)});
 }
 
 std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key) {

@@ -25,6 +25,8 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
 
 /// Operations that name this row, and have not changed it.
 std::array<bytes, 2> subjects_of_row(std::string_view table, bytes_view key);
+/// The second of these, for operations that name several rows.
+bytes hashed_row_subject(std::string_view table, bytes_view key);
 /// Operations that named a row which this table could not have then.
 bytes subject_of_table(std::string_view table);
 /// Copies of an operation that were skipped.

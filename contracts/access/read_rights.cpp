@@ -335,7 +335,7 @@ std::optional<shared_bytes> visible_rows::encoded(row_identity row,
                                                   const shared_bytes& content) {
   if (has_present_fields_ && table_.encrypted.empty() && rights_on(row.key).has_all_fields) {
     rights_.origins.note_row(table_, row.key);
-    return content;
+    return content.slice(without_salt(content));
   }
   auto visible = fields(row, content);
   if (!visible) return std::nullopt;

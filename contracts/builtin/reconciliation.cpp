@@ -107,6 +107,8 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
     if (valid_key != key) return refuse(outcome::wrong_type, "row_key");
   }
   TALLYMESH_CHECK(tx.check_not_erased(*subject, key));
+  if (!tx.anonymised_fields_of(*subject, held).empty()) // the values could include those
+    return refuse(outcome::wrong_state, subject->name);
   return tx.put(attachments_table, make_row({{"subject", name},
                                              {"row", attached_row(key)},
                                              {"node", std::string(author.node)},

@@ -44,6 +44,7 @@ return {
       key    = { "subject", "row", "node" }, -- `row` is a digest of its key
       fields = { subject = text{max=130, min=3}, row = hash, node = node, discrepancy = id, values = values },
       read   = {},
+      erase  = {}, -- only with that row
     },
     -- Only the account that ordered a certificate sees the salt. Nodes add a secret one, so that this account
     -- cannot test guesses of erased rows or removed fields either.

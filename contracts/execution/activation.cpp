@@ -271,7 +271,8 @@ private:
       append_entries(*plan.before, plan.dropped, key, *stored.row, false, moved);
       append_entries(*plan.after, plan.added, key, *stored.row, true, moved);
       // The change tells nodes that do not execute this block which rows have new entries.
-      return tx_.write(*plan.after, key, stored, *stored.row, moved);
+      return tx_.write(*plan.after, key, stored, shared_bytes(without_salt(*stored.row)),
+                       moved);
     });
   }
 
@@ -282,7 +283,7 @@ private:
     return for_each_row(plan, [&](const bytes& key, const held_row& stored) -> outcome_of_row {
       TALLYMESH_TRY(auto row, tx_.converted(version, table, migrates, key, *stored.row,
                                             max_migrated_row_gas));
-      if (row == *stored.row && !migrates) return {};
+      if (has_same_fields(*stored.row, row) && !migrates) return {};
       std::vector<index_change> moved;
       append_entries(indexed, old_indexes, key, *stored.row, false, moved);
       append_entries(table, new_indexes, key, row, true, moved);

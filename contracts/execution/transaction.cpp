@@ -12,9 +12,14 @@
 
 namespace tallymesh::contracts {
 
+static std::array<std::uint64_t, 2> words_of(const std::uint8_t* salt) {
+  return {read_little_endian<std::uint64_t>(salt), read_little_endian<std::uint64_t>(salt + 8)};
+}
+
 transaction::transaction(const contract_set& rules, overlay& over, const table_source& below,
                          call_facts facts, std::uint64_t gas_limit)
     : rules_(rules), over_(over), below_(below), facts_(facts),
+      secret_(words_of(facts.salt.data())),
       gas_limit_(gas_limit), start_{over.mark(), 0, 0, {}, 0} {}
 
 // --- gas, events, rollback
@@ -139,6 +144,36 @@ std::uint32_t transaction::changes() const {
   return static_cast<std::uint32_t>(over_.mark().writes - start_.writes.writes);
 }
 
+// --- salts
+
+/// `found`: as it is stored. A sum, because a row that is read twice would cancel out of a XOR.
+void transaction::add_to_secret(const table& table, const held_row& found) {
+  if (!table.is_salted || !found.row || found.row->size() < sizeof(content_salt)) return;
+  const auto [low, high] = words_of(found.row->end() - sizeof(content_salt));
+  secret_[0] += low;
+  secret_[1] += high;
+}
+
+content_salt transaction::salt_for(bytes_view purpose) const {
+  content_salt salt;
+  write_little_endian(&salt[0], secret_[0]);
+  write_little_endian(&salt[8], secret_[1]);
+  const auto derived = hash(digest_kind::salt, {salt, purpose});
+  std::copy_n(derived.raw.begin(), salt.size(), salt.begin());
+  return salt;
+}
+
+/// For the next change.
+shared_bytes transaction::salted(bytes_view row) const {
+  std::array<std::uint8_t, 8 + 4> place;
+  write_little_endian(&place[0], next_place().height);
+  write_little_endian(&place[8], next_place().index);
+  const auto salt = salt_for(place);
+  return shared_bytes::filled(row.size() + salt.size(), [&](std::uint8_t* to) {
+    std::copy(salt.begin(), salt.end(), std::copy_n(row.data(), row.size(), to));
+  });
+}
+
 // --- reads
 
 result<const table*, refusal> transaction::table_named(std::string_view full_name) const {
@@ -179,6 +214,7 @@ result<held_row, refusal> transaction::held(const table& table, const bytes& key
   TALLYMESH_CHECK(charge(prices.look_up));
   auto found = over_.row(table.full_name, key, below_);
   note_if_deleted(table, key, found);
+  add_to_secret(table, found);
   TALLYMESH_CHECK(charge_size(found));
   if (table.change) TALLYMESH_CHECK(make_present(table, key, found));
   return found;
@@ -210,6 +246,7 @@ result<transaction::opened_row, refusal> transaction::opened(const table& table,
   opened_row row{&table, std::move(key), {}, {}};
   row.before = over_.look(table.full_name, row.key, below_, row.at);
   note_if_deleted(table, row.key, row.before);
+  add_to_secret(table, row.before);
   TALLYMESH_CHECK(charge_size(row.before));
   if (table.change) TALLYMESH_CHECK(make_present(table, row.key, row.before));
   return row;
@@ -249,6 +286,7 @@ transaction::scan(const table& table, const key_range& range, std::size_t limit)
   over_.rows(table.full_name, range, below_, [&](bytes_view key, const held_row& held) {
     const auto size = held.row ? held.row->size() : 0;
     if (paid = charge(prices.visited + prices.byte * size); !paid) return false;
+    add_to_secret(table, held);
     if (held.row) found.push_back({to_bytes(key), held});
     return found.size() < limit;
   });
@@ -519,6 +557,7 @@ result<void, refusal> transaction::write(const table& table, bytes key, held_row
         over_.row(table.full_name, key, below_); // the history has rows as they were stored
     TALLYMESH_TRY(of_other_version, other_entries_moved(*table.change, key, before, after));
   }
+  if (after && table.is_salted) after = salted(*after);
   const auto size =
       key.size() + (before.row ? before.row->size() : 0) + (after ? after->size() : 0);
   TALLYMESH_CHECK(
@@ -569,11 +608,12 @@ result<bool, refusal> transaction::put(opened_row at, given_row row, same_values
   row_merge merged(to);
   TALLYMESH_CHECK(merged.apply(row, at.before.row));
   const auto& after = merged.after();
-  if (then == same_values::keep && at.before.row == after) return false;
+  if (then == same_values::keep && at.exists() && has_same_fields(*at.before.row, after))
+    return false;
   // Also with the same values: `write_again` is for authors who must not learn that.
   if (to.is_append_only && at.exists()) return refuse(outcome::wrong_state, to.name);
   if (after.size() > limits::max_row_bytes) return refuse(outcome::too_large, to.name);
-  TALLYMESH_CHECK(check_stays_anonymised(to, at.before, row_view(after)));
+  TALLYMESH_CHECK(check_stays_anonymised(to, at.key, at.before, row_view(after)));
   TALLYMESH_CHECK(may_change(to, at.key));
   TALLYMESH_CHECK(check_constraints(to, at.key, after));
   auto moved = merged.entries_moved(at.key);
@@ -613,13 +653,15 @@ std::vector<std::string> transaction::anonymised_fields_of(const table& table,
   return anonymised_fields(rules(), over_, below_, table, stored.created);
 }
 
-result<void, refusal> transaction::check_stays_anonymised(const table& table,
+result<void, refusal> transaction::check_stays_anonymised(const table& table, const bytes& key,
                                                           const held_row& before,
-                                                          const row_view& after) const {
+                                                          const row_view& after) {
   if (migration_) return {};
   for (const auto& name : anonymised_fields_of(table, before))
-    if (after.has(name) && after.value_of(name) != row_view(*before.row).value_of(name))
+    if (after.has(name) && after.value_of(name) != row_view(*before.row).value_of(name)) {
+      sought_deleted_.emplace_back(table.full_name, key); // the arguments can have the value
       return refuse(outcome::wrong_state, name);
+    }
   return {};
 }
 
@@ -687,7 +729,7 @@ result<void, refusal> transaction::rekey(const table& table, std::span<const val
   }
   if (!anonymised_fields_of(table, before).empty())
     TALLYMESH_CHECK(
-        check_stays_anonymised(table, before, row_view(encode(without_nulls(row)))));
+        check_stays_anonymised(table, old_key, before, row_view(encode(without_nulls(row)))));
   TALLYMESH_CHECK(remove(table, key));
   moving_row moving{std::move(row), before.created, over_.changes() - 1, 0,
                     deferring_step_.value_or(0)};

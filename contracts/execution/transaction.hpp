@@ -25,6 +25,7 @@ struct call_facts {
   std::uint32_t epoch = 1; ///< of the block
   /// The block that has ordered the operation, if it was deferred (S33); otherwise 0.
   block_height deferred_since = 0;
+  content_salt salt = {}; ///< of the operation
 };
 
 class transaction;
@@ -191,7 +192,8 @@ public:
   result<void, refusal> check_not_erased(const table& table, bytes_view key);
   /// Why `check_not_erased` has failed. This holds even if the calling action continues.
   const std::optional<refusal>& refusal_by_erasure() const { return refusal_by_erasure_; }
-  /// Whether the operation has looked for a row that is missing, and was erased.
+  /// Whether the operation has looked for a row that is missing and was erased, or has tried to
+  /// bring back an anonymised value.
   bool has_sought_erased_row() const;
   /// Refusals: not_found, referenced, and those of the guards.
   result<void, refusal> remove(std::string_view table, std::span<const value> key);
@@ -239,7 +241,7 @@ public:
   result<std::optional<duplicate_row>, refusal>
   find_duplicate(const table& table, const bytes& key, const row_view& row);
   /// Checks only the size of the block, and that the row fits a version that is being activated
-  /// in steps (breaks_next_version). `indexes` is moved from.
+  /// in steps (breaks_next_version). `after` has no salt yet. `indexes` is moved from.
   result<void, refusal> write(const table& table, bytes key, held_row before,
                               std::optional<shared_bytes> after,
                               std::span<index_change> indexes, const overlay::spot& at = {});
@@ -355,10 +357,15 @@ public:
   std::vector<event> take_events() { return std::move(events_); }
   /// Of the result. Rewinding keeps them, because the action still has the values.
   const std::set<bytes>& sources() const { return sources_; }
+  /// For what the operation has produced; each `purpose` gets another one. Nobody can compute
+  /// it after the operation, or any row that it has read so far, is erased.
+  content_salt salt_for(bytes_view purpose) const;
 
 private:
   result<opened_row, refusal> opened(const table& table, bytes key);
   result<void, refusal> charge_size(const held_row& found);
+  void add_to_secret(const table& table, const held_row& found);
+  shared_bytes salted(bytes_view row) const;
   void note_if_deleted(const table& table, const bytes& key, const held_row& found);
   result<const table*, refusal> table_named(std::string_view full_name) const;
   /// Index entries that this block removed cost as much as others.
@@ -382,8 +389,8 @@ private:
   result<std::optional<referring_row>, refusal>
   find_referrer(const table& table, const row_view& row, const bytes* own_key = nullptr);
   result<void, refusal> check_referrers(const table& table, const row_view& row);
-  result<void, refusal> check_stays_anonymised(const table& table, const held_row& before,
-                                               const row_view& after) const;
+  result<void, refusal> check_stays_anonymised(const table& table, const bytes& key,
+                                               const held_row& before, const row_view& after);
   /// Without any check.
   result<void, refusal> write_deletion(opened_row at);
   /// A write that has broken `unique` or `references`.
@@ -434,6 +441,7 @@ private:
   overlay& over_;
   const table_source& below_;
   call_facts facts_;
+  std::array<std::uint64_t, 2> secret_; ///< the sum of the salts of operation and rows
   code_runner* runner_ = nullptr;
   std::uint64_t gas_used_ = 0, gas_limit_, activation_gas_ = activation_gas;
   effect_counts effects_;

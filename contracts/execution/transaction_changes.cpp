@@ -36,6 +36,7 @@ transaction::stored_rows(const table& table, bytes from, std::size_t limit) {
   over_.rows(table.full_name, {std::move(from), {}}, below_,
              [&](bytes_view key, const held_row& stored) {
                gas += prices.visited + prices.byte * (stored.row ? stored.row->size() : 0);
+               add_to_secret(table, stored);
                found.push_back({to_bytes(key), stored});
                return found.size() < limit;
              });
@@ -130,7 +131,8 @@ result<void, refusal> transaction::follow_change(const table& table, const bytes
   TALLYMESH_CHECK(charge((is_run ? run_entry_gas : step_entry_gas) * moved.size()));
   auto present = stored;
   TALLYMESH_CHECK(make_present(table, key, present));
-  if (present.row != stored.row) return write(table, key, stored, std::move(present.row), {});
+  if (!has_same_fields(*stored.row, *present.row))
+    return write(table, key, stored, std::move(present.row), {});
   over_.change_entries(moved);
   return fits;
 }

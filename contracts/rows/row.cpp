@@ -291,7 +291,7 @@ void append_key_part(std::string& key, bool is_first, std::string_view part) {
 }
 
 value_map stored_row(bytes_view raw) {
-  auto row = decode<value_map>(raw);
+  auto row = decode_row(raw);
   TALLYMESH_INVARIANT(row.has_value());
   return std::move(*row);
 }
@@ -468,9 +468,9 @@ result<void, refusal> row_merge::apply(given_row input,
                                        const std::optional<shared_bytes>& before) {
   replaces_ = before.has_value();
   TALLYMESH_CHECK(gather(input, before));
-  after_ = shared_bytes::filled(same_places_ ? before->size() : size_, [&](std::uint8_t* to) {
+  after_ = shared_bytes::filled(size_, [&](std::uint8_t* to) {
     if (same_places_)
-      write_over(*before, to);
+      write_over(bytes_view(*before).first(size_), to); // without its salt
     else
       write_whole(to);
   });

@@ -149,6 +149,11 @@ std::vector<std::string> key_parts(std::string_view key, std::size_t max_parts =
 /// Adds a part to a key that key_parts can split.
 void append_key_part(std::string& key, bool is_first, std::string_view part);
 
+/// Whether a stored row has these fields, which come from `merge`. It can also have a salt.
+inline bool has_same_fields(bytes_view stored, bytes_view fields) {
+  return as_text(stored).starts_with(as_text(fields)); // no map is the start of another one
+}
+
 /// Decodes a stored row. Invalid bytes end the process.
 value_map stored_row(bytes_view raw);
 

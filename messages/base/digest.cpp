@@ -22,10 +22,10 @@ static constexpr std::array<std::uint8_t, 16> parts_salt{'t', 'm', '.', 'p',
 
 static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
   static constexpr std::string_view names[] = {
-      "tm.genesis",   "tm.batch",    "tm.block",     "tm.execution", "tm.write_set",
-      "tm.table",     "tm.contract", "tm.record",    "tm.author",    "tm.arguments",
-      "tm.row",       "tm.erasure",  "tm.event",     "tm.request",   "tm.consistency",
-      "tm.voter_set", "tm.origin",   "tm.checkpoint"};
+      "tm.genesis",   "tm.batch",    "tm.block",      "tm.execution", "tm.write_set",
+      "tm.table",     "tm.contract", "tm.record",     "tm.author",    "tm.arguments",
+      "tm.row",       "tm.erasure",  "tm.event",      "tm.request",   "tm.consistency",
+      "tm.voter_set", "tm.origin",   "tm.checkpoint", "tm.salt"};
   std::array<std::uint8_t, 16> padded{};
   const auto name = names[static_cast<std::size_t>(kind)];
   std::copy(name.begin(), name.end(), padded.begin());
@@ -37,7 +37,8 @@ static std::array<std::uint8_t, 16> personalisation(digest_kind kind) {
 static std::uint8_t sha_letter(digest_kind kind) {
   static constexpr std::pair<digest_kind, std::uint8_t> letters[] = {
       {digest_kind::arguments, 'a'}, {digest_kind::batch, 'b'}, {digest_kind::event, 'e'},
-      {digest_kind::request, 'q'},   {digest_kind::row, 'r'},   {digest_kind::execution, 'x'}};
+      {digest_kind::request, 'q'},   {digest_kind::row, 'r'},   {digest_kind::execution, 'x'},
+      {digest_kind::salt, 's'}};
   for (const auto& [each, letter] : letters)
     if (each == kind) return letter;
   return 0;

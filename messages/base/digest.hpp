@@ -43,8 +43,13 @@ enum class digest_kind {
   consistency,
   voter_set,
   origin_signature,
-  checkpoint
+  checkpoint,
+  salt
 };
+
+/// Random bytes that are hashed with some content, and erased with it. The digest that remains
+/// then confirms no guess of the content (README.md, "Erasure").
+using content_salt = std::array<std::uint8_t, 16>;
 
 digest hash(digest_kind kind, bytes_view raw);
 

@@ -137,6 +137,15 @@ bytes_view take_value(bytes_view& rest) {
 map_view::map_view(bytes_view encoded)
     : count_(walker(encoded).length()), items_(encoded.subspan(4)) {}
 
+std::size_t map_view::encoded_size() const {
+  walker in(items_);
+  for (auto left = count_; left > 0; --left) {
+    in.sized();
+    in.next_value();
+  }
+  return 4 + static_cast<std::size_t>(in.at - items_.data());
+}
+
 void map_view::cursor::next() {
   ended_ = left_ == 0;
   if (ended_) return;

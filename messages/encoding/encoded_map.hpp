@@ -104,6 +104,8 @@ public:
   };
 
   std::size_t size() const { return count_; }
+  /// In bytes, without anything that follows the map.
+  std::size_t encoded_size() const;
   /// The encoded value; empty if there is no such entry.
   bytes_view find(std::string_view name) const;
   bool has(std::string_view name) const { return !find(name).empty(); }

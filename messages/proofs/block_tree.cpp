@@ -103,9 +103,11 @@ std::optional<digest> receipt_hash_of(const operation_proof& proof) {
 digest log_entry::leaf_hash() const { return part_hasher().leaf(*this); }
 
 digest shown_request::id() const {
+  encoding_writer erasable; // the arguments are not decoded, and can be invalid
+  erasable(operation_salt, author_signature);
+  erasable.raw(arguments);
   return request_digest({.contract = contract, .action = action},
-                        {static_cast<std::uint32_t>(arguments.size()),
-                         hash(digest_kind::arguments, bytes_view(arguments))});
+                        {.content = hash(digest_kind::arguments, erasable.written())});
 }
 
 result<std::vector<event>> shown_details::decoded_events() const {

@@ -46,12 +46,14 @@ struct shown_request {
   part_salt salt{};
   std::string contract, action;
   bytes arguments; ///< encoded
+  content_salt operation_salt = {};
+  std::optional<signature> author_signature = {};
 
   /// Equals request_digest of the operation.
   digest id() const;
   template <class Archive>
   void serialize(Archive& a) {
-    a(salt, contract, action, arguments);
+    a(salt, contract, action, arguments, operation_salt, author_signature);
   }
 };
 
@@ -76,7 +78,7 @@ struct shown_change {
   part_salt salt{};
   std::string table;
   bytes key;
-  std::optional<bytes> row; ///< encoded, after the change; none: deleted
+  std::optional<bytes> row; ///< as stored, after the change; none: deleted
   migration_ptr migration = {};
 
   template <class Archive>

@@ -50,10 +50,13 @@ std::size_t id_hash::operator()(const operation_id& id, const account_id& author
 namespace {
 
 constexpr std::size_t batch_header_bytes = 4 + 2 + 8 + 32;
-constexpr std::size_t min_arguments_bytes = 4;         ///< an empty map
-constexpr std::size_t erased_arguments_bytes = 4 + 32; ///< their length and digest
+constexpr std::size_t min_arguments_bytes = 4; ///< an empty map
+constexpr std::size_t erased_arguments_bytes = 4 + 1 + 32;
+/// The salt, and the flag of the author's signature. They are erased with the arguments.
+constexpr std::size_t before_arguments_bytes = sizeof(content_salt) + 1;
 /// Erasing short arguments makes an operation longer, by at most this much.
-constexpr std::size_t max_growth_bytes = erased_arguments_bytes - min_arguments_bytes;
+constexpr std::size_t max_growth_bytes =
+    erased_arguments_bytes - before_arguments_bytes - min_arguments_bytes;
 
 constexpr std::size_t usual_operation_bytes = 256;
 
@@ -71,8 +74,8 @@ public:
     const std::size_t arguments_bytes = summary.arguments.size_bytes;
     if (arguments_bytes < min_arguments_bytes)
       throw malformed_bytes{"the stated length of erased arguments is impossible"};
-    const auto full =
-        x.erased ? encoded.size() - erased_arguments_bytes + arguments_bytes : encoded.size();
+    const auto full = summary.head.size() + 1 + before_arguments_bytes
+                      + (summary.arguments.is_signed ? sizeof(signature) : 0) + arguments_bytes;
     if (full > limits::max_operation_bytes)
       throw malformed_bytes{make_error(errc::too_large, "an operation exceeds 256 KiB")};
     arguments_.push_back(summary.arguments);
@@ -181,6 +184,8 @@ batch_ptr erase_arguments(const sealed_batch& original, std::span<const std::uin
     auto& operation = content.operations[place];
     operation.erased = summarize(operation, encode(operation)).arguments;
     operation.arguments = {};
+    operation.author_signature.reset();
+    operation.salt = {};
   }
   auto x = write_batch(std::move(content));
   TALLYMESH_INVARIANT(x.id == original.id); // because the encoding is canonical

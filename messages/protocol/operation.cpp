@@ -71,45 +71,50 @@ std::size_t encoded_size(const operation& operation) {
   return out.size();
 }
 
-static erased_arguments size_and_digest(bytes_view encoded_arguments) {
-  return {static_cast<std::uint32_t>(encoded_arguments.size()),
-          hash(digest_kind::arguments, encoded_arguments)};
+/// `erasable`: the encoding of salt, signature and arguments.
+static erased_arguments remains_of(const operation& operation, bytes_view erasable) {
+  return {static_cast<std::uint32_t>(operation.arguments.encoding().size()),
+          operation.author_signature.has_value(), hash(digest_kind::arguments, erasable)};
 }
 
-static erased_arguments arguments_of(const operation& x) {
-  return x.erased ? *x.erased : size_and_digest(x.arguments.encoding());
-}
-
-/// Digests cover this encoding instead of the arguments, so erasing them changes no digest.
-static std::array<std::uint8_t, 36> covered(const erased_arguments& x) {
-  std::array<std::uint8_t, 36> out;
-  write_little_endian(out.data(), x.size_bytes);
-  std::copy(x.content.raw.begin(), x.content.raw.end(), out.begin() + 4);
-  return out;
+static erased_arguments remains_of(const operation& operation) {
+  if (operation.erased) return *operation.erased;
+  encoding_writer out;
+  out(operation.salt, operation.author_signature, operation.arguments);
+  return remains_of(operation, out.written());
 }
 
 operation_summary summarize(const operation& operation, bytes_view encoded) {
-  const std::size_t signature_bytes =
-      operation.author_signature ? operation.author_signature->raw.size() : 0;
   const std::size_t home_bytes = operation.home ? sizeof *operation.home : 0;
   const std::size_t origin_bytes =
       (operation.carried ? origin_mark_bytes : 0)
       + (operation.has_origin_signature() ? origin_signature_bytes : 0);
-  // Everything before the arguments and the flag that says whether they are erased.
+  // Everything before the flag that says whether the arguments are erased.
   const auto head = encoded.first(operation.id.raw.size() + 4 + operation.contract.size() + 4
                                   + operation.action.size() + 4 + operation.author.size() + 8
-                                  + 1 + signature_bytes + 1 + home_bytes + 1 + origin_bytes);
-  const auto arguments =
-      operation.erased ? *operation.erased : size_and_digest(encoded.subspan(head.size() + 1));
-  return {head, arguments};
+                                  + 1 + home_bytes + 1 + origin_bytes);
+  return {head, operation.erased ? *operation.erased
+                                 : remains_of(operation, encoded.subspan(head.size() + 1))};
 }
 
 digest author_signing_digest(const digest& chain, node_index home, const operation& operation) {
+  const auto arguments = operation.arguments.encoding();
   return hash(digest_kind::author,
               {chain.raw,
                encode_all(operation.id, operation.contract, operation.action, operation.author,
                           operation.valid_until_ms, home),
-               covered(arguments_of(operation))});
+               encode_all(static_cast<std::uint32_t>(arguments.size()),
+                          hash(digest_kind::arguments, arguments))});
+}
+
+digest unsalted_request_digest(std::string_view contract, std::string_view action,
+                               bytes_view arguments) {
+  return hash(digest_kind::arguments, {as_bytes(contract), as_bytes(action), arguments});
+}
+
+digest unsalted_request_digest(const operation& operation) {
+  return unsalted_request_digest(operation.contract, operation.action,
+                                 operation.arguments.encoding());
 }
 
 std::span<const operation> forwarded_batch_at(std::span<const operation> all,
@@ -127,8 +132,8 @@ digest origin_digest(const digest& chain, std::span<const operation> forwarded,
   out(forwarded.front().carried->node);
   for (std::size_t i = 0; i < forwarded.size(); ++i) {
     const auto& x = forwarded[i];
-    out(x.id, x.contract, x.action, x.author, x.valid_until_ms, x.author_signature, x.home);
-    out.raw(covered(arguments.empty() ? arguments_of(x) : arguments[i]));
+    out(x.id, x.contract, x.action, x.author, x.valid_until_ms, x.home,
+        arguments.empty() ? remains_of(x) : arguments[i]);
   }
   return hash(digest_kind::origin_signature, {chain.raw, out.written()});
 }
@@ -144,12 +149,12 @@ digest sign_forwarded_batch(const digest& chain, node_index node,
 }
 
 digest request_digest(const operation& operation) {
-  return request_digest(operation, arguments_of(operation));
+  return request_digest(operation, remains_of(operation));
 }
 
 digest request_digest(const operation& operation, const erased_arguments& arguments) {
-  return hash(digest_kind::request,
-              {as_bytes(operation.contract), as_bytes(operation.action), covered(arguments)});
+  return hash(digest_kind::request, {as_bytes(operation.contract), as_bytes(operation.action),
+                                     arguments.content.raw});
 }
 
 TALLYMESH_ENCODING(operation);

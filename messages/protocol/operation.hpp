@@ -28,13 +28,15 @@ struct operation_id {
   auto operator<=>(const operation_id& other) const { return order_of(raw, other.raw); }
 };
 
-/// What remains of an operation's arguments after they are erased.
+/// What remains of an operation's arguments after they are erased. Its salt and the author's
+/// signature go with them, because either could confirm a guess.
 struct erased_arguments {
   std::uint32_t size_bytes = 0; ///< length of their encoding; still counts towards all limits
-  digest content;               ///< digest of their encoding
+  bool is_signed = false;       ///< the operation had the author's signature
+  digest content;               ///< digest of the encoding of salt, signature and arguments
   template <class Archive>
   void serialize(Archive& a) {
-    a(size_bytes, content);
+    a(size_bytes, is_signed, content);
   }
   auto operator<=>(const erased_arguments&) const = default;
 };
@@ -82,20 +84,27 @@ struct operation {
   std::optional<signature> author_signature;
   /// The author's node, if it is not the one at which the operation was submitted.
   std::optional<node_index> home = {};
-  /// Set if the arguments were erased: then `arguments` is empty and the operation cannot be
-  /// executed again. All digests and signatures that cover it stay valid.
+  /// Set if the arguments were erased: then `arguments`, `author_signature` and `salt` are
+  /// empty, and the operation cannot be executed again. The digests and the signatures of nodes
+  /// that cover it stay valid.
   std::optional<erased_arguments> erased = {};
   std::optional<origin_mark> carried = {};
+  /// Drawn by the gateway for each attempt to send the operation. Zero in those of a node.
+  content_salt salt = {};
 
   bool has_origin_signature() const { return carried && carried->origin; }
   std::size_t signatures() const {
-    return author_signature.has_value() + has_origin_signature();
+    return (erased ? erased->is_signed : author_signature.has_value()) + has_origin_signature();
   }
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, contract, action, author, valid_until_ms, author_signature, home, carried,
-      erasable<encoded_map, erased_arguments>{arguments, erased});
+    bool is_erased = erased.has_value();
+    a(id, contract, action, author, valid_until_ms, home, carried, is_erased);
+    if (is_erased)
+      a(erased ? *erased : erased.emplace());
+    else
+      a(salt, author_signature, arguments);
   }
 };
 
@@ -148,12 +157,18 @@ inline bool continues_forwarded_batch(std::span<const operation> all, std::size_
 std::span<const operation> forwarded_batch_at(std::span<const operation> all,
                                               std::size_t first);
 
-// All digests cover the digest of the arguments, not the arguments, so that they can still be
-// checked after an erasure.
-
-/// What the author signs: the chain, its node, and everything in the operation except the
-/// signature. It is the same at whichever node the operation is submitted.
+/// What the author signs: the chain, its node, and all that the author has chosen. It is the
+/// same at whichever node the operation is submitted.
 digest author_signing_digest(const digest& chain, node_index home, const operation& operation);
+
+/// Covers contract, action and encoded arguments: the same for each attempt to send an
+/// operation. It confirms a guess of the arguments, so it must not be stored.
+digest unsalted_request_digest(std::string_view contract, std::string_view action,
+                               bytes_view arguments);
+digest unsalted_request_digest(const operation& operation);
+
+// The digests below cover erased_arguments, not the arguments, so that they can still be
+// checked after an erasure.
 
 /// What an origin signature signs: the chain, the node, and the operations of the forwarded
 /// batch in their order. `arguments`: size and digest for each of them, if known.
@@ -173,8 +188,7 @@ struct operation_summary {
 /// What a batch's id covers of an operation. `encoded`: the encoding of `operation`.
 operation_summary summarize(const operation& operation, bytes_view encoded);
 
-/// Covers contract, action and arguments: the same for each attempt to send the operation,
-/// while `valid_until_ms` and the signature change.
+/// Covers contract, action, salt, signature and arguments: one attempt to send the operation.
 digest request_digest(const operation& operation);
 /// The same, if size and digest of the arguments are known.
 digest request_digest(const operation& operation, const erased_arguments& arguments);

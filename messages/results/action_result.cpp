@@ -29,9 +29,9 @@ bytes result_source(std::string_view table, bytes_view key) {
 }
 
 void add_result(receipt& executed, value returned, const std::set<bytes>& sources,
-                const digest& block_salt) {
+                const digest& secret) {
   const auto position = std::to_string(executed.position);
-  const auto salt = hash(digest_kind::event, {block_salt.raw, as_bytes(position)});
+  const auto salt = hash(digest_kind::event, {secret.raw, as_bytes(position)});
   auto& fields = executed.events.emplace_back().fields;
   fields.emplace_back("read", value_list(sources.begin(), sources.end()));
   fields.emplace_back("salt", to_bytes(bytes_view(salt.raw).first(16)));

@@ -17,8 +17,9 @@ constexpr std::size_t max_source_rows = 32;
 /// of a source removes the result.
 bytes result_source(std::string_view table, bytes_view key);
 
+/// `secret`: the result gets a salt that derives from it.
 void add_result(receipt& executed, value returned, const std::set<bytes>& sources,
-                const digest& block_salt);
+                const digest& secret);
 
 /// The events without the result.
 std::span<const event> emitted_events(const std::vector<event>& events);

@@ -78,6 +78,21 @@ void prefetch_after(std::span<const change> all, std::size_t index) {
   if (near.after) prefetch(*near.after);
 }
 
+result<value_map> decode_row(bytes_view row) {
+  try {
+    encoding_reader in(row);
+    value_map fields;
+    in(fields);
+    if (in.left() != 0 && in.left() != sizeof(content_salt))
+      throw malformed_bytes{"trailing bytes"};
+    return fields;
+  } catch (malformed_bytes& refused) {
+    return std::move(refused.why);
+  }
+}
+
+bytes_view without_salt(bytes_view row) { return row.first(map_view(row).encoded_size()); }
+
 digest row_digest(bytes_view row) { return hash(digest_kind::row, row); }
 
 bool erase_rows(change& x) {

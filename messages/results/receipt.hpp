@@ -72,9 +72,10 @@ struct effect_counts {
 struct event {
   std::string name;
   value_map fields;
+  std::optional<content_salt> salt = {}; ///< of all events of the receipt, on the first one
   template <class Archive>
   void serialize(Archive& a) {
-    a(name, fields);
+    a(name, fields, salt);
   }
   bool operator==(const event&) const = default;
 };
@@ -176,7 +177,7 @@ struct counterpart {
 struct change {
   std::string table;                         ///< "contract.table"
   bytes key;                                 ///< ordered encoding of the key's values
-  std::optional<shared_bytes> before, after; ///< encoded value_map; empty: no row, or erased
+  std::optional<shared_bytes> before, after; ///< see decode_row; empty: no row, or erased
   std::uint32_t position = 0;                ///< of the operation in its block
   change_place previous;
   /// The change that created this row, perhaps under another key. After a delete, a new row
@@ -199,7 +200,12 @@ struct change {
   }
 };
 
-/// `row`: the encoded row.
+/// A stored row is an encoded value_map. If its table can be erased, a content_salt follows.
+/// Errors: malformed.
+result<value_map> decode_row(bytes_view row);
+/// Only the value_map of a stored row, which must be valid.
+bytes_view without_salt(bytes_view row);
+/// `row`: as it is stored.
 digest row_digest(bytes_view row);
 
 /// Replaces both rows by their digests. False if there was nothing to erase.

@@ -1,5 +1,6 @@
 #include "storage/ledger/compact_row.hpp"
 
+#include "messages/base/digest.hpp"
 #include "messages/encoding/encoding_archive.hpp"
 
 namespace tallymesh::storage {
@@ -31,6 +32,10 @@ std::optional<std::size_t> offset_of(bytes_view name, bytes& names, std::size_t 
   return end;
 }
 
+bool is_salt_or_empty(bytes_view rest) {
+  return rest.empty() || rest.size() == sizeof(content_salt);
+}
+
 bool compact_fields(field_reader in, bytes& names, bytes& out) {
   auto count = take_length(in);
   put_varint(out, count);
@@ -47,7 +52,8 @@ bool compact_fields(field_reader in, bytes& names, bytes& out) {
     put_varint(out, content.size() * scalar_types + type);
     put_bytes(out, content);
   }
-  return in.ok && in.rest.empty();
+  put_bytes(out, in.rest);
+  return in.ok && is_salt_or_empty(in.rest);
 }
 
 } // namespace
@@ -77,7 +83,8 @@ std::optional<shared_bytes> expand_row(bytes_view compact, bytes_view names) {
     if (form % scalar_types >= std::size(scalar_bytes)) out.length(content.size());
     out.raw(content);
   }
-  if (!in.ok || !in.rest.empty()) return std::nullopt;
+  if (!in.ok || !is_salt_or_empty(in.rest)) return std::nullopt;
+  out.raw(in.rest);
   return shared_bytes(out.written());
 }
 

@@ -7,11 +7,11 @@
 
 namespace tallymesh::storage {
 
-/// Appends the compact form of an encoded value_map to `out`, and new names to `names`. False
+/// Appends the compact form of a stored row to `out`, and new names to `names`. False
 /// if it has nested values, or `names` is full; then `out` is unchanged.
 bool compact_row(bytes_view row, bytes& names, bytes& out);
 
-/// The encoded value_map again; none if `compact` does not fit `names`.
+/// The stored row again; none if `compact` does not fit `names`.
 std::optional<shared_bytes> expand_row(bytes_view compact, bytes_view names);
 
 } // namespace tallymesh::storage

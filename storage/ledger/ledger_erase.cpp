@@ -94,6 +94,15 @@ bytes source_prefix(bytes_view source) {
   return prefix;
 }
 
+/// The keys in `mentions` for the sources of this receipt's result.
+void append_source_keys(const receipt& executed, std::vector<bytes>& keys) {
+  for (const auto source : sources_of_result(executed.events)) {
+    auto& key = keys.emplace_back(source_prefix(source));
+    put_integer(key, executed.height);
+    put_integer(key, executed.position);
+  }
+}
+
 bytes mention_key(const mention& x) {
   auto key = x.subject;
   put_integer(key, x.lane);
@@ -101,12 +110,17 @@ bytes mention_key(const mention& x) {
   return key;
 }
 
-using packed_executions = std::map<block_height, bytes>;
+/// What one step of an erasure writes.
+struct ledger_edits {
+  std::map<block_height, bytes> executions; ///< packed
+  /// In `mentions`. The key of another row that an action has read can be an erased value.
+  std::vector<bytes> source_keys;
+};
 
 /// The execution that is being erased. It can contain several changes of the row.
 class execution_editor {
 public:
-  execution_editor(const transaction& t, packed_executions& out) : t_(t), out_(out) {}
+  execution_editor(const transaction& t, ledger_edits& out) : t_(t), out_(out) {}
 
   execution& at(block_height height) {
     if (execution_.height != height) {
@@ -125,6 +139,10 @@ public:
   }
   change packed_change(std::uint32_t index) const { return packed_->change_at(index); }
   void touched() { changed_ = true; }
+  /// Call it before the result of the receipt is erased.
+  void forget_sources(const receipt& executed) {
+    append_source_keys(executed, out_.source_keys);
+  }
   /// Erasing does not change the digest. If it is different, the record is damaged, and nothing
   /// is written.
   void finish() {
@@ -133,7 +151,7 @@ public:
     const auto block = find_block_record(t_, execution_.height, block_part::block);
     if (!block || to_block(key, *block).execution != execution_digest(execution_))
       fail_damaged(execution_kind, key, "it does not match its digest");
-    out_[execution_.height] =
+    out_.executions[execution_.height] =
         pack(execution_, execution_.height > archived_height(t_) ? first_values::omitted
                                                                  : first_values::included);
   }
@@ -152,7 +170,7 @@ private:
   }
 
   const transaction& t_;
-  packed_executions& out_;
+  ledger_edits& out_;
   std::optional<execution_view> packed_;
   execution execution_;
   std::size_t loaded_bytes_ = 0;
@@ -213,6 +231,7 @@ change_place erase_change(execution_editor& now, const history_cursor& row, chan
                  "the history of a row leads to another row");
   if (!row.through.covers(place.height, found)) return found.previous;
   auto& origin = receipt_of(block, found.position); // events can contain the same data
+  now.forget_sources(origin);
   const bool rows_went = erase_rows(found), events_went = erase_events(origin);
   // First values look erased once the second change is, but unused pages can still have them.
   if (rows_went || events_went || has_first_values(now.packed_change(place.index))) {
@@ -225,7 +244,7 @@ change_place erase_change(execution_editor& now, const history_cursor& row, chan
 }
 
 erased_page erase_changes(const transaction& t, std::span<const history_cursor> histories,
-                          std::size_t max_bytes, packed_executions& edited) {
+                          std::size_t max_bytes, ledger_edits& edited) {
   std::multimap<change_place, const history_cursor*, std::greater<>> pending;
   for (const auto& row : histories)
     if (const auto next = row.next.height == 0 ? last_change(t, row) : row.next;
@@ -250,11 +269,9 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
   return page;
 }
 
-/// Conceals the results of operations that have read the rows. Returns the keys in `mentions`
-/// that it has dealt with; none if there are no more.
-std::vector<bytes> conceal_results(const transaction& t,
-                                   std::span<const history_cursor> rows_read,
-                                   std::size_t max_bytes, packed_executions& edited) {
+/// Conceals the results of operations that have read the rows. False if there are no more.
+bool conceal_results(const transaction& t, std::span<const history_cursor> rows_read,
+                     std::size_t max_bytes, ledger_edits& edited) {
   constexpr std::size_t max_results = 10'000;
   std::map<bytes, erase_bound> last_orders; // by prefix
   for (const auto& row : rows_read)
@@ -275,17 +292,17 @@ std::vector<bytes> conceal_results(const transaction& t,
       if (place > std::pair(through.height, through.position)) break;
       pending.emplace(place, to_bytes(at.key()));
     }
-  std::vector<bytes> done;
   execution_editor now(t, edited);
   for (auto& [place, key] : pending) {
     if (place.first != now.height() && now.has_loaded(max_bytes)) break;
-    if (now.can_load(place.first)
-        && conceal_result(receipt_of(now.at(place.first), place.second).events))
-      now.touched();
-    done.push_back(std::move(key));
+    edited.source_keys.push_back(std::move(key));
+    if (!now.can_load(place.first)) continue;
+    auto& executed = receipt_of(now.at(place.first), place.second);
+    now.forget_sources(executed);
+    if (conceal_result(executed.events)) now.touched();
   }
   now.finish();
-  return done;
+  return !pending.empty();
 }
 
 } // namespace
@@ -295,13 +312,11 @@ namespace ledger_records {
 void put_mentions(write_transaction& t, const ledger_commit& commit) {
   for (const auto& each : commit.mentions)
     t.put(mentions, mention_key(each), {});
+  std::vector<bytes> source_keys;
   for (const auto& each : commit.result->receipts)
-    for (const auto source : sources_of_result(each.events)) {
-      auto key = source_prefix(source);
-      put_integer(key, commit.result->height);
-      put_integer(key, each.position);
-      t.put(mentions, key, {});
-    }
+    append_source_keys(each, source_keys);
+  for (const auto& key : source_keys)
+    t.put(mentions, key, {});
 }
 
 void put_erased_through(write_transaction& t, block_height height) {
@@ -379,19 +394,18 @@ result<erased_page> erasure_store::erase_histories(std::span<const history_curso
   std::ignore = std::unique_lock(archive_->restoring).owns_lock(); // waits for `restore`
   // Nothing else changes stored executions, so appends need not wait for most of the work.
   // An archived one becomes live again, until the archiver has written its segment anew.
-  packed_executions edited;
-  std::vector<bytes> concealed;
+  ledger_edits edited;
   TALLYMESH_TRY(auto page, archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
-    edited.clear();
-    concealed = conceal_results(t, histories, max_bytes, edited);
-    if (concealed.empty()) return erase_changes(t, histories, max_bytes, edited);
-    return erased_page{{}, !edited.empty(), {histories.begin(), histories.end()}};
+    edited = {};
+    if (!conceal_results(t, histories, max_bytes, edited))
+      return erase_changes(t, histories, max_bytes, edited);
+    return erased_page{{}, !edited.executions.empty(), {histories.begin(), histories.end()}};
   }));
-  if (edited.empty() && concealed.empty()) return page;
+  if (edited.executions.empty() && edited.source_keys.empty()) return page;
   TALLYMESH_CHECK(env_->write([&](write_transaction& t) {
-    for (const auto& key : concealed)
+    for (const auto& key : edited.source_keys)
       t.erase(mentions, key);
-    for (const auto& [height, packed] : edited)
+    for (const auto& [height, packed] : edited.executions)
       t.put(blocks, part_key(height, block_part::execution), packed);
     t.note_erased();
   }));
@@ -441,6 +455,20 @@ result<block_height> erasure_store::unreadable_through() const {
 
 result<std::uint64_t> erasure_store::rows_to_erase() const {
   return env_->read([](const read_transaction& t) { return t.entries(unreadable); });
+}
+
+result<void> erasure_store::remove_mentions(std::span<const mention> unwanted) {
+  TALLYMESH_TRY(const bool has_any, env_->read([&](const read_transaction& t) {
+    return std::ranges::any_of(unwanted, [&](const mention& each) {
+      return t.get(mentions, mention_key(each)).has_value();
+    });
+  }));
+  if (!has_any) return {};
+  return env_->write([&](write_transaction& t) {
+    for (const auto& each : unwanted)
+      t.erase(mentions, mention_key(each));
+    t.note_erased();
+  });
 }
 
 result<std::vector<mention>> erasure_store::mentions_after(const mention& after,

@@ -21,6 +21,12 @@ return {
                  ctx.require(ctx.get("persons", p.id), "unknown_person")
                  ctx.store("persons", { id = p.id, name = p.name })
                end },
+    -- The note is the key of another person.
+    introduce = { may = { "anyone" }, params = { id = text{max=16}, by = text{max=16} },
+                  run = function(ctx, p)
+                    ctx.store("persons", { id = p.id, name = "introduced", note = p.by })
+                    return ctx.get("persons", p.by) ~= nil
+                  end },
     forget = { may = { "level1" }, params = { first = text{max=16}, second = text{max=16} },
                run = function(ctx, p)
                  ctx.erase("persons", p.first, "both of them asked")

@@ -19,6 +19,12 @@ error unshared_key(const std::string& cause) {
                                            + "), so nothing was submitted; try again later");
 }
 
+error not_compared(const std::string& cause) {
+  return make_error(errc::unavailable,
+                    "an operation with this id has been executed, and this node cannot " + cause
+                        + " to compare; ask for its receipt");
+}
+
 } // namespace
 
 struct node_api::encryption_job {
@@ -127,18 +133,19 @@ void node_api::check_repeated(const requester& author, submission_result& result
       status = {status.id, operation_state::refused, unreadable_receipt(searched.error())};
       continue;
     }
+    // A refusal could confirm a guess of the erased arguments.
     if (found && found->erased) continue;
-    const bool differs = request == digest(); // it has no encrypted value
-    bool is_unknown = !found && !differs;
-    if (found && !differs
-        && clear_request_digest(context, *found, true, &is_unknown) == request)
+    bool is_unknown = !found;
+    if (found
+        && request.content
+               == (request.is_encrypted
+                       ? clear_request_digest(context, *found, true, &is_unknown)
+                       : unsalted_request_digest(*found)))
       continue;
     status = {status.id, operation_state::refused,
-              !is_unknown
-                  ? id_taken(*status.id)
-                  : make_error(errc::unavailable,
-                               "an operation with this id has been executed, and this "
-                               "node cannot decrypt it to compare; ask for its receipt")};
+              !is_unknown ? id_taken(*status.id)
+              : found     ? not_compared("decrypt it")
+                          : not_compared("read it now")};
   }
 }
 

@@ -109,7 +109,9 @@ void node_api::submit_encrypted(const requester& author, encrypted_operations en
                                 wait_options wait, callback<submission_result> done) {
   auto& operations = encrypted.operations;
   const auto client = std::make_shared<waiting_client>();
-  client->clear_requests = std::move(encrypted.clear_requests);
+  encrypted.clear_requests.resize(operations.size());
+  bytes salts(operations.size() * sizeof(content_salt));
+  random_bytes(salts);
   client->author = author.id();
   client->result.operations.resize(operations.size());
   client->requests.resize(operations.size());
@@ -123,7 +125,11 @@ void node_api::submit_encrypted(const requester& author, encrypted_operations en
       continue;
     }
     status.id = content->id;
-    if (client_id) client->requests[i] = request_digest(*content);
+    std::copy_n(&salts[i * sizeof(content_salt)], sizeof(content_salt), content->salt.begin());
+    if (const auto& clear = encrypted.clear_requests[i]; client_id)
+      client->requests[i] = {
+          request_digest(*content),
+          {clear ? *clear : unsalted_request_digest(*content), clear.has_value()}};
     client->operations[i] = std::move(*content);
   }
   hand_over(author, client, wait, std::move(done));

@@ -72,7 +72,8 @@ struct event_batch {
 
 struct encrypted_operations {
   std::vector<contracts::checked_operation> operations;
-  std::vector<std::optional<digest>> clear_requests{}; ///< as in waiting_client
+  /// Empty, or for those with encrypted values and an id of the client: clear_request_digest.
+  std::vector<std::optional<digest>> clear_requests{};
   std::vector<std::vector<prepared_value>>
       values{}; ///< of each operation, if it is to be signed
 };

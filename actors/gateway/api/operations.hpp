@@ -39,13 +39,19 @@ struct operation_status {
   }
 };
 
+/// The same for each attempt to send an operation.
+struct request_identity {
+  digest content; ///< unsalted_request_digest; with encrypted values, clear_request_digest
+  bool is_encrypted = false;
+};
+
 struct submission_result {
   std::vector<operation_status> operations; ///< in the order of the submission
   std::size_t event_bytes = 0;              ///< size of the events in all receipts
   bool is_stopping = false;                 ///< the node has stopped waiting for pending ones
-  /// Operations whose receipt has other ciphertexts, or is that of another operation: their
-  /// indexes and clear_request_digest. node_api finds out which, and empties this.
-  std::vector<std::pair<std::size_t, digest>> repeated{};
+  /// By their indexes, operations whose receipt is that of an earlier attempt, or of another
+  /// operation. node_api finds out which, and empties this.
+  std::vector<std::pair<std::size_t, request_identity>> repeated{};
 };
 
 /// The account has used this id for another operation.

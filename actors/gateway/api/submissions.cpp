@@ -70,11 +70,8 @@ void waiting_client::keep(std::size_t index, const receipt& executed,
                           std::size_t max_event_bytes) {
   auto& status = result.operations[index];
   if (status.receipt) return; // from the ledger, and then from its block
-  // check_repeated decides, because a refusal could confirm a guess of erased arguments.
-  // An empty digest says that this operation is known to differ.
-  if (requests[index] && *requests[index] != executed.request)
-    result.repeated.emplace_back(index,
-                                 is_encrypted(index) ? *clear_requests[index] : digest());
+  if (const auto& sent = requests[index]; sent && sent->attempt != executed.request)
+    result.repeated.emplace_back(index, sent->identity);
   status.state = operation_state::finalized;
   status.receipt = executed;
   if (result.event_bytes > max_event_bytes)
@@ -197,7 +194,9 @@ void submissions::admitted(const waiting_client_ptr& client,
     if (status.state != operation_state::pending) continue; // its receipt has arrived first
     const auto verdict = verdicts[i];
     // The mempool compares ciphertexts. Only the receipt leads to the first attempt.
-    if (verdict == admission::conflict && client->is_encrypted(index)) continue;
+    if (const auto& sent = client->requests[index];
+        verdict == admission::conflict && sent && sent->identity.is_encrypted)
+      continue;
     if (verdict == admission::accepted || verdict == admission::known) {
       status.state = operation_state::accepted;
       recent_.add(*client, index);

@@ -32,11 +32,12 @@ struct waiting_client {
   bool is_lookup = false; ///< asks for one operation, and does not submit it
 
   submission_result result;
-  /// For each operation whose id the client chose: its request_digest, because the client may
-  /// have used the id before.
-  std::vector<std::optional<digest>> requests;
-  /// Empty, or for those of them with encrypted values, their clear_request_digest.
-  std::vector<std::optional<digest>> clear_requests;
+  struct request {
+    digest attempt; ///< request_digest
+    request_identity identity;
+  };
+  /// For each operation whose id the client chose, because it may have used the id before.
+  std::vector<std::optional<request>> requests;
   std::vector<operation> operations; ///< one for each status; empty after they are passed on
   block_height checked_height = 0; ///< the ledger had no receipts of open operations up to here
   callback<submission_result> done;
@@ -49,14 +50,10 @@ struct waiting_client {
   fair_quota::share places; ///< one for each open operation
 
   bool is_open(std::size_t index) const;
-  bool is_encrypted(std::size_t index) const {
-    return !clear_requests.empty() && clear_requests[index];
+  std::optional<digest> identity(std::size_t index) const {
+    return requests[index] ? std::optional(requests[index]->identity.content) : std::nullopt;
   }
-  /// The same for each attempt to send the operation.
-  const std::optional<digest>& identity(std::size_t index) const {
-    return (is_encrypted(index) ? clear_requests : requests)[index];
-  }
-  /// Takes the receipt, or refuses the operation if the receipt is that of another one.
+  /// Takes the receipt, and notes in `result.repeated` if it is not that of this attempt.
   void keep(std::size_t index, const receipt& executed, std::size_t max_event_bytes);
   /// The receipts that the ledger has of open operations, by their index. `all`: also of those
   /// whose id is new. One whose receipt the archive does not have is refused. Errors:

@@ -3,49 +3,32 @@
 #include "storage/batch_store.hpp"
 #include "storage/ledger/ledger.hpp"
 
-#include <algorithm>
-
 namespace tallymesh::gateway {
 
-static batch_ptr unreadable_batch(const error& cause) {
-  if (storage::is_archived(cause)) throw request_failure{cause};
-  return nullptr;
-}
-
 const operation* executed_operations::find(const receipt& executed) {
-  auto& [batch, positions] = last_[executed.lane];
-  if (!batch || batch->content.seq != executed.seq) {
-    auto read = read_batch(executed, batch);
-    if (!read) return nullptr;
-    batch = std::move(read);
-    positions.clear();
-    for (const auto& each : batch->content.operations)
-      positions.emplace(each.id, positions.size());
+  auto& place = last_[executed.lane];
+  if (place.seq != executed.seq) {
+    if (node_.batches == nullptr || read_bytes_ >= max_bytes_) return nullptr;
+    place = open(executed.lane, executed.seq);
   }
-  for (auto [each, end] = positions.equal_range(executed.id); each != end; ++each)
-    if (batch->request_of(each->second) == executed.request)
-      return &batch->content.operations[each->second];
+  for (auto [each, end] = place.positions.equal_range(executed.id); each != end; ++each)
+    if (const auto [batch, index] = each->second; batch->request_of(index) == executed.request)
+      return &batch->content.operations[index];
   return nullptr;
 }
 
-batch_ptr executed_operations::read_batch(const receipt& executed, const batch_ptr& last) {
-  if (node_.batches == nullptr || read_bytes_ >= max_bytes_) return nullptr;
-  const auto stored = node_.ledger.blocks.at(executed.height);
-  if (!stored) return unreadable_batch(stored.error());
-  const auto tip = std::ranges::find(stored->full_cut, executed.lane, &lane_tip::lane);
-  if (tip == stored->full_cut.end()) return nullptr;
-  // A lane can fork, so only the path from the block's cut identifies the batch.
-  auto start = *tip;
-  if (last && last->content.seq > executed.seq && last->content.seq <= start.seq)
-    start = {executed.lane, last->content.seq - 1, last->content.parent};
-  const auto path = node_.batches->descend(start, executed.seq - 1, max_bytes_ - read_bytes_,
-                                           SIZE_MAX, storage::batch_store::contents::sealed);
-  if (!path) return unreadable_batch(path.error());
-  for (const auto& each : *path)
-    read_bytes_ += each->body.size();
-  if (path->back()->content.seq != executed.seq) return nullptr;
-  const auto opened = open_batch(path->back()->body, path->back()->signed_by);
-  return opened ? *opened : nullptr;
+executed_operations::opened_place executed_operations::open(node_index lane,
+                                                            std::uint64_t seq) {
+  auto stored = node_.batches->all_at({lane, seq});
+  if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
+  if (!stored) return {};
+  opened_place place{seq, std::move(*stored), {}};
+  for (const auto& batch : place.batches) {
+    read_bytes_ += batch->body.size();
+    for (std::size_t i = 0; i < batch->content.operations.size(); ++i)
+      place.positions.emplace(batch->content.operations[i].id, std::pair(batch.get(), i));
+  }
+  return place;
 }
 
 } // namespace tallymesh::gateway

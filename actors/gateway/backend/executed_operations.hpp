@@ -9,7 +9,7 @@
 
 namespace tallymesh::gateway {
 
-/// Fastest if the receipts come newest first.
+/// Fastest if the receipts of a batch follow each other.
 class executed_operations {
 public:
   executed_operations(const backend& node, std::size_t max_bytes)
@@ -20,15 +20,17 @@ public:
   const operation* find(const receipt& executed);
 
 private:
-  struct opened_batch {
-    batch_ptr batch;
-    std::multimap<operation_id, std::size_t> positions;
+  /// A lane can fork, so a place can have several batches.
+  struct opened_place {
+    std::uint64_t seq = 0;
+    std::vector<batch_ptr> batches;
+    std::multimap<operation_id, std::pair<const sealed_batch*, std::size_t>> positions;
   };
-  batch_ptr read_batch(const receipt& executed, const batch_ptr& last);
+  opened_place open(node_index lane, std::uint64_t seq);
 
   const backend& node_;
   const std::size_t max_bytes_;
-  std::map<node_index, opened_batch> last_; ///< of each lane
+  std::map<node_index, opened_place> last_; ///< of each lane
   std::size_t read_bytes_ = 0;
 };
 

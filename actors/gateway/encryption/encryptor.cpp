@@ -49,7 +49,7 @@ digest clear_request_digest(const query_context& context, operation request, boo
     *argument.content = std::move(shown);
   }
   request.arguments = arguments;
-  return request_digest(request);
+  return unsalted_request_digest(request);
 }
 
 result<encryptor::refusals> encryptor::add(std::span<contracts::checked_operation> operations) {

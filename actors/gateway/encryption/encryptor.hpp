@@ -13,8 +13,8 @@ namespace tallymesh::gateway {
 /// Whether the operation is valid, and must be encrypted before it leaves the gateway.
 bool has_clear_values(const contracts::checked_operation& checked);
 
-/// Like request_digest, but the same for each attempt to send an operation with encrypted
-/// values. It covers only those that the account may know, so that it confirms no guess.
+/// Like unsalted_request_digest, but also the same if the values are encrypted again.
+/// It covers only those that the account may know, so that it confirms no guess.
 /// `lacks_key` is set if one could not be decrypted.
 digest clear_request_digest(const query_context& context, operation request, bool is_encrypted,
                             bool* lacks_key = nullptr);

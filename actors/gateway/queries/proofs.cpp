@@ -78,7 +78,12 @@ public:
     if (rights.may_read_arguments(*request, result, disclosed.changes.size() == end - first)) {
       auto arguments = to_bytes(request->arguments.encoding());
       if (take(arguments.size()))
-        disclosed.request = {{}, request->contract, request->action, std::move(arguments)};
+        disclosed.request = {{},
+                             request->contract,
+                             request->action,
+                             std::move(arguments),
+                             request->salt,
+                             request->author_signature};
     }
     disclosed.has_details =
         rights.may_know_action(*request, result)

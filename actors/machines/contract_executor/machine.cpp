@@ -280,7 +280,8 @@ private:
                                  .height = execution_.height,
                                  .time_ms = execution_.time_ms,
                                  .epoch = epoch_,
-                                 .deferred_since = deferred_since},
+                                 .deferred_since = deferred_since,
+                                 .salt = operation.salt},
                                 gas_limit);
     if (tables_.purse != nullptr) work.limit_activation(*tables_.purse);
     work.set_code_runner(&tables_.runs);
@@ -316,8 +317,12 @@ private:
     if (tables_.purse != nullptr) *tables_.purse -= std::min(*tables_.purse, answer.gas);
     answer.effects = work.effects();
     answer.events = work.take_events();
+    if (!answer.events.empty()) answer.events.front().salt = work.salt_for(as_bytes("events"));
+    // The block's salt hides it in proofs, also if the operation has none.
     if (!returned.is_null())
-      add_result(answer, std::move(returned), work.sources(), execution_.salt);
+      add_result(
+          answer, std::move(returned), work.sources(),
+          hash(digest_kind::salt, {execution_.salt.raw, work.salt_for(as_bytes("result"))}));
     // A new version of a contract is in force from the next operation on.
     auto changed = work.new_rules();
     // Keeps only programs of contracts in force. A block can propose many others.

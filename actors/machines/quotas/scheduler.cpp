@@ -25,7 +25,7 @@ constexpr std::size_t max_metered_accounts = 16;
 } // namespace
 
 std::uint32_t ordered_operation::size_bytes() const {
-  constexpr std::size_t other_bytes = 40;
+  constexpr std::size_t other_bytes = 40 + sizeof(content_salt);
   const auto& x = get_operation();
   return static_cast<std::uint32_t>(batch.arguments.at(index).size_bytes + x.contract.size()
                                     + x.action.size() + x.author.size()

@@ -327,11 +327,17 @@ std::vector<const change*> rows_of(const execution& in, std::uint32_t position) 
   return rows;
 }
 
+/// The salt of a row depends on all that the operation has read.
+std::string_view fields_of(const std::optional<shared_bytes>& row) {
+  return row ? as_text(without_salt(*row)) : "";
+}
+
 bool same_rows(const execution& a, const execution& b, std::uint32_t position) {
   const auto left = rows_of(a, position), right = rows_of(b, position);
   return std::equal(left.begin(), left.end(), right.begin(), right.end(),
                     [](const change* x, const change* y) {
-                      return x->table == y->table && x->key == y->key && x->after == y->after;
+                      return x->table == y->table && x->key == y->key
+                             && fields_of(x->after) == fields_of(y->after);
                     });
 }
 

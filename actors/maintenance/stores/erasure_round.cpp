@@ -81,6 +81,16 @@ public:
                || names_such_a_row(batch, operation));
   }
 
+  /// Notes for each row that the operation names whether its mention is still needed: for an
+  /// operation that keeps its arguments, or to repeat this round after a crash.
+  void note_mentions(const batch& batch, const operation& operation, bool stays,
+                     std::map<storage::mention, bool>& is_needed) const {
+    for (const auto& row : contract_executor::rows_named_by(operation, *rules_))
+      if (row.key)
+        is_needed[{contract_executor::hashed_row_subject(row.table, *row.key), batch.lane,
+                   batch.seq}] |= stays || orders_.contains({row.table, *row.key});
+  }
+
 private:
   result<moment> moment_of(block_height height) const {
     moment moment;
@@ -261,10 +271,23 @@ private:
   }
 
   result<void> erase_arguments() {
-    const auto is_affected = std::bind_front(&operations_to_erase::contains, &affected_);
+    std::map<storage::mention, bool> is_needed;
+    const auto is_affected = [&](const batch& batch, const operation& operation) {
+      const bool goes = affected_.contains(batch, operation);
+      affected_.note_mentions(batch, operation, !goes, is_needed);
+      return goes;
+    };
+    // The key of another row can be an erased value. Only the arguments lead to its mention.
+    const auto remove_mentions = [&] {
+      std::vector<storage::mention> unwanted;
+      for (const auto& [mention, needed] : is_needed)
+        if (!needed) unwanted.push_back(mention);
+      return context_.ledger->erasures.remove_mentions(unwanted);
+    };
     const std::vector next(places_.begin(),
                            std::next(places_.begin(), std::min(places_.size(), step_mentions)));
-    TALLYMESH_TRY(const auto done, context_.batches->erase(next, is_affected, step_bytes));
+    TALLYMESH_TRY(const auto done, context_.batches->erase(next, is_affected, step_bytes, false,
+                                                           remove_mentions));
     places_.erase(places_.begin(), std::next(places_.begin(), done));
     if (!places_.empty()) return {};
     TALLYMESH_CHECK(context_.ledger->erasures.set_erased_through(through_, rows_));

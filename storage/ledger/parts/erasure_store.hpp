@@ -35,6 +35,12 @@ struct mention {
   bytes subject; ///< at most 300 bytes
   node_index lane = 0;
   std::uint64_t seq = 0;
+
+  bool operator<(const mention& other) const {
+    if (lane != other.lane || seq != other.seq)
+      return std::pair(lane, seq) < std::pair(other.lane, other.seq);
+    return order_of(subject, other.subject) < 0;
+  }
 };
 
 /// An operation that made an erased change. Its arguments must be erased, too.
@@ -76,6 +82,8 @@ public:
   result<std::uint64_t> rows_to_erase() const;
   /// Up to `limit` mentions of the subject of `after`, in later lanes or batches.
   result<std::vector<mention>> mentions_after(const mention& after, std::size_t limit) const;
+  /// Those that do not exist are skipped.
+  result<void> remove_mentions(std::span<const mention> unwanted);
   /// True if the content of some rows was erased before this node received their blocks. It
   /// cannot execute anything until it has the blocks that ordered to erase them.
   result<bool> hides_rows() const;

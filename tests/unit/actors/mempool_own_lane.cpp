@@ -146,7 +146,7 @@ BOOST_AUTO_TEST_CASE(batches_of_a_lane_are_numbered_and_linked) {
 BOOST_AUTO_TEST_CASE(an_operation_without_its_arguments_is_refused) {
   subject node(4);
   auto bare = operation_of(1);
-  bare.erased = {100, digest{}};
+  bare.erased = {100, false, digest{}};
   bare.arguments = {};
   node.submit({bare, operation_of(2)});
   BOOST_TEST(node.here->look().queued_operations == 1u);

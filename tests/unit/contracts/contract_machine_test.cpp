@@ -4,6 +4,7 @@
 #include "contracts/rows/memory_source.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/encoding/encoding.hpp"
+#include "messages/results/action_result.hpp"
 #include "tests/unit/contracts/print_outcome.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -427,7 +428,49 @@ BOOST_AUTO_TEST_CASE(the_same_blocks_give_the_same_bytes_on_every_node) {
     BOOST_TEST(seen.contains(expected), to_string(expected));
   // A fixed digest, which detects compilers and libraries that sort or encode differently.
   BOOST_TEST(previous.hex()
-             == "19feec5ae05a968433dd48715d3ddab5d60b4c55ee1720cb924f2f1d73bb3af1");
+             == "091dd78588286b2e1695ef37ce5ee05a06888ab64b099a1f2228770327fc5e1a");
+}
+
+/// The digests that remain of the last block after an erasure. Only the first operation, which
+/// stores the row, has a salt.
+static std::vector<digest> digests_after(std::uint8_t salt, const operation& later) {
+  auto with_reader = facts();
+  with_reader.contracts.push_back(contract_from(R"(return { contract = "desk", version = 1,
+    tables = { copies = { key = {"id"}, fields = { id = int64, count = int64 } } },
+    actions = { copy = { may = {"anyone"}, params = {}, run = function(ctx)
+      local count = ctx.get("stock.items", "a").count
+      ctx.store("copies", { id = 1, count = count })
+      ctx.emit("copied", { count = count })
+      return count
+    end } } })"));
+  fixture node;
+  node.rules = *machine::make(with_reader);
+  node.state.rules = node.rules.base();
+  auto first = store(1, item("a", 7));
+  first.salt[0] = salt;
+  const auto stored = node.run({first});
+  auto executed = node.run({later});
+  auto& result = executed.receipts.at(0);
+  BOOST_TEST_REQUIRE(result.result == outcome::done, result.detail);
+  std::vector remaining{stored.receipts.at(0).request, row_digest(*stored.changes.at(0).after),
+                        row_digest(*executed.changes.at(0).after)};
+  if (conceal_result(result.events)) {
+    remaining.push_back(events_digest({result.events.front()}));
+    remaining.push_back(events_digest({result.events.back()}));
+  }
+  return remaining;
+}
+
+BOOST_AUTO_TEST_CASE(no_digest_of_a_value_can_be_computed_without_the_salt_that_came_with_it) {
+  auto copy = make(2, "copy", "clerk", {});
+  copy.contract = "desk";
+  const auto update = store(2, {{"id", "a"}, {"note", "public"}});
+  for (const auto& later : {copy, update}) {
+    const auto real = digests_after(1, later), guessed = digests_after(2, later);
+    BOOST_TEST((real == digests_after(1, later)));
+    for (std::size_t i = 0; i < real.size(); ++i)
+      BOOST_TEST((real[i] != guessed[i]), later.action << ": digest " << i);
+  }
 }
 
 BOOST_AUTO_TEST_CASE(index_entries_follow_the_rows_through_a_block) {

@@ -270,7 +270,9 @@ struct steps_fixture {
     const auto& items = *late.rules->find_table("shop.items");
     entry_list expected;
     late.stored.rows(items.full_name, {}, [&](bytes_view key, const held_row& held) {
-      if (held.row) BOOST_TEST((merge(items, stored_row(*held.row), {}).value() == *held.row));
+      if (held.row)
+        BOOST_TEST(
+            (merge(items, stored_row(*held.row), {}).value() == without_salt(*held.row)));
       for (std::size_t i = 0; held.row && i < items.indexes.size(); ++i)
         expected.emplace(items.slot(i), index_key(items, items.indexes[i], row_view(*held.row)),
                          to_bytes(key));

@@ -7,6 +7,7 @@
 #include "actors/gateway/dispatcher.hpp"
 #include "actors/gateway/webhooks/webhooks.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
+#include "storage/batch_store.hpp"
 #include "tests/unit/storage/storage_fixture.hpp"
 
 #include <boost/asio/io_context.hpp>
@@ -65,6 +66,8 @@ public:
     auto opened = storage::ledger::open(directory / "ledger", storage::testing::test_domain());
     BOOST_TEST_REQUIRE(opened.has_value());
     ledger = std::move(*opened);
+    batches = storage::batch_store::open(directory / "batches", storage::testing::test_domain())
+                  .value();
     auto parsed = contracts::parse(divisions_source, "divisions.lua");
     BOOST_TEST_REQUIRE(parsed.has_value(), parsed.error().context);
     contract_executor::genesis_facts facts;
@@ -92,7 +95,7 @@ public:
   const std::int64_t begun_ms = wall_clock_ms();
 
   backend as_backend() {
-    backend out{*ledger, nullptr, storage::testing::test_domain().chain, "hq"};
+    backend out{*ledger, batches.get(), storage::testing::test_domain().chain, "hq"};
     out.authenticate = [this](std::string_view token) -> std::optional<principal> {
       const auto named = [](std::string_view name, bool is_admin = false,
                             std::string why_barred = {}) {
@@ -150,12 +153,14 @@ public:
     BOOST_TEST_REQUIRE(before.has_value());
     batch bodies;
     bodies.seq = before->height + 1;
+    if (!before->full_cut.empty()) bodies.parent = before->full_cut.front().batch;
     {
       const std::lock_guard lock(mutex);
       bodies.operations = std::move(pending);
       pending.clear();
     }
     const auto sealed = seal(keyed_hash(), std::move(bodies));
+    if (!sealed->content.operations.empty()) batches->put({&sealed, 1}).value();
     block content;
     content.height = before->height + 1;
     content.view = before->view + 1;
@@ -227,6 +232,7 @@ public:
   const std::shared_ptr<audit::log> audit_log =
       std::make_shared<audit::log>(directory / "audit", configs::audit_config());
   std::unique_ptr<storage::ledger> ledger;
+  std::unique_ptr<storage::batch_store> batches;
   contracts::contract_set_ptr rules;
   std::optional<contract_executor::machine> executor;
   contracts::engine runs;

@@ -248,25 +248,23 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_a_batch_is_fixed) {
       "04000000 746f776e 04 02000000 c3a9", "05000000 7461626c65 04 06000000 6f7264657273");
   BOOST_TEST(to_hex(encode(batch))
              == packed("07000000 0300 0100000000000000", repeated("00", 32), "01000000",
-                       unsigned_operation, "00", "00", "00", "00",
-                       arguments)); // no signature, home or origin signature
+                       unsigned_operation, "00", "00", "00", repeated("00", 16), "00",
+                       arguments)); // no home, origin or signature
   batch.operations[0].author_signature = signature_of(0x55);
+  batch.operations[0].salt.fill(0x33);
   batch.operations[0].home = 2;
+  const auto erasable = packed("00", repeated("33", 16), "01", repeated("55", 64), arguments);
   BOOST_TEST(to_hex(encode(batch.operations[0]))
-             == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "00", "00",
-                       arguments));
+             == packed(unsigned_operation, "01 0200", "00", erasable));
   batch.operations[0].carried = origin_mark{5};
   BOOST_TEST(to_hex(encode(batch.operations[0]))
-             == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "01 0500 00",
-                       "00", arguments));
+             == packed(unsigned_operation, "01 0200", "01 0500 00", erasable));
   batch.operations[0].carried->origin =
       origin_signature{{digest_of(0x44).raw}, signature_of(0x77)};
-  batch.operations[0].arguments = {};
-  batch.operations[0].erased = {0x0102, digest_of(0x66)};
+  batch.operations[0].erased = {0x0102, true, digest_of(0x66)};
   BOOST_TEST(to_hex(encode(batch.operations[0]))
-             == packed(unsigned_operation, "01", repeated("55", 64), "01 0200", "01 0500 01",
-                       repeated("44", 32), repeated("77", 64), "01", "02010000",
-                       repeated("66", 32)));
+             == packed(unsigned_operation, "01 0200", "01 0500 01", repeated("44", 32),
+                       repeated("77", 64), "01", "02010000 01", repeated("66", 32)));
 }
 
 BOOST_AUTO_TEST_CASE(the_digest_of_a_forwarded_batch_survives_sealing_and_erasing) {
@@ -298,15 +296,16 @@ BOOST_AUTO_TEST_CASE(the_digests_in_the_id_of_a_batch_are_fixed) {
   const auto sealed = seal(nobody, {7, 3, 1, {}, {stored}});
   const auto encoded = encode(stored);
   const auto arguments = to_bytes(stored.arguments.encoding());
-  const auto head = bytes_view(encoded).first(encoded.size() - arguments.size() - 1);
-  const auto content = hash(digest_kind::arguments, arguments);
-  const auto size = packed("6e000000");
+  const auto erasable = bytes_view(encoded).last(16 + 1 + 64 + arguments.size());
+  const auto head = bytes_view(encoded).first(encoded.size() - erasable.size() - 1);
+  const auto content = hash(digest_kind::arguments, erasable);
+  const auto size = packed("6e000000 01"); // and signed
   BOOST_TEST(arguments.size() == 0x6eu);
   const auto covered = unhex(to_hex(head) + size + content.hex());
   const auto header = bytes_view(sealed->body).first(4 + 2 + 8 + 32);
   BOOST_TEST((sealed->id == hash(digest_kind::batch, {header, covered})));
   BOOST_TEST(sealed->id.hex()
-             == "3c456c98f3ece5fa6425707e27881012ac6e7404cbbd3d9b8f9c1768515aa88d");
+             == "f1261947d2786a17439a183922c4581302af532f9777ad57715c81489f263784");
 }
 
 BOOST_AUTO_TEST_CASE(the_encoding_of_a_block_is_fixed) {
@@ -382,7 +381,7 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        "01000000 02000000 03000000 04000000 05000000",
                        "00000000 00", // the author's node and key
                        "00",          // the events are not erased
-                       "01000000 04000000 70616964 01000000 01000000 61 01 01",
+                       "01000000 04000000 70616964 01000000 01000000 61 01 01 00",
                        "01000000 0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000", // position, previous
                        "0500000000000000 01000000",          // created
@@ -391,14 +390,14 @@ BOOST_AUTO_TEST_CASE(the_encoding_of_an_execution_is_fixed) {
                        repeated("22", 32), "00000000 00",    // no usage, nothing deferred
                        repeated("00", 32)));                 // salt
   BOOST_TEST(execution_digest(execution).hex()
-             == "7e84ea4aeee908218b51702a03e93777c0c1777daa0665297979c0209407bfac");
+             == "2a0ac16bfa37fe9c5a44a49f4cc6ef619a6d151f1c5652830298ee97ab54067f");
   BOOST_TEST(erase_rows(execution.changes[0]));
   BOOST_TEST(to_hex(encode(execution.changes[0]))
              == packed("0d000000 6f72646572732e6f7264657273 01000000 ab",
                        "06000000 0700000000000000 08000000 0500000000000000 01000000", "00 02",
                        row_digest(bytes{0, 0, 0, 0}).hex(), "00 00 00"));
   BOOST_TEST(execution_digest(execution).hex()
-             == "7e84ea4aeee908218b51702a03e93777c0c1777daa0665297979c0209407bfac");
+             == "2a0ac16bfa37fe9c5a44a49f4cc6ef619a6d151f1c5652830298ee97ab54067f");
   const auto plain = execution_digest(execution);
   execution.changes[0].rekey = std::make_shared<const counterpart>(counterpart{{0xcd}, 1});
   BOOST_TEST(execution_digest(execution).hex() != plain.hex());

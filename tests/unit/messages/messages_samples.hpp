@@ -106,12 +106,15 @@ public:
     operation x{some_id(), some_text(6), some_text(6), some_map(), some_text(6), some_integer(),
                 {}};
     if (flip()) x.author_signature = some_signature();
+    fill(x.salt);
     if (below(4) == 0) x.carried = origin_mark{static_cast<node_index>(any())};
     if (x.carried && flip())
       x.carried->origin = origin_signature{{some_digest().raw}, some_signature()};
     if (below(4) == 0) {
       x.arguments = {};
-      x.erased = {4 + static_cast<std::uint32_t>(below(1000)), some_digest()};
+      x.erased = {4 + static_cast<std::uint32_t>(below(1000)), flip(), some_digest()};
+      x.author_signature.reset();
+      x.salt = {};
     }
     return x;
   }

@@ -606,20 +606,34 @@ BOOST_AUTO_TEST_CASE(erasing_arguments_keeps_the_batch_id_signature_and_other_op
     const auto& operation = (*again)->content.operations[i];
     BOOST_TEST(operation.erased.has_value());
     BOOST_TEST((request_digest(operation) == request_digest(content.operations[i])));
-    BOOST_TEST((author_signing_digest(some_block, 0, operation)
-                == author_signing_digest(some_block, 0, content.operations[i])));
   }
   BOOST_TEST((erase_arguments(*less, places)->body == less->body), "erasing twice is once");
+}
+
+BOOST_AUTO_TEST_CASE(the_salt_and_the_signature_of_the_author_are_erased_with_the_arguments) {
+  const small_mesh mesh(4);
+  auto content = valid_batch();
+  content.operations[0].salt.fill('s');
+  content.operations[0].author_signature.emplace().raw.fill('a');
+  const auto full = seal(mesh.keys_of(2), content);
+  const auto less = erase_arguments(*full, std::array{0u});
+  BOOST_TEST(as_text(full->body).find(std::string(16, 's')) != std::string_view::npos);
+  BOOST_TEST(as_text(less->body).find(std::string(16, 's')) == std::string_view::npos);
+  BOOST_TEST(as_text(less->body).find(std::string(16, 'a')) == std::string_view::npos);
+  BOOST_TEST(less->header().signatures == full->header().signatures);
+  BOOST_TEST((less->request_of(0) == full->request_of(0)));
 }
 
 BOOST_AUTO_TEST_CASE(changing_the_digest_or_size_of_erased_arguments_changes_the_batch) {
   const small_mesh mesh(4);
   auto content = valid_batch();
-  content.operations[0].erased = {100, some_block};
+  content.operations[0].erased = {100, false, some_block};
   const auto id = seal(mesh.keys_of(2), content)->id;
   content.operations[0].erased->size_bytes = 101;
   BOOST_TEST((seal(mesh.keys_of(2), content)->id != id));
-  content.operations[0].erased = {100, other_block};
+  content.operations[0].erased = {100, true, some_block};
+  BOOST_TEST((seal(mesh.keys_of(2), content)->id != id));
+  content.operations[0].erased = {100, false, other_block};
   BOOST_TEST((seal(mesh.keys_of(2), content)->id != id));
 }
 
@@ -628,7 +642,7 @@ BOOST_AUTO_TEST_CASE(limits_count_erased_arguments_with_their_original_size) {
   batch.operations.assign(1, {});
   const auto bare = static_cast<std::uint32_t>(encode(operation{}).size() - 4);
   const auto max_bytes = static_cast<std::uint32_t>(limits::max_operation_bytes) - bare;
-  batch.operations[0].erased = {max_bytes, some_block};
+  batch.operations[0].erased = {max_bytes, false, some_block};
   BOOST_TEST(refusal_of(batch) == "accepted");
   batch.operations[0].erased->size_bytes = max_bytes + 1;
   BOOST_TEST(refusal_of(batch) == "too_large");
@@ -648,7 +662,7 @@ BOOST_AUTO_TEST_CASE(limits_count_erased_arguments_with_their_original_size) {
         std::string(limits::max_batch_bytes / limits::max_batch_operations - bare - 5, 'x');
   BOOST_TEST(refusal_of(batch) == "accepted");
   for (auto& each : batch.operations)
-    each.erased = {4, some_block};
+    each.erased = {4, false, some_block};
   BOOST_TEST(encode(batch).size() > limits::max_batch_bytes);
   BOOST_TEST(refusal_of(batch) == "accepted");
 }

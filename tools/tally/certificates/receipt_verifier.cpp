@@ -97,7 +97,8 @@ public:
         return make_error(errc::refused,
                           "--verify needs --sign-with for encrypted fields; otherwise the node "
                           "encrypts the values, and the client cannot check how");
-      sent_[read.content->id].insert({author->full_name(), request_digest(*read.content)});
+      sent_[read.content->id].insert(
+          {author->full_name(), unsalted_request_digest(*read.content)});
     }
     return {};
   }
@@ -126,7 +127,7 @@ public:
   }
 
 private:
-  /// The author, and the request digest.
+  /// The author, and the unsalted_request_digest.
   using attempt = std::pair<std::string, digest>;
 
   result<const contracts::principal*> author_at(client::connection& node) {
@@ -184,7 +185,9 @@ private:
     if (request == nullptr || details == nullptr)
       return "it was executed, but the proof withholds its arguments, as it does if one of its "
              "rows was erased";
-    if (!was_sent(proof->facts.id, {author_name(proof->facts), request->id()}))
+    if (!was_sent(proof->facts.id, {author_name(proof->facts),
+                                    unsalted_request_digest(request->contract, request->action,
+                                                            request->arguments)}))
       return "the mesh has executed another operation than the one that was sent";
     // Such refusals come before the signature is checked.
     if (const auto result = proof->facts.result; key && proof->facts.author_key != key

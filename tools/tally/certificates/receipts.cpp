@@ -33,7 +33,7 @@ result<json::value> fields_as_json(const value_map& fields) {
 }
 
 result<json::value> encoded_fields_as_json(bytes_view encoded) {
-  TALLYMESH_TRY(const auto fields, decode<value_map>(encoded));
+  TALLYMESH_TRY(const auto fields, decode_row(encoded));
   return fields_as_json(fields);
 }
 

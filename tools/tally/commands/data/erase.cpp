@@ -106,16 +106,6 @@ void print_referrers(const std::vector<referring_rows>& referrers, std::ostream&
   print_table(out, {{"refers to the row"}, {"keys"}}, lines);
 }
 
-/// Ciphertexts are random, so their digests confirm nothing.
-result<std::vector<std::string>> unencrypted_among(client::connection& client,
-                                                   const table_name& name,
-                                                   std::vector<std::string> fields) {
-  TALLYMESH_TRY(const auto contract, contract_in_force(client, name.contract));
-  if (const auto* table = contract.find_table(name.table))
-    std::erase_if(fields, [&](const auto& field) { return table->find_encrypted(field); });
-  return fields;
-}
-
 exit_code run_order(const erase_options& options, const invocation& args) {
   const auto table = table_name::from_text(options.table);
   if (!table) return report(table.error());
@@ -132,13 +122,8 @@ exit_code run_order(const erase_options& options, const invocation& args) {
       {"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}};
   if (options.only_deleted) arguments["expect"] = "absent";
   std::vector<std::string> fields;
-  for (const auto& list : options.anonymise) {
-    if (list.empty()) // without fields, the whole row would go
-      return report(make_error(
-          errc::bad_config,
-          "--anonymise needs the names of fields, such as name,phone; nothing was erased"));
+  for (const auto& list : options.anonymise)
     std::ranges::copy(key_parts(list), std::back_inserter(fields));
-  }
   if (!fields.empty()) arguments["fields"] = json::value_from(fields);
   const auto gateway = find_gateway(options.where);
   if (!gateway) return report(gateway.error());
@@ -163,12 +148,6 @@ exit_code run_order(const erase_options& options, const invocation& args) {
                                      + ", and the nodes remove its history")
             << " from their files; see who has finished: tally erase TABLE KEY --certificate "
                "OPERATION\n";
-  if (const auto guessable =
-          fields.empty() ? fields : unencrypted_among(client, *table, fields);
-      guessable && !guessable->empty())
-    std::cout << "not encrypted: " << printable(joined(*guessable))
-              << ". Whoever has the files of a node can still check a guess of these values "
-                 "against a digest\n";
   return done;
 }
 

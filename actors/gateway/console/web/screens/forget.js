@@ -7,7 +7,7 @@ import { atThisNode, Shell, Warning } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, withCode } from '../parts/basics.js';
 import { AccountName, NodeName } from '../parts/party.js';
 import { Referrers } from '../parts/referrers.js';
-import { FieldValue, isEncrypted, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
+import { FieldValue, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
@@ -47,7 +47,6 @@ function Choice({ table, row, rowKey, contract, order, mayErase }) {
   const offered = table.columns.filter((name) => !table.key.includes(name) && !order?.fields.includes(name));
   const fields = offered.filter((name) => marked.includes(name));
   const labels = (names) => list(names.map((name) => isolated(labelOf(table, name))));
-  const guessable = fields.filter((name) => !isEncrypted(table.fields[name]));
   const about = t('forget.confirm', { names: labels(fields), table: isolated(titleOf(table)), key: isolated(keyText(table, rowKey)) });
   const toggle = (name, isChosen) => setMarked(isChosen ? [...marked, name] : marked.filter((other) => other !== name));
   return mayErase && offered.length > 0 && html`
@@ -61,7 +60,6 @@ function Choice({ table, row, rowKey, contract, order, mayErase }) {
         <label>${t('forget.reason')}
           <textarea name="reason" rows="2" maxlength="1000" value=${reason} onInput=${(event) => setReason(event.target.value)} />
           <small>${t('forget.reason.hint')}</small></label>
-        ${guessable.length > 0 && html`<small>${t('forget.guessable', { names: labels(guessable) })}</small>`}
         <div class="actions">
           ${fields.length > 0 && reason.trim() ? html`
             <${Action} primary label=${t('forget.do')} about=${about} call="${contract.contract}.erase"

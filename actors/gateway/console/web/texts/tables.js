@@ -60,8 +60,6 @@ export default {
   'forget.choose_more': ['Erase further fields', '擦除其他字段'],
   'forget.reason': ['Reason', '原因'],
   'forget.reason.hint': ['It stays for ever, and all organisations can read it. Name the ticket, not the person.', '原因将永久保留，所有机构可见。请填写工单号，不要填写个人信息。'],
-  'forget.guessable': ['Not encrypted: {names}. The old values are deleted and cannot be read. But whoever has the files of a node and has guessed a value can check the guess.',
-    '未加密的字段：{names}。原值会被删除且无法读出；但持有节点文件的人若已猜到原值，可以核实是否猜对。'],
   'forget.incomplete': ['Choose at least one field, and give a reason.', '请至少选择一个字段，并填写原因。'],
   'forget.do': ['Erase for ever', '永久擦除'],
   'forget.confirm': ['In the record {key} of {table}, this erases {names}, and all earlier versions. Required fields get a placeholder. Nobody can undo this, or fill these fields again.',
