@@ -366,8 +366,8 @@ result<std::vector<batch_ptr>> batch_store::all_at(const batch_place& place) con
     return batches_at(now, key_of(place));
   }));
   return environment::guarded([&] {
-    if (const auto archived = archived_at(place))
-      stored.emplace(archived->first, bytes_view(archived->second)); // unless it is live
+    if (const auto archived = stored.empty() ? archived_at(place) : std::nullopt)
+      stored.emplace(archived->first, bytes_view(archived->second));
     std::vector<batch_ptr> found;
     for (const auto& [key, value] : stored)
       found.push_back(open_stored(key, value));

@@ -109,6 +109,21 @@ void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch
     finder.add(each->content);
 }
 
+void remove_erased_mentions(storage::ledger_commit& commit,
+                            const std::vector<batch_ptr>& batches,
+                            const contracts::contract_set& rules) {
+  if (std::ranges::none_of(batches, [](const batch_ptr& each) { return each->erased > 0; }))
+    return;
+  storage::ledger_commit without_erased;
+  without_erased.result = commit.result;
+  add_erasure_records(without_erased, batches, rules);
+  const std::set needed(without_erased.mentions.begin(), without_erased.mentions.end());
+  std::erase_if(commit.mentions, [&](const storage::mention& each) {
+    return subject_kind{each.subject.front()} == subject_kind::hashed_row
+           && !needed.contains(each);
+  });
+}
+
 storage::history_cursor history_of(const erasure& order) {
   return {order.table, order.key, {order.height, order.position, order.only_row, order.spared}};
 }

@@ -21,6 +21,12 @@ inline bool is_erased_refusal(const receipt& executed) {
 void add_erasure_records(storage::ledger_commit& commit, const std::vector<batch_ptr>& batches,
                          const contracts::contract_set& rules);
 
+/// After arguments in these batches were erased: takes out the mentions of the rows that only
+/// they had named, because the key of such a row can be an erased value.
+void remove_erased_mentions(storage::ledger_commit& commit,
+                            const std::vector<batch_ptr>& batches,
+                            const contracts::contract_set& rules);
+
 // The subjects of storage::mention.
 
 /// Operations that name this row, and have not changed it.

@@ -92,6 +92,8 @@ void restorer::store(std::vector<verified_block> blocks) {
     contract_executor::add_erasure_records(commits.back(), each.batches, *rules);
   }
   erase_ordered(context_, blocks);
+  for (std::size_t i = 0; i < blocks.size(); ++i)
+    contract_executor::remove_erased_mentions(commits[i], blocks[i].batches, *rules);
   std::vector<batch_ptr> batches;
   for (const auto& each : blocks) {
     stored_bytes_ += each.block->body.size();

@@ -119,7 +119,8 @@ void node_api::share_keys(const requester& author, std::vector<operation> sharin
 void node_api::check_repeated(const requester& author, submission_result& result) const {
   const auto context = query_as(author);
   executed_operations executed(node, max_repeated_batch_bytes);
-  std::ranges::sort(result.repeated, std::greater(), [&](const auto& each) {
+  // The oldest first: if there are too many, a client that keeps their order still advances.
+  std::ranges::sort(result.repeated, {}, [&](const auto& each) {
     return result.operations[each.first].receipt->seq;
   });
   for (const auto& [index, request] : std::exchange(result.repeated, {})) {

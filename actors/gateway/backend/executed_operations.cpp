@@ -21,7 +21,7 @@ executed_operations::opened_place executed_operations::open(node_index lane,
                                                             std::uint64_t seq) {
   auto stored = node_.batches->all_at({lane, seq});
   if (!stored && storage::is_archived(stored.error())) throw request_failure{stored.error()};
-  if (!stored) return {};
+  if (!stored) return {seq, {}, {}};
   opened_place place{seq, std::move(*stored), {}};
   for (const auto& batch : place.batches) {
     read_bytes_ += batch->body.size();

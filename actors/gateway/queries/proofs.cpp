@@ -54,7 +54,6 @@ public:
       : context_(context), executed_(executed), tree_(tree), with_changes_(with_changes),
         operations_(context.node, max_searched_batch_bytes) {}
 
-  /// Fastest if the receipts come newest first.
   proofs::disclosure choose(std::uint32_t index) {
     const auto& result = executed_.receipts[index];
     const auto [first, end] = tree_.changes_of(index);
@@ -129,9 +128,8 @@ result<std::string> prove_positions(const query_context& context, block_height h
   const proofs::block_tree tree(executed);
   disclosure_chooser chooser(context, executed, tree, use == proof_use::for_others);
   std::vector<proofs::disclosure> disclosures;
-  for (auto each = positions.rbegin(); each != positions.rend(); ++each)
-    disclosures.push_back(chooser.choose(receipt_index(executed, *each)));
-  std::ranges::reverse(disclosures);
+  for (const auto position : positions)
+    disclosures.push_back(chooser.choose(receipt_index(executed, position)));
   return proof_text(context.node, *head, tree.prove(std::move(disclosures)));
 }
 
