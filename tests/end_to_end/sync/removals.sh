@@ -222,6 +222,19 @@ an_erased_row_can_stay_empty_for_its_invoices() {
   chain_gives 'select id from trade.items' 2
 }
 
+scenario the_text_of_a_problem_does_not_decide_about_a_retry sqlite
+the_text_of_a_problem_does_not_decide_about_a_retry() {
+  create_items
+  create_children '"so no retry helps"' cascade
+  share_items 1
+  db 'insert into "so no retry helps" values (7, 1)'
+  delete items 1
+  once 1
+  on 0 retry --deletes --yes
+  once
+  db_gives 'select count(*) from items' 0
+}
+
 # --- Anonymising, and certificates
 
 # anonymise CONTRACT.TABLE KEY FIELDS: sets `erasure`.

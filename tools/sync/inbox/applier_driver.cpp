@@ -811,7 +811,9 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
       .number = row.number("number"),
       .status = enum_named<inbox_status>(row["status"]).value_or(inbox_status::waiting),
       .confirmed = enum_named<consent>(row["confirmed"]).value_or(consent::none),
-      .problem = row["problem"]};
+      .problem = row["problem"],
+      .is_emptied = row.is_true("is_emptied"),
+      .is_beyond_retry = row.is_true("is_beyond_retry")};
   change.awaited = words_in(row["awaited"]);
   change.origin = row_key::from_text(row["origin_key"]);
   change.has_left = row.is_true("has_left");

@@ -228,8 +228,11 @@ private:
     });
   }
   void blame(const goal& row, std::string problem, bool is_referenced = false) {
-    violations_.try_emplace(row.cause, violation{is_referenced && deleted_.contains(row.cause),
-                                                 std::move(problem)});
+    blame(row, violation{is_referenced, std::move(problem)});
+  }
+  void blame(const goal& row, violation found) {
+    found.is_referenced = found.is_referenced && deleted_.contains(row.cause);
+    violations_.try_emplace(row.cause, std::move(found));
   }
 
   result<goal*> new_goal(const table_binding& binding, const row_key& key) {
@@ -383,7 +386,7 @@ private:
                     replica_.referrers_of(key, table_of(row), row.old_row));
       if (children.count > 0)
         return rejected("another row gets the key of a deleted one, and "
-                        + dependents_text(key, children.count));
+                        + referenced_by(key, children.count).problem);
     }
     return {};
   }
@@ -414,8 +417,8 @@ private:
     TALLYMESH_TRY(const auto children, replica_.referrers_of(key, table_of(row), old_row));
     if (children.count == 0) return {};
     const auto refusal = [&](const std::string& remedy) {
-      return rejected("it has a new key, and " + dependents_text(key, children.count) + "; "
-                      + remedy);
+      return rejected("it has a new key, and " + referenced_by(key, children.count).problem
+                      + "; " + remedy);
     };
     if (key.on_update != foreign_key::action::cascade)
       return refusal("give the foreign key " + key.name
@@ -545,7 +548,7 @@ private:
     }
     for (std::size_t i = 0; i < left.size(); ++i) {
       TALLYMESH_TRY(const auto dependents, dependents_of(goals_[left[i]], false));
-      blame(goals_[left[i]], dependents.empty() ? reasons[i] : dependents, !dependents.empty());
+      blame(goals_[left[i]], dependents.value_or(violation{false, reasons[i]}));
     }
     return {};
   }
@@ -573,7 +576,7 @@ private:
     }
     if (exists && !replica_.skips_foreign_keys()) {
       TALLYMESH_TRY(const auto dependents, dependents_of(row, true));
-      if (!dependents.empty()) return rejected(dependents);
+      if (dependents) return rejected(dependents->problem);
     }
     const bool is_unconfirmed_delete =
         exists && !row.values && !(row.write && row.write->cascades);
@@ -629,7 +632,7 @@ private:
 
   /// Who still refers to the old row. `only_acting`: by keys with which the database would
   /// change these rows.
-  result<std::string> dependents_of(const goal& row, bool only_acting) {
+  result<std::optional<violation>> dependents_of(const goal& row, bool only_acting) {
     for (const auto& [key, children] : row.referrers) {
       const bool acts = row.values ? key.on_update != foreign_key::action::none
                                    : key.on_delete != foreign_key::action::none;
@@ -638,23 +641,30 @@ private:
           key.child_table == key.parent_table ? " and not (" + row.condition + ")" : "";
       TALLYMESH_TRY(const auto count,
                     replica_.count_children(key, children.condition + others));
-      if (count > 0) return dependents_text(key, count, !row.values);
+      if (count > 0) return std::optional(referenced_by(key, count, !row.values));
     }
-    return std::string();
+    return std::optional<violation>();
   }
 
-  /// `is_beyond_retry` in inbox.sql reads this text.
-  std::string dependents_text(const foreign_key& key, std::uint64_t count,
-                              bool is_delete = false) const {
+  violation referenced_by(const foreign_key& key, std::uint64_t count,
+                          bool is_delete = false) const {
     const bool follows = key.on_delete == foreign_key::action::cascade
                          || key.on_delete == foreign_key::action::set_null;
-    return grouped(count) + (count == 1 ? " row of " : " rows of ") + key.child
-           + (count == 1 ? " refers" : " refer") + " to it"
-           + (is_shared(key.child_table) ? ". That table is shared, so no retry helps; their "
-                                           "writer must delete or change them"
-              : is_delete && !follows    ? ". The foreign key does not cascade, so no retry "
-                                           "helps; the row goes when nothing refers to it"
-                                         : "");
+    const auto rows = grouped(count) + (count == 1 ? " row of " : " rows of ") + key.child
+                      + (count == 1 ? " refers" : " refer") + " to it";
+    if (is_shared(key.child_table))
+      return {true,
+              rows
+                  + ". That table is shared, so no retry helps; their writer must delete or "
+                    "change them",
+              true};
+    if (is_delete && !follows)
+      return {true,
+              rows
+                  + ". The foreign key does not cascade, so no retry helps; the row goes when "
+                    "nothing refers to it",
+              true};
+    return {true, rows};
   }
 
   /// Returns whether the column has taken one.
@@ -888,7 +898,7 @@ private:
     }
     for (const auto& [key, children] : row.referrers) {
       TALLYMESH_TRY(const auto orphans, replica_.count_orphans(key, children));
-      if (orphans > 0) blame(row, dependents_text(key, orphans, !row.values), true);
+      if (orphans > 0) blame(row, referenced_by(key, orphans, !row.values));
     }
     return {};
   }

@@ -10,7 +10,7 @@ namespace {
 constexpr std::size_t max_lock_attempts = 3;
 /// Each rejected row can take others along that refer to it, so a batch could need many.
 constexpr std::size_t max_write_attempts = 4;
-/// Follows the problem of a row that is cleared. `is_emptied` in inbox.sql reads the rest.
+/// Follows the problem of a row that is cleared.
 constexpr char erased_note[] = "; it is erased, ";
 
 bool has_value(const value_map& row, const std::string& name, const value& expected) {
@@ -34,18 +34,22 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
   const auto stored = [](const row_change& change) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
                     change.status, change.confirmed, change.problem, change.awaited,
-                    change.origin, change.has_left, change.was_deleted);
+                    change.origin, change.has_left, change.was_deleted, change.is_emptied,
+                    change.is_beyond_retry);
   };
   return stored(left) == stored(right);
 }
 
 /// Only a confirmed attempt finds out what stops a cascade, so the later ones keep its reason.
-std::string problem_of_delete(const row_change& change, std::string found) {
+violation cause_of_wait(const row_change& change, violation found) {
   const std::string failed = "the last retry has failed: ";
-  if (change.confirmed > consent::many) return failed + found;
-  return change.problem.starts_with(failed)
-             ? change.problem.substr(0, change.problem.find(erased_note))
-             : found;
+  if (change.confirmed > consent::many) {
+    found.problem.insert(0, failed);
+  } else if (change.problem.starts_with(failed)) {
+    found.problem = change.problem.substr(0, change.problem.find(erased_note));
+    found.is_beyond_retry = change.is_beyond_retry;
+  }
+  return found;
 }
 
 /// R7.2: whether the local table lacks the row of this held change, or has another with its
@@ -413,24 +417,25 @@ void applier::pause_mass_deletes(const std::map<std::string, std::size_t>& table
 void applier::on(rows_written answer) {
   TALLYMESH_INVARIANT(batch_.now == phase::writing);
   if (answer.violations.empty()) {
-    for (auto& [key, row] : batch_.tasks)
-      if (row.write && row.write->action == row_write::kind::clear)
-        row.change.problem +=
-            erased_note
-            + (answer.not_cleared.contains(key)
-                   ? "but these columns take no other value: " + answer.not_cleared.at(key)
-                         + ". The erasure is not confirmed until nothing refers to the row"
-                   : "and its shared values are gone");
+    for (auto& [key, row] : batch_.tasks) {
+      if (!row.write || row.write->action != row_write::kind::clear) continue;
+      row.change.is_emptied = !answer.not_cleared.contains(key);
+      row.change.problem +=
+          erased_note
+          + (row.change.is_emptied
+                 ? "and its shared values are gone"
+                 : "but these columns take no other value: " + answer.not_cleared.at(key)
+                       + ". The erasure is not confirmed until nothing refers to the row");
+    }
     return finish();
   }
   effects_.emplace_back(roll_back{});
   for (auto& [key, found] : answer.violations) { // R2.4, R2.5
     auto& row = batch_.tasks.at(key);
-    if (found.is_referenced)
-      hold(row, inbox_status::referenced,
-           problem_of_delete(row.change, std::move(found.problem)));
-    else
-      hold(row, inbox_status::rejected, std::move(found.problem));
+    if (found.is_referenced) found = cause_of_wait(row.change, std::move(found));
+    hold(row, found.is_referenced ? inbox_status::referenced : inbox_status::rejected,
+         std::move(found.problem));
+    row.change.is_beyond_retry = found.is_beyond_retry;
   }
   hold_dependents();
   if (++batch_.write_attempts >= max_write_attempts)
@@ -445,6 +450,7 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
   if (status == inbox_status::referenced)
     row.change.confirmed = std::min(row.change.confirmed, consent::many);
   row.change.problem = std::move(problem);
+  row.change.is_emptied = row.change.is_beyond_retry = false;
   row.write.reset();
 }
 

@@ -50,6 +50,7 @@ struct row_write {
 struct violation {
   bool is_referenced = false; ///< other rows depend on the row that is to be deleted
   std::string problem;
+  bool is_beyond_retry = false; ///< no consent lets the delete pass
 };
 
 // --- Events

@@ -57,6 +57,8 @@ struct row_change {
   inbox_status status = inbox_status::waiting;
   consent confirmed = consent::none;
   std::string problem{};
+  bool is_emptied = false;      ///< of a referenced row: it has no shared value any more
+  bool is_beyond_retry = false; ///< of a referenced row: no consent lets its delete pass
 
   // Only in memory:
   value_map values{};  ///< of an upsert: the shared fields

@@ -4,15 +4,16 @@
 status in ('paused', 'referenced')
 
 -- name: is_emptied
--- An erased row that others refer to, and that has none of its shared values any more. The applier writes this text.
-(status = 'referenced' and action = 'erase' and problem like '%and its shared values are gone')
+-- An erased row that others refer to, and that has none of its shared values any more.
+(status = 'referenced' and action = 'erase' and is_emptied = 1)
 
 -- name: is_beyond_retry
--- No consent lets this delete pass. The row writer writes this text.
-(status = 'referenced' and problem like '%so no retry helps%')
+-- No consent lets this delete pass.
+(status = 'referenced' and is_beyond_retry = 1)
 
 -- name: inbox_columns
-number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left, was_deleted
+number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left, was_deleted,
+  is_emptied, is_beyond_retry
 
 -- name: has_inbox_rows
 select 1 from {tally_inbox} limit 1
