@@ -1,6 +1,7 @@
 // The reports of `tally sync` and the decisions on their entries, which stay at this node.
 #include "actors/gateway/rest/forms.hpp"
 #include "contracts/execution/erased_rows.hpp"
+#include "contracts/execution/members.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/text/json_fields.hpp"
 #include "storage/ledger/ledger.hpp"
@@ -21,7 +22,6 @@ api::sync_choice choice_of(const node::sync_decision& decision) {
 
 std::string name_or_empty(const std::string& text) { return is_name(text, true) ? text : ""; }
 
-/// A process can report a row before it has learnt of its erasure.
 result<bool> is_erased(const query_context& context, const contracts::table& table,
                        const value_map& row) {
   const auto key = contracts::key_of(table, row);
@@ -31,6 +31,23 @@ result<bool> is_erased(const query_context& context, const contracts::table& tab
       erased_rows, value_list{contracts::erased_row_id(table.full_name, *key)});
   TALLYMESH_TRY(const auto erasure, context.node.ledger.tables.row(erased_rows.full_name, *id));
   return erasure.row.has_value();
+}
+
+/// The fields that the row with this key has lost.
+result<std::vector<std::string>> anonymised_fields(const query_context& context,
+                                                   const contracts::table& table,
+                                                   const value_map& row) {
+  const auto& tables = context.node.ledger.tables;
+  TALLYMESH_TRY(const auto stored, tables.row(table.full_name, *contracts::key_of(table, row)));
+  if (!stored.row) return std::vector<std::string>();
+  const auto& anonymised = *context.rules->find_table(contracts::anonymised_rows_table);
+  const auto id =
+      contracts::key_of(anonymised, value_list{static_cast<std::int64_t>(stored.created.height),
+                                               std::int64_t{stored.created.index}});
+  TALLYMESH_TRY(const auto found, tables.row(anonymised.full_name, *id));
+  if (!found.row) return std::vector<std::string>();
+  return contracts::names_listed_in(
+      contracts::text_in(contracts::stored_row(*found.row), "fields"));
 }
 
 /// An empty map stands for a value that the process has left out, or that does not fit its
@@ -76,10 +93,19 @@ result<node::sync_state::stuck_entry> stuck_entry_of(const query_context& contex
     if (const auto& name = table->fields[number].name;
         !before.empty() && find(before, name) == nullptr && find(row, name) != nullptr)
       put(before, name, *find(row, name));
+  // A process can report a row before it has learnt of its erasure.
+  std::vector<std::string> lost_fields;
   for (const auto* values : {&row, &before}) {
     TALLYMESH_TRY(const bool was_erased, is_erased(context, *table, *values));
-    if (was_erased) return entry;
+    if (!was_erased) continue;
+    TALLYMESH_TRY(const auto names, anonymised_fields(context, *table, *values));
+    if (names.empty()) return entry;
+    lost_fields.insert(lost_fields.end(), names.begin(), names.end());
   }
+  for (const auto& name : lost_fields)
+    if (const auto* field = table->find_renamed(name))
+      for (auto* values : {&row, &before})
+        std::erase_if(*values, [&](const auto& cell) { return cell.first == field->name; });
   if (contracts::key_of(*table, before)) entry.before = std::move(before);
   entry.row = std::move(row);
   return entry;
