@@ -78,6 +78,7 @@ add_library(tallymesh_sync STATIC
   log/snapshot_repair.cpp
   log/streamer_driver.cpp
   operation_text.cpp
+  outbox/anonymising.cpp
   outbox/decisions.cpp
   outbox/end_marks.cpp
   outbox/entries.cpp

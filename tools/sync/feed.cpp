@@ -76,7 +76,7 @@ result<chain_event> change_feed::event_of(client::event received) {
               .time_ms = erased.time_ms};
     if (erased.earlier_key) change.key.json = erased.earlier_key->json;
     if (erased.earlier_key || erased.spares_rows) TALLYMESH_CHECK(find_erased_changes(event));
-    if (erased.anonymised) mark_anonymised(event);
+    if (erased.anonymised) mark_anonymised(event, *erased.anonymised);
   } else if (event.kind == "contract") {
     TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
     event.contract = installed.contract;
@@ -86,7 +86,8 @@ result<chain_event> change_feed::event_of(client::event received) {
 }
 
 /// Its two changes are the last ones of the row, and the same block has them.
-void change_feed::mark_anonymised(chain_event& erasure) {
+void change_feed::mark_anonymised(chain_event& erasure,
+                                  const std::vector<std::string>& fields) {
   erasure.spares_row = true; // also if a later erasure has covered the new row
   std::size_t marked = 0;
   for (auto event = unfinished_.rbegin();
@@ -94,7 +95,7 @@ void change_feed::mark_anonymised(chain_event& erasure) {
        ++event)
     if (event->kind == "change" && event->operation == erasure.operation
         && event->table == erasure.table && event->key.json == erasure.key.json) {
-      event->is_anonymised = true;
+      event->anonymised_fields = {fields.begin(), fields.end()};
       ++marked;
     }
 }

@@ -28,7 +28,7 @@ public:
 private:
   result<chain_event> event_of(client::event received);
   result<void> find_erased_changes(chain_event& erasure);
-  void mark_anonymised(chain_event& erasure);
+  void mark_anonymised(chain_event& erasure, const std::vector<std::string>& fields);
 
   chain_view& chain_;
   /// Where the last run has ended, and what was read beyond that.

@@ -188,13 +188,14 @@ result<void> local_database::append_to_inbox(std::span<const row_change> changes
          text_or_null(join(change.awaited, std::identity(), " ")),
          text_or_null(change.origin.to_text()), number_cell(change.has_left ? 1 : 0),
          number_cell(change.was_deleted ? 1 : 0), number_cell(change.is_emptied ? 1 : 0),
-         number_cell(change.is_beyond_retry ? 1 : 0)});
+         number_cell(change.is_beyond_retry ? 1 : 0),
+         text_or_null(join(change.anonymised, std::identity(), " "))});
   }
   return sql().insert(*session_,
                       sql().table("tally_inbox")
                           + " (chain_table, row_key, action, fields, was_erased, "
                             "transaction_id, status, confirmed, problem, awaited, origin_key, "
-                            "has_left, was_deleted, is_emptied, is_beyond_retry)",
+                            "has_left, was_deleted, is_emptied, is_beyond_retry, anonymised)",
                       all);
 }
 

@@ -26,9 +26,10 @@ struct chain_event : api::change_event {
   /// Otherwise it covers all before it.
   std::optional<std::set<event_place>> only_changes;
   bool spares_row = false; ///< of such an erasure: another row has had the key since
-  /// The delete of a row that stays without some fields, or the store that follows it.
-  bool is_anonymised = false;
+  /// Of the delete of a row that stays without these fields, and of the store that follows it.
+  std::set<std::string> anonymised_fields;
 
+  bool is_anonymised() const { return !anonymised_fields.empty(); }
   event_place place() const { return event_place::from_id(id); }
   std::uint64_t height() const { return place().height; }
 };

@@ -293,6 +293,93 @@ anonymised_values_are_not_sent_again() {
   soon is_certified_with '[{node: "hq", name: "erp/sync", done: true}]'
 }
 
+share_a_secret() {
+  create_items
+  db "insert into items values (1, 'SECRET', 1, 5)"
+  init 0 --both-ways items=trade.items "$@"
+  once
+}
+erp_has_erased() { is_certified_with '[{node: "hq", name: "erp/sync", done: true}]'; }
+
+scenario anonymising_keeps_a_conflict_of_another_field
+anonymising_keeps_a_conflict_of_another_field() {
+  share_a_secret
+  put items '{"id":1,"quantity":3}'
+  db "update items set quantity = 2, name = 'SECRET too'"
+  once 1
+  anonymise trade.items 1 name
+  once 1
+  out_satisfies '.conflicts == 1'
+  db_gives "select coalesce(name, 'none'), quantity, cost from items" 'none|2|5'
+  our_tables_lack SECRET
+  soon erp_has_erased
+  start
+  soon reported '.[0].entries | length == 1' admin
+  out_satisfies '.[0].entries[0] | .before == {id: "1", quantity: "1"} and .row == {id: "1", quantity: "2"}'
+  stop
+  expect 0 curl -sf -H "Authorization: Bearer $(< "$mesh/hq/erp.token")" "$(url_of hq)/v1/syncs/sync_that_is_late" \
+    -d '{"state": "running", "problem": "", "instance": "", "location": "", "decisions": [], "lag_blocks": 0, "pending": 0,
+      "oldest_pending_ms": 0, "refused": 1, "conflicts": 0, "rejected": 0, "unverified": 0, "entries": [{"number": 1, "status": "refused",
+      "reason": "", "version": "", "table": "trade.items", "row": {"id": "1", "name": "SECRET"}, "before": {"name": "SECRET"}}]}'
+  get /v1/syncs admin
+  out_has sync_that_is_late
+  out_lacks SECRET
+  on 0 retry --all --overwrite
+  once
+  chain_has items '. == [{id: "1", quantity: "2"}]'
+}
+
+scenario anonymising_lets_unsent_changes_of_other_fields_pass
+anonymising_lets_unsent_changes_of_other_fields_pass() {
+  share_a_secret
+  db "begin; update items set name = 'SECRET too', quantity = 2; insert into items values (2, 'with it', 1, 0); commit"
+  db 'update items set quantity = 3 where id = 1'
+  anonymise trade.items 1 name
+  once
+  chain_has items '. == [{id: "1", quantity: "3"}, {id: "2", name: "with it", quantity: "1"}]'
+  db_gives "select coalesce(name, 'none'), quantity from items where id = 1" 'none|3'
+  our_tables_lack SECRET
+  soon erp_has_erased
+}
+
+scenario anonymising_lets_a_table_that_overwrites_send_other_fields
+anonymising_lets_a_table_that_overwrites_send_other_fields() {
+  share_a_secret --on-conflict local
+  db 'update items set quantity = 2'
+  anonymise trade.items 1 name
+  once
+  chain_has items '. == [{id: "1", quantity: "2"}]'
+  db_gives "select coalesce(name, 'none'), quantity from items" 'none|2'
+  our_tables_lack SECRET
+}
+
+scenario anonymising_keeps_the_copies_of_other_fields
+anonymising_keeps_the_copies_of_other_fields() {
+  share_a_secret --on-conflict chain
+  put items '{"id":1,"quantity":3}'
+  db "update items set quantity = 2, name = 'SECRET too'"
+  once
+  anonymise trade.items 1 name
+  once
+  our_tables_lack SECRET
+  on 0 undo --all
+  db_gives "select coalesce(name, 'none'), quantity from items" 'none|2'
+}
+
+scenario anonymising_spares_a_new_row_with_the_same_key
+anonymising_spares_a_new_row_with_the_same_key() {
+  share_a_secret
+  db "begin; delete from items; insert into items values (1, 'another', 2, 0); commit"
+  anonymise trade.items 1 name
+  once 1
+  db_gives 'select name, quantity from items' 'another|2'
+  our_tables_lack SECRET
+  soon erp_has_erased
+  on 0 retry --all --yes
+  once
+  both_give 'select name, quantity from items' 'another|2'
+}
+
 scenario a_synchronisation_that_is_gone_is_signed_off sqlite
 a_synchronisation_that_is_gone_is_signed_off() {
   put items '{"id":1,"name":"SECRET"}'

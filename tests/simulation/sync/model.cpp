@@ -279,10 +279,10 @@ applying::local_row::outbox database::unsent(row_id row, std::uint64_t height) c
 
 void database::append(row_change change) {
   const auto number = ++data.last_number;
-  data.inbox[number] = {change.key,         change.action,  change.fields, change.was_erased,
-                        change.transaction, change.awaited, change.origin, change.has_left,
-                        change.was_deleted, number,         change.status, change.confirmed,
-                        change.problem};
+  data.inbox[number] = {change.key,         change.action,     change.fields, change.was_erased,
+                        change.transaction, change.awaited,    change.origin, change.has_left,
+                        change.was_deleted, change.anonymised, number,        change.status,
+                        change.confirmed,   change.problem};
 }
 
 void database::release_waiting() {

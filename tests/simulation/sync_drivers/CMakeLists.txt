@@ -1,2 +1,2 @@
-tallymesh_test(simulation_sync_drivers LABEL simulation SOURCES mesh.cpp organisation.cpp seeds_test.cpp
+tallymesh_test(simulation_sync_drivers LABEL simulation SOURCES mesh.cpp organisation.cpp seeds_test.cpp anonymising_test.cpp
   LINK tallymesh_sync tallymesh_node PkgConfig::sqlite3 Boost::json OpenSSL::SSL OpenSSL::Crypto)

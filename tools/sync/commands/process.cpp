@@ -137,18 +137,13 @@ public:
   }
 
   result<status> run_until_level() {
-    TALLYMESH_CHECK(send_present_entries());
-    TALLYMESH_TRY(const auto head, head_height(chain_.node, true));
-    TALLYMESH_CHECK(maintain_tables());
-    while (applier_ && !applier_->has_read(head) && !is_stopping) {
-      TALLYMESH_CHECK(applier_->advance(100ms));
-      report_if_due(process_state::running);
-    }
-    if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
-    if (applier_) {
-      TALLYMESH_CHECK(local_.while_idle([&] { return applier_->drain_inbox(); }));
-      // An anonymised row is done only now that the local one has followed.
-      if (!plan_.reads_log()) TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
+    // The entries of an anonymised row go again after the local row has followed.
+    constexpr int max_passes = 3;
+    for (int pass = 0; pass < max_passes; ++pass) {
+      TALLYMESH_CHECK(send_and_apply());
+      if (plan_.reads_log()) break;
+      TALLYMESH_TRY(const bool is_erased, apply_erasures(local_, chain_, plan_));
+      if (is_erased) break;
     }
     TALLYMESH_TRY(const auto state, local_.state());
     for (const auto* binding : tables_to_compare(file_, plan_, state, 0, false)) {
@@ -337,6 +332,19 @@ private:
       report_if_due(process_state::running);
     }
     return {};
+  }
+
+  result<void> send_and_apply() {
+    TALLYMESH_CHECK(send_present_entries());
+    TALLYMESH_TRY(const auto head, head_height(chain_.node, true));
+    TALLYMESH_CHECK(maintain_tables());
+    while (applier_ && !applier_->has_read(head) && !is_stopping) {
+      TALLYMESH_CHECK(applier_->advance(100ms));
+      report_if_due(process_state::running);
+    }
+    if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
+    return applier_ ? local_.while_idle([&] { return applier_->drain_inbox(); })
+                    : result<void>();
   }
 
   /// For another thread.

@@ -5,6 +5,8 @@
 #include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
+#include "tools/sync/inbox/undo.hpp"
+#include "tools/sync/outbox/anonymising.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <algorithm>
@@ -41,13 +43,14 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (!key || !binding.has_constants(*key_parts, true) || event.spares_row
       || binding.is_logged(*key))
     return std::nullopt;
-  if (binding.rules.is_keyless && (!before.is_null() || after.is_null() || event.is_anonymised))
+  if (binding.rules.is_keyless
+      && (!before.is_null() || after.is_null() || event.is_anonymised()))
     return std::nullopt;
   row_change change{.key = *key,
                     .transaction = event.author + " " + event.operation,
                     .identities = ids_of(binding.identities, *key_parts)};
   const bool is_delete = event.action == "delete";
-  if (event.is_anonymised && is_delete)
+  if (event.is_anonymised() && is_delete)
     return std::nullopt; // others may refer to the local row
   if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
   change.ends_rekey = event.old_key.has_value();
@@ -61,7 +64,7 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   const bool was_ours =
                  !before.is_null() && (!old_row || binding.has_constants(*old_row, false)),
              is_ours = !is_delete && (!new_row || binding.has_constants(*new_row, false));
-  if (event.is_anonymised && !is_ours) { // it can have lost the constant that made it ours
+  if (event.is_anonymised() && !is_ours) { // it can have lost the constant that made it ours
     change.action = change_action::erase;
     change.fields = binding.shared_fields();
     return change;
@@ -79,7 +82,16 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (was_ours && old_row) change.before = binding.project(*old_row);
   if (is_delete) change.action = change_action::remove;
   if (change.is_new) change.fields = binding.shared_fields(); // also those without a value
-  if (event.is_anonymised) change.fields.insert(anonymised_mark);
+  // Its earlier changes are erased, so any other field may have changed too. The row is not
+  // new.
+  if (event.is_anonymised()) {
+    change.is_new = false;
+    for (const auto& name : binding.rules.key)
+      change.fields.erase(name);
+    change.anonymised = present_names(declared, event.anonymised_fields);
+    std::erase_if(change.anonymised,
+                  [&](const auto& name) { return !binding.column_of(name); });
+  }
   if (!is_ours || !new_row || !binding.decryption_problem(*new_row).empty()) return change;
   change.action = change_action::upsert;
   change.values = binding.project(*new_row);
@@ -716,12 +728,14 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
     return !transaction.empty() && transaction == (*(row - 1))["transaction_id"];
   };
   for (auto row = rows.begin(); row != rows.end();) {
-    std::set<row_key> keys, erased, mirrored;
+    std::set<row_key> keys, erased, anonymised, mirrored;
     for (; row != rows.end() && (keys.size() < max_inbox_batch || continues_transaction(row));
          ++row) {
       const auto key = row_key::from_text((*row)["row_key"]);
       if ((*row)["action"] == name_of(change_action::erase))
         erased.insert(key);
+      else if (!(*row)["anonymised"].empty())
+        anonymised.insert(key);
       else if (incomplete.contains((*row)["transaction_id"]))
         continue; // R2.7
       if (const auto* binding = plan_.receiver_of(key.table))
@@ -731,7 +745,8 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
     // The applier would only fetch and lock these in vain.
     TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, local_height_, keys));
     for (const auto& [key, kind] : unsent)
-      if (kind == applying::local_row::outbox::created || !erased.contains(key))
+      if (!anonymised.contains(key)
+          && (kind == applying::local_row::outbox::created || !erased.contains(key)))
         keys.erase(key);
     if (keys.empty()) continue;
     TALLYMESH_TRY(const auto more, apply({{}, std::move(keys)}, local_height_));
@@ -820,10 +835,8 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
   change.was_deleted = row.is_true("was_deleted");
   if (change.action == change_action::upsert) change.action = change_action::refresh;
   const auto& binding = *plan_.receiver_of(change.key.table);
-  for (const auto& name : words_in(row["fields"])) {
-    const auto* field = binding.declared->find_renamed(name);
-    change.fields.insert(field != nullptr ? field->name : name);
-  }
+  change.fields = present_names(*binding.declared, words_in(row["fields"]));
+  change.anonymised = present_names(*binding.declared, words_in(row["anonymised"]));
   change.is_new = change.fields.contains(binding.rules.key.front());
   if (const auto key =
           binding.identities.empty() ? value_map() : key_values(*binding.declared, change.key))
@@ -950,6 +963,13 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
     if (unsent.contains(key)) row.unsent = unsent.at(key);
     batch_.was_locked = batch_.was_locked || row.state == applying::local_row::presence::locked;
   }
+  for (const auto& key : request.anonymised) {
+    auto& row = found.rows.at(key);
+    if (row.unsent != applying::local_row::outbox::created) continue;
+    TALLYMESH_TRY(auto entries,
+                  read_entries_of_rows(local_, plan_, nullptr, {key}, batch_.height));
+    row.anonymised = follow_row(entries[key], batch_.height, true).local;
+  }
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
                   local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
@@ -1001,6 +1021,9 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
   TALLYMESH_CHECK(in_parts(request.erased, [&](const auto& part) {
     return local_.execute("delete_copies_of_keys", {{"keys", sql.key_list(part)}});
   }));
+  for (const auto& [key, fields] : request.anonymised) {
+    TALLYMESH_CHECK(anonymise_copies(local_, *plan_.receiver_of(key.table), key, fields));
+  }
   for (const auto& table : request.differing) {
     TALLYMESH_CHECK(local_.suspect(plan_.receiver_of(table)->settings.local,
                                    "it has kept rows or values that the chain does not have"));

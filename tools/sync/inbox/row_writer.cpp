@@ -329,7 +329,10 @@ private:
     if (row.write == nullptr || is(row, row_write::kind::insert)) return keys;
     auto written = cells_for(*row.binding, row.write->values);
     for (const auto* shared : row.binding->columns())
-      if (shared->column.is_key) written.erase(shared->column.name);
+      if (shared->column.is_key)
+        written.erase(shared->column.name);
+      else if (row.write->cleared.contains(shared->field->name))
+        written[shared->column.name];
     for (const auto& key : replica_.foreign_keys())
       if (key.parent_table == row.binding->table.sql_name
           && (!is_update(row) || std::ranges::any_of(key.parts, [&](const auto& part) {
@@ -508,6 +511,7 @@ private:
       if (is(goals_[i], row_write::kind::replace) || is(goals_[i], row_write::kind::clear)) {
         TALLYMESH_CHECK(remove_erased_values(goals_[i]));
       }
+      TALLYMESH_CHECK(clear_anonymised_values(goals_[i]));
       if (is(goals_[i], row_write::kind::displace) && !is_update(goals_[i])) {
         TALLYMESH_CHECK(remove_displaced(goals_[i]));
       }
@@ -713,6 +717,23 @@ private:
       if (!is_cleared) kept.push_back(shared->column.name);
     }
     if (!kept.empty()) not_cleared_[row.key] = joined(kept);
+    return {};
+  }
+
+  /// R4.7
+  result<void> clear_anonymised_values(const goal& row) {
+    for (const auto& name : row.write->cleared) {
+      const auto* shared = row.binding->column_of(name);
+      if (shared == nullptr || shared->column.is_generated) continue;
+      cleared_.insert(row.key);
+      TALLYMESH_TRY(const bool is_cleared,
+                    row.referrers.empty() || !is_referenced(row, shared->column.name)
+                        ? set_placeholder(row, shared->column)
+                        : false);
+      if (!is_cleared)
+        blame(row, "it is anonymised, but the column " + shared->column.name
+                       + " takes no other value");
+    }
     return {};
   }
 

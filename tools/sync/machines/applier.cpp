@@ -35,7 +35,7 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
                     change.status, change.confirmed, change.problem, change.awaited,
                     change.origin, change.has_left, change.was_deleted, change.is_emptied,
-                    change.is_beyond_retry);
+                    change.is_beyond_retry, change.anonymised);
   };
   return stored(left) == stored(right);
 }
@@ -139,7 +139,8 @@ void applier::on(inbox_read inbox) {
   for (const auto& [key, row] : batch_.tasks) {
     const bool is_old_delete = row.change.is_delete() && !row.stored.empty();
     const bool repairs = row.change.action == change_action::repair;
-    if (!row.held && (row.change.needs_values() || row.catches_up || is_old_delete))
+    if (row.held ? row.change.needs_values() && !row.change.anonymised.empty()
+                 : row.change.needs_values() || row.catches_up || is_old_delete)
       missing.rows.push_back({key, row.catches_up || repairs, repairs});
   }
   if (missing.rows.empty()) return lock();
@@ -153,8 +154,7 @@ void applier::fold(row_change later) {
   auto& row = place->second;
   row.order = ++batch_.folded;
   row.catches_up = row.catches_up || later.action == catch_up;
-  row.has_erasure =
-      row.has_erasure || later.action == erase || later.fields.contains(anonymised_mark);
+  row.has_erasure = row.has_erasure || later.action == erase;
   if (!later.transaction.empty()) row.transactions.insert(later.transaction);
   follow_move(row, later);
   if (is_first) return;
@@ -164,6 +164,8 @@ void applier::fold(row_change later) {
     if (!change.fields.contains(name)) put(change.before, name, std::move(old));
   change.fields.merge(later.fields);
   change.awaited.merge(later.awaited);
+  // Otherwise the local row here is not the one that has lost these fields.
+  if (later.number != 0 || !change.has_left) change.anonymised.merge(later.anonymised);
   const bool was_erased = change.was_erased || change.action == erase || later.was_erased;
   // A change of the chain has a transaction, and replaces the action. A request has none.
   const auto action = later.needs_values() && later.transaction.empty()
@@ -196,6 +198,7 @@ void applier::follow_move(task& row, const row_change& later) {
   if (is_replaced || later.action == change_action::keep)
     change.has_left = change.was_deleted = false;
   if (is_replaced) change.origin = {};
+  if (is_replaced) change.anonymised.clear();
   if (later.is_own) return;
   if (!later.new_key.empty()) {
     const bool is_local_row =
@@ -246,6 +249,11 @@ void applier::lock() {
   lock_rows request;
   for (auto& [key, row] : batch_.tasks) {
     row.write.reset();
+    row.is_anonymised = false;
+    if (!row.change.anonymised.empty() && !row.rejects_anonymising) {
+      request.keys.insert(key);
+      request.anonymised.insert(key);
+    }
     if (row.held && !is_cleared(row.change, *row.held)) continue;
     request.keys.insert(key);
     const bool deletes =
@@ -277,10 +285,13 @@ void applier::on(rows_locked answer) {
     if (std::ranges::count(batch_.tasks.at(key).stored, number, &row_change::number) == 0)
       answer.rows.at(key).state = local_row::presence::locked;
   for (const auto& [key, local] : answer.rows)
-    plan(batch_.tasks.at(key), local);
+    if (auto& row = batch_.tasks.at(key); !row.held || is_cleared(row.change, *row.held))
+      plan(row, local);
   carry_moved_rows(answer.rows);
   pause_mass_deletes(answer.table_sizes);
   hold_dependents();
+  for (const auto& [key, local] : answer.rows)
+    plan_anonymising(batch_.tasks.at(key), local);
 
   std::map<std::size_t, row_write> ordered;
   for (const auto& [key, row] : batch_.tasks)
@@ -368,6 +379,31 @@ void applier::plan_update(task& row, const local_row& local) {
   if (!write.values.empty()) row.write = std::move(write);
 }
 
+/// R4.7: these fields are written also if the rest of the row waits. Where the chain shows no
+/// value for one, it is cleared.
+void applier::plan_anonymising(task& row, const local_row& local) {
+  const auto& change = row.change;
+  row.is_anonymised = !change.anonymised.empty() && !row.rejects_anonymising
+                      && local.state != local_row::presence::locked
+                      && local.anonymised != local_row::identity::unknown;
+  if (!row.is_anonymised || local.state != local_row::presence::present
+      || local.anonymised == local_row::identity::other
+      || (row.write && row.write->action != row_write::kind::update))
+    return;
+  auto& write = row.write ? *row.write : row.write.emplace(row_write{change.key});
+  const auto& values = change.needs_values() ? row.fetched.values : change.values;
+  for (const auto& name : change.anonymised) {
+    const auto* target = change.is_delete() ? nullptr : find(values, name);
+    write.copied.erase(name);
+    if (has_value(local.values, name, target != nullptr ? *target : value())) continue;
+    if (target != nullptr)
+      put(write.values, name, *target);
+    else
+      write.cleared.insert(name);
+  }
+  if (write.values.empty() && write.cleared.empty()) row.write.reset();
+}
+
 /// R1.2: the row stays, unless the chain has deleted it, and either had exactly this row or a
 /// person has asked for a repair.
 void applier::plan_missing(task& row, const local_row& local) {
@@ -432,6 +468,10 @@ void applier::on(rows_written answer) {
   effects_.emplace_back(roll_back{});
   for (auto& [key, found] : answer.violations) { // R2.4, R2.5
     auto& row = batch_.tasks.at(key);
+    if (row.held && row.write && row.write->action == row_write::kind::update) {
+      row.rejects_anonymising = true;
+      if (row.held != inbox_status::waiting) continue;
+    }
     if (found.is_referenced) found = cause_of_wait(row.change, std::move(found));
     hold(row, found.is_referenced ? inbox_status::referenced : inbox_status::rejected,
          std::move(found.problem));
@@ -560,7 +600,10 @@ void applier::finish() {
                              : groups.try_emplace(change.transaction, next).first->second;
       (group == next ? done.untried.emplace_back() : done.untried[group]).insert(key);
     }
-    TALLYMESH_INVARIANT(!row.write || !row.held || row.write->action == row_write::kind::clear);
+    TALLYMESH_INVARIANT(!row.write || !row.held || row.write->action == row_write::kind::clear
+                        || row.is_anonymised);
+    if (!change.anonymised.empty()) done.anonymised[key] = change.anonymised;
+    if (row.is_anonymised) change.anonymised.clear();
     if (row.has_erasure || change.action == change_action::erase || change.was_erased)
       done.erased.push_back(key); // R4.2
     // R6.2: a change that is on its way can store the erased row again.

@@ -19,10 +19,14 @@ struct local_row {
   };
   /// Its captured changes that the chain did not have at the height of the batch.
   enum class outbox { none, changed, created };
+  /// Whether it is the row that the chain has anonymised. The outbox tells, once its entries
+  /// have an outcome.
+  enum class identity { same, other, unknown };
 
   presence state = presence::absent;
   value_map values{}; ///< shared fields; none for a column whose value does not fit its field
   outbox unsent = outbox::none;
+  identity anonymised = identity::same; ///< only for lock_rows::anonymised
 };
 
 struct row_write {
@@ -45,6 +49,7 @@ struct row_write {
   /// The present row is the `origin` of another write, so it needs no copy.
   bool has_moved = false;
   bool has_left = false; ///< see row_change
+  field_names cleared{}; ///< of an update: these get NULL or a placeholder
 };
 
 struct violation {
@@ -114,6 +119,7 @@ struct lock_rows {
   std::set<row_key> keys;
   std::set<row_key> deleted{};                  ///< these need an exclusive lock
   std::map<std::string, std::size_t> deletes{}; ///< tables that could become empty
+  std::set<row_key> anonymised{};
 };
 
 /// As a replica would, and with the constraints checked at the end (R2.1 to R2.4).
@@ -134,6 +140,7 @@ struct commit {
   /// The batch had too many violations. These rows of `held` are to be tried one transaction at
   /// a time.
   std::vector<std::set<row_key>> untried{};
+  std::map<row_key, field_names> anonymised{}; ///< to be removed from the copies for undo
 };
 
 using effect = std::variant<read_inbox, fetch_rows, lock_rows, write_rows, roll_back, commit>;
@@ -165,6 +172,8 @@ private:
     std::optional<row_write> write{};
     std::optional<inbox_status> held{}; ///< stays for the rest of the batch
     bool differs = false, is_untried = false;
+    bool is_anonymised = false;       ///< after `write`, no erased value is left
+    bool rejects_anonymising = false; ///< the table does, even without the other fields
   };
 
   void on(batch_received batch);
@@ -181,6 +190,7 @@ private:
   void lock();
   void plan(task& row, const local_row& local);
   void plan_update(task& row, const local_row& local);
+  void plan_anonymising(task& row, const local_row& local);
   void plan_missing(task& row, const local_row& local);
   bool is_unconfirmed_delete(const task& row) const;
   void pause_mass_deletes(const std::map<std::string, std::size_t>& table_sizes);

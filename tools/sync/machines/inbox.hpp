@@ -35,9 +35,6 @@ constexpr auto names_of(inbox_status) {
 enum class consent { none, many, cascade };
 constexpr auto names_of(consent) { return std::array{"none", "many", "cascade"}; }
 
-/// Among the fields of a change: the values that it replaces are erased (R4.2).
-inline constexpr char anonymised_mark[] = "*anonymised";
-
 struct row_change {
   row_key key;
   change_action action = change_action::refresh;
@@ -51,6 +48,8 @@ struct row_change {
   bool has_left = false; ///< the local row here has another key on the chain, or none
   bool was_deleted =
       false; ///< a new row may take over its unshared columns, but not take them away
+  /// R4.7: the local row still has erased values in these fields. They wait for nothing else.
+  field_names anonymised{};
 
   // Only in tally_inbox:
   std::uint64_t number = 0;

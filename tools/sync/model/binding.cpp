@@ -303,6 +303,15 @@ field_names opaque_fields(const contracts::table& declared, const contracts::pri
   return opaque;
 }
 
+field_names present_names(const contracts::table& declared, const field_names& names) {
+  field_names present;
+  for (const auto& name : names) {
+    const auto* field = declared.find_renamed(name);
+    present.insert(field != nullptr ? field->name : name);
+  }
+  return present;
+}
+
 row_image table_binding::read(std::string_view row_json) const {
   const auto local = parse_exactly(row_json);
   if (!local) return {.problem = local.error().context};
@@ -449,6 +458,16 @@ field_names table_binding::shared_fields() const {
   for (const auto& binding : fields)
     names.insert(binding.field->name);
   return names;
+}
+
+std::set<std::string> table_binding::column_names_of(const field_names& names) const {
+  std::set<std::string> found;
+  for (const auto& name : names)
+    if (const auto* shared = column_of(name)) {
+      found.insert(shared->column.name);
+      found.insert(shared->former_columns.begin(), shared->former_columns.end());
+    }
+  return found;
 }
 
 std::vector<const field_binding*> table_binding::columns() const {

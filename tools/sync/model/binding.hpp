@@ -84,6 +84,8 @@ struct table_binding {
   /// Those with a column, the key first.
   std::vector<const field_binding*> columns() const;
   field_names shared_fields() const;
+  /// The names that the columns of these fields have, and once had.
+  std::set<std::string> column_names_of(const field_names& names) const;
   sync::capture capture() const;
   /// `more`, with the placeholders that name this table: table, table_name, target and row.
   sql_arguments arguments(const dialect& sql, sql_arguments more = {}) const;
@@ -106,6 +108,9 @@ std::string irreversibility(const field_binding& binding);
 /// nodes.
 field_names opaque_fields(const contracts::table& declared, const contracts::principal& account,
                           const value_map& key);
+
+/// The names that these fields have now. Those of unknown ones stay.
+field_names present_names(const contracts::table& declared, const field_names& names);
 
 /// Like contracts::value_from_text, but an empty text is a value. Errors: malformed.
 result<value> typed_value(const contracts::field& field, std::string_view text);

@@ -1,7 +1,8 @@
 #include "tools/sync/outbox/maintenance.hpp"
 
 #include "tools/sync/feed.hpp"
-#include "tools/sync/outbox/entries.hpp"
+#include "tools/sync/inbox/undo.hpp"
+#include "tools/sync/outbox/anonymising.hpp"
 
 #include <algorithm>
 
@@ -17,9 +18,16 @@ struct erasure {
   std::uint64_t height = 0;
   std::set<std::string> operations; ///< own ones that have changed the row, and the order
 
-  bool is_earlier_key = false, is_anonymised = false;
+  bool is_earlier_key = false;
+  field_names anonymised{};   ///< the row stays without these
   bool has_other_row = false; ///< the local row with this key has come after the erased one
   std::uint64_t first = 0, last = height; ///< the blocks in which the erased row had the key
+
+  // Only of an anonymised row:
+  bool is_applied = false;     ///< no later entry gets the old values from the local row
+  bool is_erased_here = false; ///< the local row is an earlier one, and goes as a whole
+  bool is_deleted = false;     ///< on the chain, since then
+  bool is_gone = false;        ///< here too, so the unfinished entries are of another row
 };
 
 /// Only the history knows the calls that have changed the row, and when it had an earlier key.
@@ -53,14 +61,99 @@ result<void> read_history(local_database& local, chain_view& chain, const plan& 
   return {};
 }
 
-/// Until the local row is anonymised too, each change of it copies the values into the outbox.
-result<bool> can_get_old_values(local_database& local, const plan& planned,
-                                const sync_state& state, const erasure& order) {
+/// `state` must have been read before, because the applier moves its height with the inbox.
+result<void> look_at_anonymised_row(local_database& local, chain_view& chain,
+                                    const plan& planned, const sync_state& state,
+                                    erasure& order) {
+  TALLYMESH_TRY(const auto* declared, chain.table(order.key.table));
+  std::uint64_t deleted_at = 0;
+  if (declared != nullptr) {
+    order.anonymised = present_names(*declared, order.anonymised);
+    TALLYMESH_CHECK(each_change(chain.node, *declared, order.key, UINT64_MAX,
+                                [&](const api::row_change& change) {
+                                  if (change.height <= order.height) return false;
+                                  if (change.action == "delete") deleted_at = change.height;
+                                  return true;
+                                }));
+  }
+  TALLYMESH_TRY(
+      const auto inbox,
+      local.select("local_row_in_inbox", {{"key", local.sql().text(order.key.to_text())}}));
   const auto* receiver = planned.receiver_of(order.key.table);
-  if (receiver != nullptr && receiver->settings.sends() && state.local_height < order.height)
-    return true;
-  return local.exists("has_unfinished_anonymising",
-                      {{"key", local.sql().text(order.key.to_text())}});
+  const bool goes_both_ways = receiver != nullptr && receiver->settings.sends();
+  order.is_erased_here = inbox.at(0).is_true("is_to_erase");
+  order.is_applied = !goes_both_ways
+                     || (state.local_height >= order.height && !order.is_erased_here
+                         && !inbox.at(0).is_true("is_to_anonymise"));
+  order.is_deleted = deleted_at > 0;
+  order.is_gone = order.is_deleted && goes_both_ways && state.local_height >= deleted_at
+                  && !inbox.at(0).is_true("is_to_delete");
+  return {};
+}
+
+/// Within a transaction. Returns whether the row needs no other look.
+result<bool> anonymise_entries(local_database& local, const plan& planned, const erasure& order,
+                               std::span<const stored_entry> entries) {
+  bool is_complete = true;
+  const table_binding* changed = nullptr;
+  for (const bool are_captured : {true, false}) {
+    const auto followed = follow_row(entries, order.height, are_captured);
+    is_complete = is_complete && followed.local != applying::local_row::identity::unknown;
+    for (const auto* row : followed.unfinished) {
+      // E1: what may have been sent stays. A new store of a deleted row creates another one.
+      if (row->status <= entry_status::loading
+          && (!row->change.operation.empty() || (!are_captured && order.is_deleted)))
+        continue;
+      TALLYMESH_TRY(const auto removed, remove_fields(local, planned, *row, order.anonymised));
+      if (removed.were_changed) changed = planned.of_local(row->stored.local_table);
+      is_complete = is_complete && !removed.is_retried;
+    }
+  }
+  if (changed == nullptr) return is_complete;
+  const auto& binding = *changed;
+  if (!binding.receives) {
+    TALLYMESH_CHECK(
+        local.suspect(binding.settings.local, "changes of anonymised fields were discarded"));
+    return is_complete;
+  }
+  // The application may have written the values after the applier had removed them.
+  row_change request{.key = order.key, .anonymised = order.anonymised};
+  std::erase_if(request.anonymised, [&](const auto& name) { return !binding.column_of(name); });
+  request.fields = request.anonymised;
+  TALLYMESH_CHECK(local.append_to_inbox({&request, 1}));
+  return false;
+}
+
+/// The same for all anonymised rows among these.
+result<bool> anonymise_outbox(local_database& local, chain_view& chain, const plan& planned,
+                              const auto& orders) {
+  std::map<std::string, std::vector<const erasure*>> by_table;
+  bool is_complete = true;
+  for (const auto& order : orders) {
+    if (order.anonymised.empty() || order.is_gone) continue;
+    is_complete = is_complete && order.is_applied;
+    if (order.is_applied) by_table[order.key.table].push_back(&order);
+  }
+  for (const auto& [table, applied] : by_table) {
+    std::map<row_key, const erasure*> newest; // it has the fields of the earlier ones too
+    std::set<row_key> keys;
+    for (const auto* order : applied) {
+      newest[order->key] = order;
+      keys.insert(order->key);
+    }
+    TALLYMESH_TRY(const auto contract, chain.contract_of(table));
+    TALLYMESH_TRY(const auto found, read_entries_of_rows(local, planned, contract.get(), keys,
+                                                         applied.front()->height));
+    for (const auto& row : found) {
+      TALLYMESH_CHECK(local.transaction([&]() -> result<void> {
+        TALLYMESH_TRY(const bool is_done,
+                      anonymise_entries(local, planned, *newest.at(row.first), row.second));
+        is_complete = is_complete && is_done;
+        return {};
+      }));
+    }
+  }
+  return is_complete;
 }
 
 /// R1.4: a row that one of these entries has moved stays, whatever delete waits for its key.
@@ -86,6 +179,27 @@ result<void> give_up_and_purge(local_database& local, const plan& planned,
     }
     return local.execute("purge_entries", arguments);
   });
+}
+
+/// Without a binding, nothing says which columns had the fields of an anonymised row.
+result<void> purge_copies(local_database& local, const plan& planned, const auto& orders) {
+  const auto& sql = local.sql();
+  std::vector<std::string> conditions;
+  for (const auto& order : orders) {
+    const auto* binding = planned.receiver_of(order.key.table);
+    if (!order.anonymised.empty() && binding != nullptr && !binding->settings.is_mirror()) {
+      TALLYMESH_CHECK(
+          anonymise_copies(local, *binding, order.key, order.anonymised, order.last));
+      continue;
+    }
+    conditions.push_back(
+        sql.fill("is_copy_of_erased_row", {{"key", sql.text(order.key.to_text())},
+                                           {"first", order.first},
+                                           {"last", order.last}}));
+  }
+  if (conditions.empty()) return {};
+  return local.execute("delete_copies",
+                       {{"condition", join(conditions, std::identity(), " or ")}});
 }
 
 /// The operation of the newest such change that this account has made above a height. Empty if
@@ -156,7 +270,7 @@ result<void> remove_old(local_database& local, std::uint64_t days, const char* t
 
 } // namespace
 
-result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned) {
+result<bool> apply_erasures(local_database& local, chain_view& chain, const plan& planned) {
   constexpr std::size_t orders_at_once = 200;
   const auto& sql = local.sql();
   TALLYMESH_TRY(const auto state, local.state());
@@ -172,28 +286,30 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
                             height,
                             {order.text("id")},
                             member(order.fields, "created_height") != nullptr,
-                            !order.text("fields").empty()});
+                            words_in(order.text("fields"))});
         return true;
       }));
-  if (through == 0) return {};
+  if (through == 0) return true;
   for (auto& order : orders) {
     TALLYMESH_CHECK(read_history(local, chain, planned, order));
+    if (!order.anonymised.empty())
+      TALLYMESH_CHECK(look_at_anonymised_row(local, chain, planned, state, order));
   }
   // These get their outcome later, so the erasures must be applied again then.
   TALLYMESH_TRY(bool is_incomplete,
                 planned.reads_log() ? false : local.exists("has_open_outcomes"));
-  for (const auto& order : orders)
-    if (order.is_anonymised && !is_incomplete && !planned.reads_log()) {
-      TALLYMESH_TRY(is_incomplete, can_get_old_values(local, planned, state, order));
-    }
   TALLYMESH_CHECK(local.execute("forget_trigger_values"));
   const auto purge_entries = [&](const auto& part) -> result<void> {
     const auto is_entry = [&](const erasure& order) {
-      return sql.fill(
-          order.has_other_row ? "is_of_earlier_row" : "is_of_erased_row",
-          {{"key", sql.text(order.key.to_text())},
-           {"height", order.is_anonymised ? std::uint64_t{INT64_MAX} : order.height},
-           {"last", order.last}});
+      const sql_arguments arguments{
+          {"key", sql.text(order.key.to_text())},
+          {"height", order.is_erased_here ? std::uint64_t{INT64_MAX} : order.height},
+          {"last", order.last}};
+      if (order.is_gone) return sql.fill("is_finished_of_row", arguments);
+      if (!order.anonymised.empty() && !order.is_erased_here)
+        return sql.fill("is_of_anonymised_row", arguments);
+      return sql.fill(order.has_other_row ? "is_of_earlier_row" : "is_of_erased_row",
+                      arguments);
     };
     TALLYMESH_CHECK(give_up_and_purge(local, planned, join(part, is_entry, " or ")));
     std::set<std::string> operations;
@@ -205,18 +321,17 @@ result<void> apply_erasures(local_database& local, chain_view& chain, const plan
     });
   };
   const auto purge = [&](const auto& part) -> result<void> {
-    if (!planned.reads_log()) TALLYMESH_CHECK(purge_entries(part)); // L4: no values
-    const auto is_copy = [&](const erasure& order) {
-      return sql.fill("is_copy_of_erased_row", {{"key", sql.text(order.key.to_text())},
-                                                {"first", order.first},
-                                                {"last", order.last}});
-    };
-    return local.execute("delete_copies", {{"condition", join(part, is_copy, " or ")}});
+    if (!planned.reads_log()) { // L4: no values
+      TALLYMESH_CHECK(purge_entries(part));
+      TALLYMESH_TRY(const bool is_complete, anonymise_outbox(local, chain, planned, part));
+      is_incomplete = is_incomplete || !is_complete;
+    }
+    return purge_copies(local, planned, part);
   };
   TALLYMESH_CHECK(in_parts(orders, purge, orders_at_once));
-  return is_incomplete
-             ? result<void>()
-             : local.set_state({{state_key::erased_through, std::to_string(through)}});
+  if (is_incomplete) return false;
+  TALLYMESH_CHECK(local.set_state({{state_key::erased_through, std::to_string(through)}}));
+  return true;
 }
 
 result<std::optional<api::recovery>> notice_recovery(local_database& local, chain_view& chain) {

@@ -7,7 +7,8 @@
 namespace tallymesh::tally::sync {
 
 /// R4.2: purges entries and copies of the rows that the chain has erased since the last call.
-result<void> apply_erasures(local_database& local, chain_view& chain, const plan& planned);
+/// False if the sender or the applier must work first, and it must then be called again.
+result<bool> apply_erasures(local_database& local, chain_view& chain, const plan& planned);
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
 /// their ids, so none is executed twice. Returns whether there was one.
 result<std::optional<api::recovery>> notice_recovery(local_database& local, chain_view& chain);

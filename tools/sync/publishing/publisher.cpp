@@ -151,7 +151,7 @@ private:
     const auto before = has_before ? row_in(schema, event.before.json) : key,
                after = row_in(schema, event.after.json);
     if (!has_after) return send('d', &before, nullptr, origin);
-    return send(has_before || event.is_anonymised ? 'u' : 'c', has_before ? &before : nullptr,
+    return send(has_before || event.is_anonymised() ? 'u' : 'c', has_before ? &before : nullptr,
                 &after, origin);
   }
 

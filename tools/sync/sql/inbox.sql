@@ -13,7 +13,7 @@ status in ('paused', 'referenced')
 
 -- name: inbox_columns
 number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left, was_deleted,
-  is_emptied, is_beyond_retry
+  is_emptied, is_beyond_retry, anonymised
 
 -- name: has_inbox_rows
 select 1 from {tally_inbox} limit 1
@@ -32,7 +32,14 @@ select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erased = 1 or action = 'erase') limit 1
 
 -- name: has_waiting_erasures
-select 1 from {tally_inbox} where (was_erased = 1 or action = 'erase' or fields like '%*anonymised%') and not {is_emptied} limit 1
+select 1 from {tally_inbox} where (was_erased = 1 or action = 'erase' or anonymised is not null) and not {is_emptied} limit 1
+
+-- name: local_row_in_inbox
+-- Whether the local row with this key is still to be anonymised, erased or deleted.
+select max(case when anonymised is not null then 1 else 0 end) as is_to_anonymise,
+  max(case when was_erased = 1 or action = 'erase' then 1 else 0 end) as is_to_erase,
+  max(case when was_deleted = 1 or action = 'delete' then 1 else 0 end) as is_to_delete
+from {tally_inbox} where row_key = {key}
 
 -- name: inbox_moves
 -- With a range, the index serves it.
@@ -54,10 +61,11 @@ select row_key from {tally_inbox}
 select row_key from {tally_inbox} where status = {status}
 
 -- name: all_inbox_transactions
-select row_key, transaction_id, action from {tally_inbox} where status <> 'incomplete' order by transaction_id, number
+select row_key, transaction_id, action, anonymised from {tally_inbox} where status <> 'incomplete' or anonymised is not null
+order by transaction_id, number
 
 -- name: waiting_inbox_transactions
-select row_key, transaction_id, action from {tally_inbox}
+select row_key, transaction_id, action, anonymised from {tally_inbox}
 where status = 'waiting' or transaction_id in (select transaction_id from {tally_inbox} where status = 'waiting')
 order by transaction_id, number
 
@@ -134,6 +142,12 @@ select count(*) from {tally_undo}
 -- name: is_copy_of_erased_row
 -- A row that the chain had already moved has the height 0.
 row_key = {key} and (coalesce(height, 0) = 0 or height between {first} and {last})
+
+-- name: copies_of_row
+select number, local_table, action, old_row from {tally_undo} where {is_copy_of_erased_row}
+
+-- name: replace_copy_values
+update {tally_undo} set old_row = {old_row} where number = {number}
 
 -- name: delete_copy
 delete from {tally_undo} where number = {number}

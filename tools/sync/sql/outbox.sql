@@ -237,9 +237,23 @@ action = 'call' and operation_id in {operations}
 -- name: has_open_outcomes
 select 1 from {tally_outbox} where {is_unsent} and (operation_id is not null or decision is not null) limit 1
 
--- name: has_unfinished_anonymising
-select 1 from {tally_outbox} where {is_unsent} and coalesce(row_key, {key}) = {key}
-union all select 1 from {tally_inbox} where row_key = {key} and fields like '%*anonymised%' limit 1
+-- name: is_finished_of_row
+status in ('done', 'discarded') and (row_key = {key} or old_key = {key})
+
+-- name: is_of_anonymised_row
+-- Later entries can have the values too. A change of the key is given up, because the row cannot be followed through it.
+{is_finished_of_row} or old_key = {key} or old_key is not null and row_key = {key}
+
+-- name: entries_of_rows
+-- The sender has not yet stored the keys of new entries.
+select {entry_columns}, status, reason, detail from {tally_outbox}
+where ({is_unfinished} or height > {height}) and target = {target} and (row_key is null or row_key in {keys} or old_key in {keys})
+order by number
+
+-- name: replace_entry_values
+update {tally_outbox}
+set arguments = {arguments}, expect = {expect}, request = {request}, chain_row = {chain_row}, links = {links}, detail = {detail}
+where number = {number}
 
 -- name: purge_entries
 update {tally_outbox}

@@ -37,7 +37,7 @@ create index tally_outbox_height on {tally_outbox} (height);
   chain_table varchar(200), row_key {key_text}, action varchar(16), fields {long_text}, was_erased smallint,
   transaction_id varchar(300), status varchar(16), confirmed varchar(16), problem {long_text},
   awaited {long_text}, origin_key {key_text}, has_left smallint, was_deleted smallint,
-  is_emptied smallint, is_beyond_retry smallint){table_options};
+  is_emptied smallint, is_beyond_retry smallint, anonymised {long_text}){table_options};
 create index tally_inbox_origin_key on {tally_inbox} (origin_key);
 create index tally_inbox_status on {tally_inbox} (status, number);
 create index tally_inbox_row_key on {tally_inbox} (row_key);
