@@ -321,29 +321,73 @@ static result<void, refusal> move_position(transaction& tx, const value_map& arg
                                  {"position", *find(arguments, "to")}}));
 }
 
+std::string tables_text(const std::set<std::string>& names) {
+  constexpr std::size_t max_bytes = 8192; // distribution.lua
+  const auto listed = [](const std::set<std::string>& all) {
+    std::string text;
+    for (const auto& name : all)
+      text += (text.empty() ? "" : " ") + name;
+    return text;
+  };
+  if (auto text = listed(names); text.size() <= max_bytes) return text;
+  std::set<std::string> contracts;
+  for (const auto& name : names)
+    contracts.insert(name.substr(0, name.find('.')));
+  const auto text = listed(contracts);
+  return text.size() <= max_bytes ? text : "*";
+}
+
+static constexpr char earlier_syncs[] = "*";
+
+/// Certificates must go on saying that a database of the account may have these tables.
+static result<void, refusal> merge_into_earlier_syncs(transaction& tx, value_map gone) {
+  const value node = text_in(gone, "node"), account = text_in(gone, "account");
+  TALLYMESH_TRY(const auto earlier, tx.get(syncs_table, {node, account, earlier_syncs}));
+  const auto listed = text_in(gone, "tables") + " " + text_in(gone, "kept") + " "
+                      + (earlier ? text_in(*earlier, "kept") : "");
+  TALLYMESH_CHECK(tx.charge(prices.comparison * 8 * listed.size())); // sorts the names twice
+  std::set<std::string> names;
+  for (auto& name : names_listed_in(listed))
+    if (!name.empty()) names.insert(std::move(name));
+  TALLYMESH_CHECK(tx.remove(syncs_table, {node, account, text_in(gone, "name")}));
+  put(gone, "name", earlier_syncs);
+  put(gone, "state", "removed");
+  put(gone, "kept", tables_text(names));
+  put(gone, "signed_off_by", value());
+  for (const auto* field : {"contracts", "tables", "instance"})
+    put(gone, field, "");
+  return tx.put(syncs_table, gone);
+}
+
 static result<void, refusal> report_sync(transaction& tx, value_map row) {
   const auto& facts = tx.facts();
   if (!facts.caller.empty()) return refuse(outcome::forbidden, "report_sync");
   const value node = std::string(facts.author.node),
               account = std::string(facts.author.account);
-  const auto& name = text_in(row, "name");
+  const auto name = text_in(row, "name"), kept = text_in(row, "kept");
   if (!is_name(name, true)) return refuse(outcome::out_of_range, "name");
   const bool is_removed = *find(row, "state") == value("removed");
-  if (is_removed && text_in(row, "tables").empty()) // otherwise its target keeps their rows
+  if (is_removed && text_in(row, "tables").empty() && kept.empty()) // its target has no rows
     return tx.remove(syncs_table, {node, account, name});
   constexpr std::size_t max_syncs = 8; // of an account; every synchronisation reads them all
-  TALLYMESH_TRY(auto others, tx.range(syncs_table, {node, account}, max_syncs));
-  std::erase_if(others, [&](const auto& other) { return text_in(other, "name") == name; });
+  TALLYMESH_TRY(auto others, tx.range(syncs_table, {node, account}, max_syncs + 1));
+  std::erase_if(others, [&](const auto& other) {
+    return text_in(other, "name") == name || text_in(other, "name") == earlier_syncs;
+  });
   if (others.size() == max_syncs) {
-    const auto gone = std::ranges::find_if(
-        others, [](const auto& other) { return find(other, "signed_off_by") != nullptr; });
+    const auto gone =
+        std::ranges::find_if(others, [](const auto& other) { // no erasure waits for it
+          return find(other, "signed_off_by") != nullptr
+                 || (text_in(other, "state") == "removed" && text_in(other, "tables").empty());
+        });
     if (gone == others.end()) return refuse(outcome::refused_by_contract, "too_many");
-    TALLYMESH_CHECK(tx.remove(syncs_table, {node, account, text_in(*gone, "name")}));
+    TALLYMESH_CHECK(merge_into_earlier_syncs(tx, std::move(*gone)));
   }
+  put(row, "kept", kept);
   put(row, "node", node);
   put(row, "account", account);
   put(row, "time_ms", facts.time_ms);
-  put(row, "signed_off_by", is_removed ? account : value());
+  put(row, "signed_off_by", is_removed && facts.author.is_admin ? account : value());
   return tx.put(syncs_table, row);
 }
 
@@ -361,7 +405,7 @@ static result<void, refusal> sign_off_sync(transaction& tx, const value_map& arg
 
 bool reads_table(std::string_view tables, std::string_view table) {
   return std::ranges::any_of(names_listed_in(tables), [&](const std::string& name) {
-    return name == table || name == table.substr(0, table.find('.'));
+    return name == "*" || name == table || name == table.substr(0, table.find('.'));
   });
 }
 

@@ -5,6 +5,8 @@
 
 #include "contracts/execution/transaction.hpp"
 
+#include <set>
+
 namespace tallymesh::contracts::distribution {
 
 struct request {
@@ -61,6 +63,10 @@ constexpr std::int64_t max_at_once = 1000;
 constexpr std::string_view syncs_table = "distribution.syncs";
 /// `tables`: of a row of `syncs_table`. `table`: "contract.table".
 bool reads_table(std::string_view tables, std::string_view table);
+/// For such a row. If the names are too long, it has their contracts, or else "*".
+std::string tables_text(const std::set<std::string>& names);
+/// In an attestation, it follows the name of a synchronisation that has the table in `kept`.
+constexpr std::string_view kept_mark = "*kept";
 
 builtin contract();
 

@@ -50,21 +50,24 @@ return {
       fields = { node = node, account = text{max=64}, stream = stream, position = position },
       read = { node_in("node") },
     },
-    -- What the processes of `tally sync` have last said about themselves.
+    -- What the processes of `tally sync` have last said about themselves. The name "*" has what
+    -- those of the account have kept that are gone, and have made room for others.
     syncs = {
       key = { "node", "account", "name" },
       fields = { node = node, account = text{max=64}, name = stream, state = sync_state, time_ms = number,
                  contracts = contracts, -- that it writes to
-                 tables = tables, -- that it reads; the name of a contract stands for all of its tables
+                 tables = tables, -- that it reads; the name of a contract stands for all of its tables, "*" for all
+                 kept = tables, -- whose rows it may have, but whose erasures it does not carry out
                  instance = instance, -- tells databases or folders with the same name apart
                  erased_through = number, -- it has carried out the erasures up to this height
-                 signed_off_by = optional(text{max=64}) }, -- the account that has said that it is gone
+                 signed_off_by = optional(text{max=64}) }, -- the administrator who has said that it is gone
       read = everyone,
     },
   },
   actions = {
     report_sync = { may = everyone, params = {
-      name = stream, contracts = contracts, tables = tables, state = sync_state, instance = instance, erased_through = number } },
+      name = stream, contracts = contracts, tables = tables, state = sync_state, instance = instance, erased_through = number,
+      kept = optional(tables) } },
     -- By an administrator of its node. Until it reports again, no erasure waits for it.
     sign_off_sync = { may = everyone, params = { account = text{max=64}, name = stream } },
     -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.

@@ -9,7 +9,7 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-using contracts::distribution::syncs_table;
+using contracts::distribution::syncs_table, contracts::distribution::tables_text;
 
 constexpr std::int64_t report_interval_ms = 600'000;
 
@@ -25,17 +25,27 @@ std::string written_contracts(const settings& file) {
   return join(names, std::identity(), " ");
 }
 
-/// If the list of tables is too long for the chain, it names their contracts.
-std::string received_tables(const settings& file) {
-  constexpr std::size_t max_bytes = 8192;
-  std::set<std::string> tables, whole_contracts;
+std::set<std::string> received_tables(const settings& file) {
+  std::set<std::string> tables;
   if (file.files) tables.insert(file.files->tables.begin(), file.files->tables.end());
   for (const auto& table : file.tables)
     if (table.receives()) tables.insert(table.chain);
-  for (const auto& table : tables)
-    whole_contracts.insert(table.substr(0, table.find('.')));
-  const auto text = join(tables, std::identity(), " ");
-  return text.size() <= max_bytes ? text : join(whole_contracts, std::identity(), " ");
+  return tables;
+}
+
+/// Those that it only sends, and those of earlier reports that have left the file.
+std::set<std::string> kept_tables(const settings& file, const std::string& earlier_tables,
+                                  const std::string& earlier_kept) {
+  const auto received = received_tables(file);
+  auto kept = words_in(earlier_tables);
+  for (const auto& name : words_in(tables_text(received))) // also a contract for its tables
+    kept.erase(name);
+  kept.merge(words_in(earlier_kept));
+  for (const auto& name : received)
+    kept.erase(name);
+  for (const auto& table : file.tables)
+    if (table.sends() && !table.receives()) kept.insert(table.chain);
+  return kept;
 }
 
 /// Any account can claim to write. Its tier and its roles are not known here.
@@ -60,8 +70,9 @@ result<void> chain_reporter::read_last_report(const settings& file, chain_view& 
   if (!stored) {
     TALLYMESH_TRY(stored, read(file.name));
   }
+  // One that only sends can take the place of another such one, since `kept` only grows then.
   if (stored && text_at(*stored, "instance") != instance_
-      && !text_at(*stored, "tables").empty()) {
+      && !(text_at(*stored, "tables").empty() && received_tables(file).empty())) {
     name_ = second_name;
     stored.reset();
   }
@@ -70,8 +81,9 @@ result<void> chain_reporter::read_last_report(const settings& file, chain_view& 
   const auto& row = *stored;
   state_ = enum_named<writer_state>(text_at(row, "state"));
   contracts_ = text_at(row, "contracts");
-  // One that was signed off must say that it is back.
-  tables_ = member(row, "signed_off_by") ? "?" : text_at(row, "tables");
+  tables_ = text_at(row, "tables");
+  kept_ = text_at(row, "kept");
+  is_signed_off_ = member(row, "signed_off_by") != nullptr;
   time_ms_ = number_at(row, "time_ms");
   erased_through_ = checked_through_ =
       static_cast<std::uint64_t>(number_at(row, "erased_through"));
@@ -95,16 +107,20 @@ result<bool> chain_reporter::has_new_erasures(chain_view& chain, std::uint64_t t
 result<void> chain_reporter::report(const settings& file, chain_view& chain,
                                     std::optional<writer_state> new_state,
                                     std::uint64_t erased_through) {
-  const auto written = written_contracts(file), tables = received_tables(file);
   if (!state_) TALLYMESH_CHECK(read_last_report(file, chain));
-  const bool is_listed = state_ != writer_state::removed;
-  if (!new_state && tables.empty()) return {};
+  const auto written = written_contracts(file),
+             tables = has_dropped_rows_ ? "" : tables_text(received_tables(file)),
+             kept = tables_text(kept_tables(file, tables_, kept_));
+  const bool is_listed = state_ != writer_state::removed,
+             has_rows = !tables.empty() || !kept.empty();
+  if (!new_state && !has_rows) return {};
   auto state = new_state.value_or(is_listed ? *state_ : writer_state::running);
   // No partner depends on the state of one that does not write.
   if (written.empty() && state != writer_state::removed)
-    state = tables.empty() ? writer_state::removed : writer_state::running;
+    state = has_rows ? writer_state::running : writer_state::removed;
   if (state == writer_state::removed && !is_listed) return {};
-  const bool has_changed = state != state_ || written != contracts_ || tables != tables_;
+  const bool has_changed = state != state_ || written != contracts_ || tables != tables_
+                           || kept != kept_ || is_signed_off_;
   const bool is_old =
       new_state && !written.empty() && wall_clock_ms() >= time_ms_ + report_interval_ms;
   TALLYMESH_TRY(const bool is_due,
@@ -115,6 +131,7 @@ result<void> chain_reporter::report(const settings& file, chain_view& chain,
                   value_map{{"contracts", written},
                             {"erased_through", static_cast<std::int64_t>(erased_through)},
                             {"instance", instance_},
+                            {"kept", kept},
                             {"name", name_},
                             {"state", name_of(state)},
                             {"tables", tables}}};
@@ -129,7 +146,17 @@ result<void> chain_reporter::report(const settings& file, chain_view& chain,
         "the account " + chain.self.account
             + " has 8 synchronisations on the chain already; use another one, or run "
               "`tally erase --sign-off ACCOUNT/NAME` for one that is gone");
+  if (receipt.result == sending::receipt::outcome::refused && !tables.empty())
+    return make_error(errc::bad_config,
+                      "certificates of erasures could not name this synchronisation, because "
+                      "the chain refuses its report: "
+                          + receipt.detail);
+  if (receipt.result != sending::receipt::outcome::done
+      && receipt.result != sending::receipt::outcome::no_change)
+    return {};
   state_ = state;
+  kept_ = kept;
+  is_signed_off_ = false;
   contracts_ = written;
   tables_ = tables;
   time_ms_ = wall_clock_ms();
@@ -142,16 +169,17 @@ result<void> chain_reporter::announce(const settings& file, chain_view& chain) {
   return !done && done.error().code == errc::bad_config ? done : result<void>();
 }
 
-void report_removal(settings file, client::connection node, std::string instance,
+result<void> chain_reporter::report_removal(const settings& file, chain_view& chain,
+                                            bool keeps_rows) {
+  has_dropped_rows_ = !keeps_rows;
+  return report(file, chain, writer_state::removed);
+}
+
+void report_removal(const settings& file, client::connection node, std::string instance,
                     bool keeps_rows) {
   std::ignore = node.remove_sync(file.name);
-  if (!keeps_rows) {
-    file.files.reset();
-    file.tables.clear();
-  }
   if (chain_view chain(std::move(node)); chain.refresh())
-    std::ignore =
-        chain_reporter(std::move(instance)).report(file, chain, writer_state::removed);
+    std::ignore = chain_reporter(std::move(instance)).report_removal(file, chain, keeps_rows);
 }
 
 result<std::map<std::string, std::string>> idle_writers(const plan& planned,
@@ -171,7 +199,8 @@ result<std::map<std::string, std::string>> idle_writers(const plan& planned,
         std::max<std::int64_t>(wall_clock_ms() - number_at(writer.fields, "time_ms"), 0);
     const auto state = enum_named<writer_state>(writer.text("state"));
     const auto age = duration_text(std::chrono::milliseconds(age_ms));
-    if (is_ours && account != chain.self.account && writer.text("signed_off_by").empty()) {
+    if (is_ours && account != chain.self.account && state != writer_state::removed
+        && writer.text("signed_off_by").empty()) {
       if (state == writer_state::stopped)
         found[account] = "has stopped; its last report is " + age + " old";
       else if (age_ms > 2 * report_interval_ms)

@@ -19,12 +19,14 @@ public:
   explicit chain_reporter(std::string instance = {}) : instance_(std::move(instance)) {}
 
   /// Makes a reader known before it gets a row. It does not wait long for a mesh that is down.
-  /// Errors: only bad_config, if the account has too many.
+  /// Errors: only bad_config, if the chain refuses to know it.
   result<void> announce(const settings& file, chain_view& chain);
   /// `erased_through`: the target has carried out all erasures up to this height. Without a
   /// state, it stays what it was.
   result<void> report(const settings& file, chain_view& chain,
                       std::optional<writer_state> state, std::uint64_t erased_through = 0);
+  /// `keeps_rows`: the target still has those of the tables that it has received.
+  result<void> report_removal(const settings& file, chain_view& chain, bool keeps_rows);
 
 private:
   result<void> read_last_report(const settings& file, chain_view& chain);
@@ -32,14 +34,15 @@ private:
 
   std::string instance_, name_;
   std::optional<writer_state> state_; ///< removed: the chain has no report of one that exists
-  std::string contracts_, tables_;
+  std::string contracts_, tables_, kept_;
+  bool is_signed_off_ = false, has_dropped_rows_ = false;
   std::int64_t time_ms_ = 0;
   std::uint64_t erased_through_ = 0, checked_through_ = 0;
 };
 
 /// Tells the gateway and the chain, as far as they answer. `keeps_rows`: the target stays, so
-/// certificates go on naming it.
-void report_removal(settings file, client::connection node, std::string instance,
+/// erasures wait for it until an administrator signs it off.
+void report_removal(const settings& file, client::connection node, std::string instance,
                     bool keeps_rows);
 
 /// By account, what is wrong with the writers of the tables that receive.

@@ -34,13 +34,19 @@ result<void> check_role(const backend& node,
   return make_error(errc::unavailable, "this node is leaving the mesh; use another node");
 }
 
-/// An auditor can only order certificates. An administrator could take the role off anyway.
+/// An auditor can only order certificates, and make its own copies known to them.
+bool is_open_to_auditors(std::string_view contract, std::string_view action) {
+  return (contract == "reconciliation" && action == "certify")
+         || (contract == "distribution" && action == "report_sync");
+}
+
+/// An administrator could take the role off anyway.
 void refuse_for_auditor(const principal& author,
                         std::vector<contracts::checked_operation>& operations) {
   if (author.is_admin || !author.roles.contains(contracts::audit::auditor_role)) return;
   for (auto& checked : operations)
     if (auto& sent = checked.content;
-        sent ? sent->contract != "reconciliation" || sent->action != "certify"
+        sent ? !is_open_to_auditors(sent->contract, sent->action)
              : sent.error().reason == "missing_scope") // no scope would help
       sent =
           make_error(errc::forbidden,

@@ -119,9 +119,9 @@ std::vector<local_sync> local_syncs(const node::context& context) {
     if (!stored.row) return true;
     const auto row = contracts::stored_row(*stored.row);
     const auto* signed_off_by = find(row, "signed_off_by");
-    if (!contracts::text_in(row, "tables").empty())
+    if (!contracts::text_in(row, "tables").empty() || !contracts::text_in(row, "kept").empty())
       syncs.push_back({contracts::text_in(row, "account"), contracts::text_in(row, "name"),
-                       contracts::text_in(row, "tables"),
+                       contracts::text_in(row, "tables"), contracts::text_in(row, "kept"),
                        signed_off_by ? signed_off_by->to_text() : "",
                        static_cast<block_height>(contracts::number_in(row, "erased_through"))});
     return true;
@@ -131,26 +131,34 @@ std::vector<local_sync> local_syncs(const node::context& context) {
       !read)
     node::end_process(read.error(), "ledger");
   // If the list of an attestation is cut, it must still have these.
-  std::stable_partition(syncs.begin(), syncs.end(),
-                        [](const local_sync& sync) { return !sync.signed_off_by.empty(); });
+  std::stable_partition(syncs.begin(), syncs.end(), [](const local_sync& sync) {
+    return !sync.signed_off_by.empty() || !sync.kept.empty();
+  });
   return syncs;
 }
 
-/// A line for each one that reads the table. Nothing while one has not carried out the order.
+/// A line for each one that has the table. Nothing while one has not carried out the order.
 std::optional<std::string> syncs_text(std::span<const local_sync> syncs, const erasure& order) {
+  using contracts::distribution::kept_mark, contracts::distribution::reads_table;
   constexpr std::size_t max_text_bytes = 3800; // erasure.lua, less the longest line
-  std::string text;
+  const auto keeps = " " + std::string(kept_mark);
+  std::string text, state_of_rest;
   std::size_t left_out = 0;
   for (const auto& sync : syncs) {
-    if (!contracts::distribution::reads_table(sync.tables, order.table)) continue;
-    const bool is_done = sync.erased_through >= order.height;
-    if (!is_done && sync.signed_off_by.empty()) return std::nullopt;
-    if (text.size() > max_text_bytes)
-      ++left_out;
-    else
-      text += sync.account + "/" + sync.name + (is_done ? "" : " " + sync.signed_off_by) + "\n";
+    const bool reads = reads_table(sync.tables, order.table),
+               has_kept = reads_table(sync.kept, order.table);
+    if (!reads && !has_kept) continue;
+    const bool is_behind = reads && sync.erased_through < order.height;
+    if (is_behind && sync.signed_off_by.empty()) return std::nullopt;
+    const auto state = is_behind ? " " + sync.signed_off_by : has_kept ? keeps : "";
+    if (text.size() <= max_text_bytes) {
+      text += sync.account + "/" + sync.name + state + "\n";
+      continue;
+    }
+    ++left_out;
+    if (!state.empty()) state_of_rest = keeps;
   }
-  return left_out == 0 ? text : text + "+" + std::to_string(left_out) + "\n";
+  return left_out == 0 ? text : text + "+" + std::to_string(left_out) + state_of_rest + "\n";
 }
 
 /// Finds the orders that this node cannot confirm yet, because its files have an operation that

@@ -8,9 +8,9 @@
 
 namespace tallymesh::maintenance {
 
-/// A synchronisation of this node that reads tables. The node confirms an erasure after it.
+/// A synchronisation of this node. If it reads a table, the node confirms an erasure after it.
 struct local_sync {
-  std::string account, name, tables, signed_off_by;
+  std::string account, name, tables, kept, signed_off_by;
   block_height erased_through = 0;
   bool operator==(const local_sync&) const = default;
 };

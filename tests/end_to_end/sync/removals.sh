@@ -269,7 +269,8 @@ a_customer_with_an_invoice_is_anonymised() {
   at_partner db_gives 'select id from bills' 7
   at_partner our_tables_lack SECRET
   once_any
-  soon certificate_is '.missing == [] and all(.synchronisations[]; .done)'
+  soon certificate_is '.missing == [] and (.synchronisations | map([.name, .done, .keeps_values]) | sort)
+    == [["erp/sync", false, true], ["partner/partner", true, null]]' # erp only sends
   ! search_data -q SECRET "$mesh/hq/data" || fail 'the node still has the values'
   expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters
   out_has 'partner/partner at hq has erased it'
@@ -408,7 +409,58 @@ a_certificate_names_each_database_also_after_its_removal() {
   once
   soon certificate_is '.missing == ["hq"] and (.synchronisations | map(.done) | sort == [false, true])'
   file=other/sync.toml on 0 remove
-  soon certificate_is '.missing == [] and (.synchronisations | map(.signed_off_by) | sort == [null, "erp"])'
+  chain_gives 'select count(*), count(signed_off_by) from distribution.syncs' '2|0'
+  expect 0 "$tally" erase --sign-off "erp/$(on_chain "select name from distribution.syncs where state = 'removed'")"
+  soon certificate_is '.missing == [] and (.synchronisations | map(.signed_off_by) | sort == [null, "admin"])'
+}
+
+# is_certified_as_kept KEY: anonymises this item, and the saved certificate says that erp/sync may still have it.
+is_certified_as_kept() {
+  anonymise trade.items "$1" name
+  soon certificate_is '.missing == []'
+  expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters -o json
+  out_satisfies '.[0].synchronisations == [{node: "hq", name: "erp/sync", done: false, keeps_values: true}]'
+}
+
+scenario a_certificate_names_a_database_that_only_sends sqlite
+a_certificate_names_a_database_that_only_sends() {
+  create_items
+  share_items 2 --capture
+  is_certified_as_kept 1
+  expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters
+  out_has 'erp/sync at hq may still have it'
+  on 0 remove
+  is_certified_as_kept 2
+}
+
+scenario a_certificate_names_a_database_whose_file_has_lost_the_table sqlite
+a_certificate_names_a_database_whose_file_has_lost_the_table() {
+  create_items
+  create_orders
+  init 0 --both-ways orders=trade.orders
+  mv sync.toml without_items.toml
+  init 0 --both-ways orders=trade.orders --both-ways items=trade.items
+  put items '{"id":1,"name":"SECRET"}' '{"id":2}'
+  once
+  cp sync.toml with_items.toml
+  cp without_items.toml sync.toml
+  once
+  is_certified_as_kept 1
+  cp with_items.toml sync.toml
+  once_any
+  chain_gives 'select kept, tables from distribution.syncs' '|trade.items trade.orders'
+}
+
+scenario a_certificate_names_the_mirror_of_an_auditor sqlite
+a_certificate_names_the_mirror_of_an_auditor() {
+  put items '{"id":1,"name":"SECRET"}'
+  expect 0 "$tally" account grant erp auditor
+  init 0 --mirror trade.items
+  once
+  anonymise trade.items 1 name
+  once
+  soon certificate_is '.missing == []'
+  erp_has_erased || fail "the certificate lacks it: $(cat certificate)"
 }
 
 scenario an_erasure_does_not_pause

@@ -67,6 +67,54 @@ BOOST_AUTO_TEST_CASE(a_tier_a_node_and_an_account_each_get_a_delivery) {
   BOOST_TEST(find(delivery("coop", 1), "account") == nullptr);
 }
 
+BOOST_AUTO_TEST_CASE(a_ninth_synchronisation_hides_no_table_of_an_earlier_one) {
+  const auto report = [&](const std::string& name, const char* state, const std::string& tables,
+                          const char* kept = "") {
+    return act("distribution", "hq", "report_sync",
+               {{"name", name},
+                {"contracts", ""},
+                {"state", state},
+                {"tables", tables},
+                {"kept", kept},
+                {"instance", ""},
+                {"erased_through", n(0)}});
+  };
+  const auto kept_by_earlier_ones = [&] {
+    return text_in(row("distribution.syncs", {"hq", "clerk", "*"}), "kept");
+  };
+  for (const std::string name : {"a", "b", "c", "d", "e", "f", "g", "h"})
+    must(report(name, "running", "shop." + name));
+
+  must(report("a", "removed", "shop.a")); // only an administrator can say that it is gone
+  BOOST_TEST_REQUIRE(why(report("i", "running", "shop.i")) == outcome::refused_by_contract);
+  auto administrator = facts("hq", "admin");
+  administrator.author.is_admin = true;
+  must(run(administrator, [&](transaction& tx) {
+    return rules()
+        ->find_entry("distribution")
+        ->native->perform(tx, "sign_off_sync", make_row({{"account", "clerk"}, {"name", "a"}}));
+  }));
+  must(report("i", "running", "shop.i"));
+  must(report("b", "removed", "", "shop.b"));
+  must(report("j", "running", "shop.j"));
+
+  BOOST_TEST(kept_by_earlier_ones() == "shop.a shop.b");
+  BOOST_TEST(rows("distribution.syncs").size() == 9u);
+  BOOST_TEST(why(report("k", "running", "shop.k")) == outcome::refused_by_contract);
+  BOOST_TEST(why(report("*", "removed", "")) == outcome::out_of_range);
+}
+
+BOOST_AUTO_TEST_CASE(a_list_of_tables_that_is_too_long_still_covers_them) {
+  std::set<std::string> tables, contracts;
+  for (int i = 0; i < 2000; ++i) {
+    tables.insert("shop.table" + std::to_string(i));
+    contracts.insert("contract" + std::to_string(i) + ".table");
+  }
+  BOOST_TEST(distribution::tables_text(tables) == "shop");
+  BOOST_TEST(distribution::tables_text(contracts) == "*");
+  BOOST_TEST(distribution::reads_table("*", "contract7.table"));
+}
+
 BOOST_AUTO_TEST_CASE(a_recipient_named_twice_gets_one_delivery) {
   must(distribute("orders", {"A1"}, {{"tier", "level3"}, {"node", "east"}}));
   BOOST_TEST(rows("distribution.deliveries").size() == 2u);

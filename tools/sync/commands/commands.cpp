@@ -694,6 +694,9 @@ outcome remove(const settings& file, const remove_options& options, const invoca
     return table.receives() && !(table.is_mirror() && options.with_mirrors);
   });
   if (has_report) report_removal(file, std::move(*node), state.instance, keeps_rows);
+  if (has_report && keeps_rows && !args.json())
+    std::cout << "the database keeps the rows that it has received, so erasures wait until an "
+                 "administrator runs `tally erase --sign-off ACCOUNT/NAME`\n";
   if (args.json()) print_json(json::object{{"steps", done}});
   return exit_code::ok;
 }

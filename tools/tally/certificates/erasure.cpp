@@ -1,5 +1,6 @@
 #include "tools/tally/certificates/erasure.hpp"
 
+#include "contracts/builtin/distribution.hpp"
 #include "contracts/execution/erased_rows.hpp"
 #include "messages/results/erasure_place.hpp"
 
@@ -32,13 +33,17 @@ json::value attestation_json(std::string_view node, const json::value& row) {
   return out;
 }
 
-/// Each line has a name, and then the administrator who has signed it off, if one has.
+/// Each line has a name. Unless it is done, `kept_mark` follows, or who has signed it off.
 void add_syncs(const json::value& attestation, std::vector<erasing_sync>& syncs) {
   std::istringstream lines{std::string(text_at(attestation, "syncs"))};
-  for (std::string line; std::getline(lines, line);)
-    if (const auto words = contracts::names_listed_in(line); !words.empty())
-      syncs.push_back({std::string(text_at(attestation, "node")), words.front(),
-                       words.size() == 1, words.size() == 1 ? "" : words.back()});
+  for (std::string line; std::getline(lines, line);) {
+    const auto words = contracts::names_listed_in(line);
+    if (words.empty()) continue;
+    const bool is_done = words.size() == 1,
+               keeps_values = !is_done && words.back() == contracts::distribution::kept_mark;
+    syncs.push_back({std::string(text_at(attestation, "node")), words.front(), is_done,
+                     is_done || keeps_values ? "" : words.back(), keeps_values});
+  }
 }
 
 result<erasure> order_of(const json::value& document) {

@@ -14,11 +14,13 @@ result<json::value> certificate_of(const trust_anchor& anchor, const json::value
                                    const std::vector<json::value>& orders,
                                    const std::vector<json::value>& attestations);
 
-/// A synchronisation that reads the table of an erasure.
+/// A synchronisation that has the table of an erasure.
 struct erasing_sync {
   std::string node, name; ///< "account/name"; or "+12" for so many more
   bool is_done = true;
   std::string signed_off_by{}; ///< an administrator of its node; it is not done then
+  bool keeps_values =
+      false; ///< it does not receive the table, so it is neither done nor awaited
 };
 
 /// The verified content of a certificate.

@@ -223,26 +223,35 @@ result<void> add_reported_syncs(client::connection& client, std::vector<proven_e
   for (auto& proven : all)
     for (const auto& sync : reports) {
       const std::string node(text_at(sync, "node"));
+      const auto has_table = [&](std::string_view list) {
+        return contracts::distribution::reads_table(text_at(sync, list), proven.order.table);
+      };
       if (std::ranges::count(proven.missing, node) == 0
-          || !contracts::distribution::reads_table(text_at(sync, "tables"), proven.order.table))
+          || !(has_table("tables") || has_table("kept")))
         continue;
-      const bool is_done =
-          std::cmp_greater_equal(number_at(sync, "erased_through"), proven.order.height);
+      const bool is_behind =
+                     has_table("tables")
+                     && std::cmp_less(number_at(sync, "erased_through"), proven.order.height),
+                 keeps_values = !is_behind && has_table("kept");
       proven.syncs.push_back(
           {node,
            std::string(text_at(sync, "account")) + "/" + std::string(text_at(sync, "name")),
-           is_done, std::string(is_done ? "" : text_at(sync, "signed_off_by"))});
+           !is_behind && !keeps_values,
+           std::string(is_behind ? text_at(sync, "signed_off_by") : ""), keeps_values});
     }
   return {};
 }
 
 bool is_awaited(const erasing_sync& sync) {
-  return !sync.is_done && sync.signed_off_by.empty();
+  return !sync.is_done && !sync.keeps_values && sync.signed_off_by.empty();
 }
 
 cell state_of(const erasing_sync& sync) {
   const auto name = sync.name + " at " + sync.node;
   if (sync.is_done) return {name + " has erased it", colour::green};
+  if (sync.keeps_values)
+    return {name + " may still have it, and does not receive the table; remove it there",
+            colour::yellow};
   if (is_awaited(sync)) return {name + " has not erased it yet", colour::red};
   return {name + " is gone, says " + sync.signed_off_by + "@" + sync.node, colour::yellow};
 }
@@ -275,6 +284,7 @@ json::array as_json(const std::vector<proven_erasure>& all) {
     for (const auto& sync : proven.syncs) {
       json::object entry{{"node", sync.node}, {"name", sync.name}, {"done", sync.is_done}};
       if (!sync.signed_off_by.empty()) entry["signed_off_by"] = sync.signed_off_by;
+      if (sync.keeps_values) entry["keeps_values"] = true;
       syncs.push_back(std::move(entry));
     }
     proven.basis.add_to(out.back().get_object());
@@ -355,21 +365,6 @@ void print_progress(const place& where) {
                "how far they are\n";
 }
 
-/// No erasure changes the table of a database that only sends, so no signature covers it.
-void print_sources(const place& where, const std::string& table) {
-  const auto syncs = ask_one(where, [](client::connection& client) {
-    return list_table(client, contracts::distribution::syncs_table);
-  });
-  if (!syncs) return;
-  for (const auto& sync : *syncs)
-    if (contracts::distribution::reads_table(text_at(sync, "contracts"), table)
-        && !contracts::distribution::reads_table(text_at(sync, "tables"), table))
-      std::cout << printable(std::string(text_at(sync, "account")) + "/"
-                             + std::string(text_at(sync, "name")) + " at "
-                             + std::string(text_at(sync, "node")))
-                << " only sends, so its own database is not changed; remove the values there\n";
-}
-
 /// Returns whether there are any.
 bool print_awaited_syncs(const std::vector<proven_erasure>& all) {
   std::set<std::pair<std::string, std::string>> awaited;
@@ -397,7 +392,6 @@ exit_code run_erase(const erase_options& options, const invocation& args) {
   if (!anchor) return report(anchor.error());
   const auto proven = fetch(options, *anchor);
   const auto code = show(proven, args);
-  if (proven && !args.json()) print_sources(options.where, proven->front().order.table);
   if (proven && !is_complete(*proven) && !args.json() && !print_awaited_syncs(*proven))
     print_progress(options.where);
   return code;

@@ -12,7 +12,7 @@ import { toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
 const namesIn = (text) => text?.split(' ') ?? [];
-const covers = (names, table) => namesIn(names).some((name) => name === table || name === table.split('.')[0]);
+const covers = (names, table) => namesIn(names).some((name) => name === '*' || name === table || name === table.split('.')[0]);
 
 /** The last order that has anonymised the row, if `changes` of its history reach back to it. `orders` are all of that operation. */
 export async function loadOrder(name, changes) {
@@ -29,7 +29,7 @@ async function withProgress(name, { orders, ...order }) {
   const [attestations, syncs] = await Promise.all([rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs')]);
   const hasConfirmed = (node) => attestations.filter((signed) => signed.by === node).length >= orders.filter((other) => other.node === order.node).length;
   return { ...order, hasConfirmed, syncs: syncs.filter((sync) => covers(sync.tables, name)),
-    sources: syncs.filter((sync) => covers(sync.contracts, name) && !covers(sync.tables, name)) };
+    sources: syncs.filter((sync) => covers(sync.kept, name)) };
 }
 
 async function load(name, key) {
