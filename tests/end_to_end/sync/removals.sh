@@ -369,16 +369,19 @@ anonymising_keeps_the_copies_of_other_fields() {
 
 scenario anonymising_spares_a_new_row_with_the_same_key
 anonymising_spares_a_new_row_with_the_same_key() {
-  share_a_secret
-  db "begin; delete from items; insert into items values (1, 'another', 2, 0); commit"
-  anonymise trade.items 1 name
+  create_items
+  share_items 1 # the first row is watched for a TRUNCATE, so it stays
+  db "insert into items values (2, 'SECRET', 1, 0)"
+  once
+  db "begin; delete from items where id = 2; insert into items values (2, 'another', 2, 0); commit"
+  anonymise trade.items 2 name
   once 1
-  db_gives 'select name, quantity from items' 'another|2'
+  db_gives 'select name, quantity from items where id = 2' 'another|2'
   our_tables_lack SECRET
   soon erp_has_erased
   on 0 retry --all --yes
   once
-  both_give 'select name, quantity from items' 'another|2'
+  both_give 'select name, quantity from items where id = 2' 'another|2'
 }
 
 scenario a_synchronisation_that_is_gone_is_signed_off sqlite
