@@ -287,4 +287,16 @@ BOOST_FIXTURE_TEST_CASE(a_later_row_with_the_key_of_an_anonymised_one_keeps_its_
   BOOST_TEST(on_chain("name") == "renamed");
 }
 
+BOOST_FIXTURE_TEST_CASE(a_row_with_an_unsent_new_key_stays_and_is_reported, two_databases) {
+  ours.commit("update people set id = 5, city = 'new' where id = 1");
+
+  anonymise();
+  settle();
+
+  BOOST_TEST(first_row(ours) == "1 *** old 0 0");
+  BOOST_TEST(ours.query("select city from people where id = 5")
+             == std::vector<std::string>{"new"});
+  BOOST_TEST(ours.query("select 1 from tally_tables where suspicion is not null").size() == 1u);
+}
+
 } // namespace tallymesh::sync_drivers
