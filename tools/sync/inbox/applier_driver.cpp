@@ -5,7 +5,6 @@
 #include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
-#include "tools/sync/inbox/undo.hpp"
 #include "tools/sync/outbox/anonymising.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 

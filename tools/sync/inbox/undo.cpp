@@ -154,30 +154,6 @@ result<std::vector<stored_copy>> read_copies(local_database& local,
   return copies;
 }
 
-result<void> anonymise_copies(local_database& local, const table_binding& binding,
-                              const row_key& key, const field_names& fields,
-                              std::uint64_t through) {
-  const auto& sql = local.sql();
-  const auto columns = binding.column_names_of(fields);
-  TALLYMESH_TRY(
-      const auto copies,
-      local.select("copies_of_row",
-                   {{"key", sql.text(key.to_text())}, {"first", 0}, {"last", through}}));
-  for (const auto& copy : copies) {
-    if (copy["local_table"] != binding.settings.local) continue; // a child of the row
-    const auto stored = exact_row_in(copy["old_row"]);
-    auto values = stored ? *stored : exact_row(); // a damaged copy goes as a whole
-    const auto removed = std::erase_if(
-        values, [&](const auto& column) { return columns.contains(column.first); });
-    if (removed == 0 && !values.empty()) continue;
-    const sql_arguments arguments{{"number", copy.number("number")},
-                                  {"old_row", sql.text(exact_json(values))}};
-    TALLYMESH_CHECK(values.empty() ? local.execute("delete_copy", arguments)
-                                   : local.execute("replace_copy_values", arguments));
-  }
-  return {};
-}
-
 result<restored_copies> restore(local_database& local, const plan& planned,
                                 const std::vector<stored_copy>& copies) {
   auto done = restorer(local, planned).run(copies);

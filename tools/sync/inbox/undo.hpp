@@ -22,11 +22,6 @@ struct copy_selection {
 result<std::vector<stored_copy>> read_copies(local_database& local,
                                              const copy_selection& selected);
 
-/// R4.7: takes these fields out of the copies of an anonymised row, up to a height.
-result<void> anonymise_copies(local_database& local, const table_binding& binding,
-                              const row_key& key, const field_names& fields,
-                              std::uint64_t through = INT64_MAX);
-
 struct restored_copies {
   std::uint64_t restored = 0;
   std::map<std::uint64_t, std::string> skipped{}; ///< by number, the reason. These copies stay

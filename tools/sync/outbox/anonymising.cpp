@@ -191,4 +191,28 @@ result<removed_fields> remove_fields(local_database& local, const plan& planned,
   return removed_fields{has_changed, true};
 }
 
+result<void> anonymise_copies(local_database& local, const table_binding& binding,
+                              const row_key& key, const field_names& fields,
+                              std::uint64_t through) {
+  const auto& sql = local.sql();
+  member_remover columns{binding.column_names_of(fields)};
+  TALLYMESH_TRY(
+      const auto copies,
+      local.select("copies_of_row",
+                   {{"key", sql.text(key.to_text())}, {"first", 0}, {"last", through}}));
+  for (const auto& copy : copies) {
+    if (copy["local_table"] != binding.settings.local) continue; // a child of the row
+    auto values = parse_json(copy["old_row"]);
+    if (values && !columns.remove_from(*values)) continue;
+    sql_arguments arguments{{"number", copy.number("number")}};
+    if (!values || values->get_object().empty()) { // a damaged copy goes as a whole
+      TALLYMESH_CHECK(local.execute("delete_copy", arguments));
+      continue;
+    }
+    arguments.emplace_back("old_row", sql.text(json::serialize(*values)));
+    TALLYMESH_CHECK(local.execute("replace_copy_values", arguments));
+  }
+  return {};
+}
+
 } // namespace tallymesh::tally::sync

@@ -1,4 +1,4 @@
-// R4.7: takes the fields of an anonymised row out of tally_outbox, and keeps the changes of its
+// R4.7: takes the fields of an anonymised row out of tally_outbox and tally_undo, and keeps its
 // other fields. Errors are those of the database. One thread.
 #pragma once
 
@@ -37,5 +37,10 @@ struct removed_fields {
 /// failed because of these fields is sent again without them.
 result<removed_fields> remove_fields(local_database& local, const plan& planned,
                                      const stored_entry& row, const field_names& fields);
+
+/// Of the copies up to a height.
+result<void> anonymise_copies(local_database& local, const table_binding& binding,
+                              const row_key& key, const field_names& fields,
+                              std::uint64_t through = INT64_MAX);
 
 } // namespace tallymesh::tally::sync

@@ -1,7 +1,6 @@
 #include "tools/sync/outbox/maintenance.hpp"
 
 #include "tools/sync/feed.hpp"
-#include "tools/sync/inbox/undo.hpp"
 #include "tools/sync/outbox/anonymising.hpp"
 
 #include <algorithm>

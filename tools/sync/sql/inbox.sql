@@ -144,7 +144,7 @@ select count(*) from {tally_undo}
 row_key = {key} and (coalesce(height, 0) = 0 or height between {first} and {last})
 
 -- name: copies_of_row
-select number, local_table, action, old_row from {tally_undo} where {is_copy_of_erased_row}
+select number, local_table, old_row from {tally_undo} where {is_copy_of_erased_row}
 
 -- name: replace_copy_values
 update {tally_undo} set old_row = {old_row} where number = {number}
