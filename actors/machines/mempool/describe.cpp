@@ -12,6 +12,12 @@ introspection::mempool_report machine::describe(std::int64_t now_ms) const {
   out.max_queued_operations = settings_.queue_operations;
   out.max_queued_bytes = settings_.queue_bytes;
   out.oldest_queued_ms = !submitted_.has_ready() ? 0 : now_ms - submitted_.oldest_since_ms();
+  // Until a quorum stores a batch, consensus has no work, so only this shows that clients wait.
+  if (last_batch_ms_ && has_lane()) {
+    const auto& own = seen.lanes[settings_.keys.self];
+    if (own.stored.seq > std::max(own.available.seq, own.final_tip.seq))
+      out.oldest_queued_ms = std::max(out.oldest_queued_ms, now_ms - *last_batch_ms_);
+  }
   out.own_unfinal_batches = seen.own_unfinal_batches;
   out.lane_window = settings_.lane_window;
   out.missing = seen.missing;

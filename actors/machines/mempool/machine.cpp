@@ -376,6 +376,7 @@ void machine::create_due_batches() {
 }
 
 void machine::create_batch() {
+  last_batch_ms_ = now_ms_;
   auto& local_lane = lanes_[settings_.keys.self];
   const auto before = local_lane.tip();
   batch next{settings_.nodes.epoch, settings_.keys.self, before.seq + 1, before.batch, {}};

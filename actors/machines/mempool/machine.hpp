@@ -260,6 +260,7 @@ private:
   /// as many again.
   std::size_t expected_operations_ = 0;
   std::int64_t expected_until_ms_ = 0;
+  std::optional<std::int64_t> last_batch_ms_; ///< when this process has created its newest one
   lane_trust own_lane_;
   /// When each peer has told, or is assumed to have told, which batches of this node's lane it
   /// has (S16.5). For this node: when a quorum of them is enough.
