@@ -134,6 +134,21 @@ static std::vector<usage_report> usage(const node::context& context) {
   return nodes;
 }
 
+/// Only a quorum can replace a link key. A new vote key does not count, because a faulty node
+/// can get one by itself.
+static std::vector<std::string> contradicting_nodes(const node::context& context) {
+  const auto facts = context.mesh();
+  std::vector<std::string> names;
+  for (const auto& [name, link_key] : context.evidence->culprits()) {
+    const auto member =
+        std::ranges::find(facts->nodes, name, &contracts::mesh_facts::node::name);
+    if (member == facts->nodes.end() || link_key == public_key()
+        || link_key == member->link_key)
+      names.push_back(name);
+  }
+  return names;
+}
+
 tree_report tree(const node::context& context) {
   tree_report out;
   const auto registry = context.registry.look();
@@ -167,8 +182,7 @@ tree_report tree(const node::context& context) {
   out.upgrade = context.upgrade();
   out.audit_problem = context.audit->problem();
   out.usage = usage(context);
-  for (const auto& each : context.evidence->culprits())
-    out.contradicting.push_back(each);
+  out.contradicting = contradicting_nodes(context);
   out.height = registry.height;
   out.operations_executed = registry.operations_executed;
   out.last_block_ms = registry.last_block_ms;

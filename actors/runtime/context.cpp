@@ -371,8 +371,11 @@ static result<contract_executor::machine> make_executor(const configs::genesis& 
 }
 
 void keep_evidence(const context& context, const evidence& x) {
-  const auto culprit = context.name_of(x.first.signer);
-  context.evidence->keep(std::chrono::steady_clock::now(), culprit, x);
+  const auto signer = x.first.signer;
+  const auto facts = context.mesh();
+  context.evidence->keep(std::chrono::steady_clock::now(), context.name_of(signer), x,
+                         signer < facts->nodes.size() ? facts->nodes[signer].link_key
+                                                      : public_key());
 }
 
 result<context_ptr> open_context(configs::node_config config) {

@@ -228,7 +228,8 @@ private:
     for (const auto& node : nodes_)
       if (std::ranges::count(x.tree.contradicting, node.name) > 0
           && accused_.insert(node.name).second)
-        add(weight::harms, node.name, "contradicts", {{"witness", x.name}});
+        add(weight::harms, node.name, "contradicts",
+            {{"node", node.name}, {"witness", x.name}});
   }
 
   void look_at_absent(const node_facts& facts) {

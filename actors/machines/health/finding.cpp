@@ -42,8 +42,7 @@ constexpr wording wordings[] = {
     {"wrong_clock", "{reason}, so operations expire and its blocks get no votes",
      "set the clock and use NTP"},
     {"contradicts", "has signed contradicting statements; see `evidence` on {witness}",
-     "stop any second process with its keys, and use `tally node rekey` if they may be stolen; "
-     "{witness} reports this until it restarts"},
+     "stop any second process with its keys, then replace them: `tally node rekey {node}`"},
     {"runs_twice", "runs twice: {witness} sees two processes with its key",
      "stop one of them; the log of {witness} has their addresses"},
     {"said_to_run_twice", "may run twice, but only {witness} says so",

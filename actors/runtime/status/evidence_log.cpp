@@ -9,11 +9,12 @@ namespace tallymesh::node {
 evidence_log::evidence_log(std::filesystem::path file, writer write)
     : file_(std::move(file)), log_(std::chrono::minutes{1}, std::move(write)) {}
 
-void evidence_log::keep(time_point now, const std::string& culprit, const evidence& x) {
+void evidence_log::keep(time_point now, const std::string& culprit, const evidence& x,
+                        const public_key& link_key) {
   const std::string first(to_string(x.first.kind)), second(to_string(x.second.kind));
   {
     const std::lock_guard guard(log_lock_);
-    culprits_.insert(culprit);
+    culprits_[culprit] = link_key;
     log_.note(now, first, culprit,
               "evidence: node " + culprit + " signed contradicting items (" + first + ", "
                   + second + ") at " + std::to_string(x.first.position));
@@ -29,7 +30,7 @@ void evidence_log::flush(time_point now) {
   log_.flush(now);
 }
 
-std::set<std::string> evidence_log::culprits() const {
+std::map<std::string, public_key> evidence_log::culprits() const {
   const std::lock_guard guard(log_lock_);
   return culprits_;
 }

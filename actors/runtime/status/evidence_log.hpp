@@ -8,8 +8,8 @@
 
 #include <deque>
 #include <filesystem>
+#include <map>
 #include <mutex>
-#include <set>
 
 namespace tallymesh::node {
 
@@ -22,12 +22,14 @@ public:
 
   evidence_log(std::filesystem::path file, writer write);
 
-  void keep(time_point now, const std::string& culprit, const evidence& x);
+  /// `link_key`: the one that the culprit has now; zero if it is unknown.
+  void keep(time_point now, const std::string& culprit, const evidence& x,
+            const public_key& link_key = {});
   /// See limited_log. Call it regularly.
   void flush(time_point now);
 
-  /// Nodes whose evidence was found since the start.
-  std::set<std::string> culprits() const;
+  /// Nodes whose evidence was found since the start, with their link keys at that time.
+  std::map<std::string, public_key> culprits() const;
 
   /// The newest `max_count` lines of the file, oldest first.
   std::deque<std::string> newest(std::size_t max_count) const;
@@ -36,8 +38,8 @@ public:
 private:
   const std::filesystem::path file_;
   mutable std::mutex file_lock_, log_lock_;
-  limited_log log_;                // by log_lock_
-  std::set<std::string> culprits_; // by log_lock_
+  limited_log log_;                            // by log_lock_
+  std::map<std::string, public_key> culprits_; // by log_lock_
 };
 
 } // namespace tallymesh::node
