@@ -19,7 +19,8 @@ export function findingsOf(node, why) {
     found.push({ code: node.state, parameters: { blocks: node.lag, height: node.differs_at } });
   return found.map(({ code, parameters }) => {
     const all = { ...parameters, node: node.node, time: duration(parameters.for_ms ?? 0) };
-    return { what: t(`finding.${code}`, all), advice: withCode(t(live.session.admin ? `advice.${code}` : 'advice.user', all)), reason: parameters.reason };
+    const advice = live.session.admin || code === 'impaired' ? `advice.${code}` : 'advice.user';
+    return { what: t(`finding.${code}`, all), advice: withCode(t(advice, all)), reason: parameters.reason };
   });
 }
 

@@ -251,5 +251,5 @@ export default {
   'advice.keys_lost': ['Stop a reader, and append the lines of `encryption.key` from its backup. Without one, store the values again, but this note stays.',
     '请停止一个有权解密的节点，并把其备份中 `encryption.key` 的各行追加到该文件。如没有备份，请重新写入这些值，但该提示不会消失。'],
   'finding.impaired': ['{node} has an internal problem.', '{node} 内部出现异常。'],
-  'advice.impaired': ['An administrator of the node sees the details here.', '该节点的管理员登录后可在此查看详情。'],
+  'advice.impaired': ['Tell an administrator of the node, who sees the details here.', '请告知该节点的管理员，管理员登录后可在此查看详情。'],
 };
