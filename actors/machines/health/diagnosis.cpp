@@ -15,8 +15,9 @@ constexpr std::int64_t stuck_us =
 constexpr std::int64_t little_room =
     256'000'000; ///< free bytes on the disk that cause a warning
 constexpr std::int64_t disk_warning_days = 30, disk_alarm_days = 7, max_backup_days = 7;
-constexpr std::int64_t max_silence_ms = 5000;  ///< idle nodes report every second
-constexpr std::int64_t max_queued_ms = 15'000; ///< far more than the wait for a batch
+constexpr std::int64_t max_silence_ms = 5000;       ///< idle nodes report every second
+constexpr std::int64_t max_queued_ms = 15'000;      ///< far more than the wait for a batch
+constexpr std::int64_t restart_note_ms = 3'600'000; ///< how long a restart is reported
 constexpr std::int64_t heavy_gas_per_second = 20'000'000, heavy_bytes_per_second = 1'000'000;
 
 /// Whether an error message is about a full or broken disk.
@@ -329,7 +330,8 @@ private:
     for (const auto& actor : x.tree.actors) {
       const auto restarts = actor.restarts;
       const auto& family = actor.family;
-      if (restarts == 0 || !reported.insert(family).second) continue;
+      const bool is_recent = actor.since_ms > x.tree.now_ms - restart_note_ms;
+      if (restarts == 0 || !is_recent || !reported.insert(family).second) continue;
       const bool core = family == "core actors";
       add(weight::note, x.name, core ? "core_restarted" : "actor_restarted",
           {{"actor", actor.name}, {"times", restarts}, {"reason", actor.last_exit}});

@@ -21,6 +21,8 @@ constexpr std::string_view raise_it =
 
 constexpr std::string_view make_room =
     "enlarge the disk, or move the history with `archive.url` and `archive.live_days`";
+constexpr std::string_view read_log =
+    "if this happens again, read the log; this note ends an hour after the last restart";
 constexpr std::string_view ask_sync = "run `tally sync status FILE` with its file";
 
 constexpr wording wordings[] = {
@@ -60,10 +62,13 @@ constexpr wording wordings[] = {
     {"actor_stuck",
      "its {actor} has been processing `{handler}` for {for_ms}: slow disk or long computation",
      "see `info {actor}`"},
-    {"actor_overloaded", "its {actor} is overloaded: {messages} messages waiting, the oldest "
-                         "for {at_least}{for_ms}"},
-    {"actor_restarted", "its {actor} was restarted {times}; last reason: {reason}"},
-    {"core_restarted", "its core actors were restarted {times}; last reason: {reason}"},
+    {"actor_overloaded",
+     "its {actor} is overloaded: {messages} messages waiting, the oldest for "
+     "{at_least}{for_ms}",
+     "see `info {actor}`, and check the load of its processor and disk"},
+    {"actor_restarted", "its {actor} was restarted {times}; last reason: {reason}", read_log},
+    {"core_restarted", "its core actors were restarted {times}; last reason: {reason}",
+     read_log},
     {"disk_low", "its disk has only {megabytes} MB left at {directory}",
      "free disk space; the node stops when the disk is full"},
     {"disk_fills", "its disk fills up with {megabytes} MB a day (days left: {days})",
