@@ -36,15 +36,15 @@ NOT_FOLLOWED = {
 SYNC_TEXTS = {
     ("commands/file_target.cpp", "discard"): "lost_blocks_are_kept_aside",
     ("commands/origin.cpp", "promote"): "a_promoted_copy_takes_the_place_of_the_original",
-    ("commands/origin.cpp", "run"): "only `promote` says this",
-    ("commands/process.cpp", "check"): "it needs rights that end during the set-up; the same step is followed for planning/plan.cpp",
-    ("commands/process.cpp", "discard"): "it needs a new contract during a recovery; the same step is followed for the screen",
-    ("local_database.cpp", "remove"): "it needs tables of another release",
+    ("commands/origin.cpp", "run"): "a_database_is_set_up_before_it_is_promoted",
+    ("commands/process.cpp", "check"): "an_administrator_does_a_set_up_that_the_server_refuses",
+    ("commands/process.cpp", "discard"): "a_mirror_with_lost_rows_is_not_changed_unasked",
+    ("local_database.cpp", "remove"): "it needs the program of a development version from before 0.9.0, which no test can build",
     ("log/slot.cpp", "promote"): "a_restored_log_waits_for_a_person",
-    ("outbox/entries.cpp", "verify"): "it needs a trigger that fails; both steps are followed for the screen",
+    ("outbox/entries.cpp", "verify"): "a_change_that_the_trigger_could_not_read_is_repaired",
     ("planning/plan.cpp", "check"): "an_administrator_sets_up_an_ordinary_user",
     ("planning/planner.cpp", "remove"): "a_database_can_start_again_with_another_mesh",
-    ("planning/publications.cpp", "remove"): "no test changes from triggers to the log yet",
+    ("planning/publications.cpp", "remove"): "the_triggers_are_removed_before_the_log_is_read",
     ("planning/table_plans.cpp", "accept"): "accept_agrees_to_a_range_of_keys",
     ("publishing/publisher.cpp", "discard"): "lost_blocks_wait_for_a_person",
     ("topics/topic_source.cpp", "promote"): "another_cluster_needs_a_promotion",
@@ -98,7 +98,7 @@ def sync_texts():
         elif " " in test:
             yield "not followed", name, test
         else:
-            exists = tests_with(rf"{test}\(\)", rf"\b(?:on \d|sync) {key[1]}\b")
+            exists = tests_with(rf"{test}\(\)", rf"\b(?:on \d|sync|take_advice_in \w+ \d) {key[1]}\b")
             yield "followed" if exists else "WRONG", name, test if exists else f"there is no test {test} with this command"
 
 

@@ -212,3 +212,105 @@ accept_agrees_to_a_range_of_keys() {
   on 0 accept --yes
   once
 }
+
+scenario a_database_is_set_up_before_it_is_promoted sqlite
+a_database_is_set_up_before_it_is_promoted() {
+  create_items
+  init 0 --both-ways items=trade.items
+  on 2 promote --yes
+  take_advice_in err 0 run --once
+  on 0 promote --yes
+}
+
+scenario a_mirror_with_lost_rows_is_not_changed_unasked sqlite
+a_mirror_with_lost_rows_is_not_changed_unasked() {
+  lines 'return { contract = "app", version = 1, tables = { items = { key = { "id" }, fields = { id = int64 },' \
+    'read = { "anyone" }, store = { "anyone" } } } }' > app.lua
+  change_contract propose app.lua
+  init 0 --mirror app.items=items
+  down && cp -a "$mesh/hq/data" earlier && up
+  lines id 1 | expect 0 "$tally" store - --table app.items
+  once
+  down && rm -r "$mesh/hq/data" && mv earlier "$mesh/hq/data"
+  expect 0 "$tally" node recover prepare
+  expect 0 "$tally" node recover accept "$mesh/hq/hq.statement" --yes
+  up
+  once 1
+  sed -i 's/version = 1/version = 2/; s/id = int64/&, name = optional(text{max=8})/' app.lua
+  change_contract propose app.lua
+  lines id,name 2,new | expect 0 "$tally" store - --table app.items
+  start
+  soon state_is '.problem | contains("mirrors must be changed")'
+  db_gives 'select * from items' 1
+  on 1 status
+  take_advice_in out 0 discard --yes
+  soon state_is '.state == "running" and (.keeps_lost_rows | not)'
+  soon db_is 'select * from items' '2|new'
+  stop
+}
+
+scenario a_change_that_the_trigger_could_not_read_is_repaired mariadb
+a_change_that_the_trigger_could_not_read_is_repaired() {
+  create_items
+  share_items 1
+  db "alter table items rename column name to title; update items set title = 'unread'; alter table items rename column title to name"
+  once 1
+  on 1 status
+  out_has 'could not read this change'
+  cp "$scratch/out" "$scratch/status"
+  take_advice 0 'give the change up' "$(first_stuck)"
+  take_advice_in status 1 verify sync.toml
+  take_advice 1 'change the chain'
+  once
+  both_give 'select name from items' unread
+}
+
+# Failed preconditions name no command. status_says TEXT: the next step does what the text says.
+status_says() { on 1 status && out_has "$1"; }
+add_to_table() { echo "$1" >> sync.toml; }
+
+scenario the_advice_ends_failed_preconditions_of_tables sqlite
+the_advice_ends_failed_preconditions_of_tables() {
+  db 'create table items (id int, name varchar(20))'
+  init 1 --both-ways items=trade.items
+  status_says 'create a unique index on (id)'
+  db 'create unique index items_id on items (id)'
+  once
+
+  db 'create table marks (id text primary key, counter int)'
+  add_to_table $'[[table]]\nlocal = "marks"\nchain = "trade.marks"\ndirection = "mirror"'
+  status_says 'choose another name'
+  sed -i 's/^local = "marks"/local = "their_marks"/' sync.toml
+  once
+
+  db 'create table notes (mark text references their_marks (id))'
+  status_says 'drop that key'
+  db 'drop table notes; create table notes (mark text)'
+  once
+
+  db 'create table parts (id int primary key, name varchar(20))'
+  add_to_table $'[[table]]\nlocal = "parts"\nchain = "trade.parts"\ndirection = "both"'
+  status_says 'the file shares no column'
+  add_to_table 'columns = ["name"]'
+  status_says 'no column has the key field id'
+  sed -i '$s/.*/columns = ["id", "name"]/' sync.toml
+  once
+  on 0 status
+}
+
+scenario the_advice_ends_failed_preconditions_of_the_log postgresql
+the_advice_ends_failed_preconditions_of_the_log() {
+  db "$log_items; alter table items alter name set not null"
+  share_log
+  db 'alter table items replica identity using index items_name_key'
+  status_says 'use REPLICA IDENTITY USING INDEX'
+  db 'alter table items replica identity using index items_pkey'
+  once
+
+  db 'alter table items drop cost; alter table items add cost int generated always as (id * 2) stored'
+  status_says 'move that to local_columns'
+  set_in_file columns '["id", "name", "quantity"]'
+  set_in_file local_columns '["cost"]'
+  once
+  on 0 status
+}

@@ -125,6 +125,12 @@ take_advice() {
   run_printed "$1" "${line#  tally }" "${@:3}"
 }
 
+# take_advice_in out|err CODE COMMAND [ARGUMENT...]: the same for `tally sync COMMAND` in a sentence of the last output.
+take_advice_in() {
+  [[ $(< "$scratch/$1") =~ \`tally\ (sync\ $3[^\`]*)\` ]] || fail "no 'tally sync $3' in: $(cat "$scratch/$1")"
+  run_printed "$2" "${BASH_REMATCH[1]}" "${@:4}"
+}
+
 # set_in_file KEY VALUE: wherever the file has this key.
 set_in_file() {
   grep -q "^$1 = " sync.toml || fail "no $1 in: $(cat sync.toml)"

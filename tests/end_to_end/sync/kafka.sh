@@ -97,6 +97,22 @@ repeats_of_a_producer_change_nothing() {
   items_are '1|second' '2|again'
 }
 
+scenario the_advice_of_the_notes_ends_them sqlite
+the_advice_of_the_notes_ends_them() {
+  more_topics=erp.transaction:1 share_topic 1
+  emit u 1 "$(named plain)"
+  on 0 status
+  out_has 'set provide.transaction.metadata=true' '[database] in sync.toml names no connection'
+  transaction='{"id":"a:1","total_order":1}' emit u 1 "$(named whole)"
+  end_transaction a:1 1
+  db "create table items (id int primary key, name varchar(8), note varchar(40)); insert into items values (1, 'whole', 'n')"
+  sed -i "/^\[database\]/a connection = \"$(sqlite_target)\"" sync.toml
+  once
+  on 0 status -o json
+  out_satisfies '.notes == []'
+  on 0 verify
+}
+
 scenario a_changed_key_keeps_an_unavailable_value sqlite
 a_changed_key_keeps_an_unavailable_value() {
   share_topic 1

@@ -50,6 +50,24 @@ the_log_needs_only_a_slot_and_publications() {
   db_gives 'select count(*) from pg_replication_slots union all select count(*) from pg_publication' 0 0
 }
 
+scenario the_triggers_are_removed_before_the_log_is_read postgresql
+the_triggers_are_removed_before_the_log_is_read() {
+  db "$log_items; insert into items values (1, 'a', 1, 7)"
+  expect 0 "$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp --capture triggers
+  change_contract propose app.lua
+  once
+  sed -i '/^capture = /d; /^\[database\]/a capture = "log"' sync.toml
+  on 1 status
+  out_has 'still has triggers' 'capture = "triggers"'
+  set_in_file capture '"triggers"'
+  take_advice_in out 0 remove sync.toml
+  set_in_file capture '"log"'
+  once
+  db "update items set name = 'b'"
+  once
+  app_gives 'select name from items' b
+}
+
 scenario adopt_says_what_the_log_needs postgresql
 adopt_says_what_the_log_needs() {
   local adopt=("$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp)

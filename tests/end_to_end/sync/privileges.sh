@@ -49,6 +49,23 @@ an_administrator_sets_up_an_ordinary_user() {
   leave_the_set_up
 }
 
+scenario an_administrator_does_a_set_up_that_the_server_refuses postgresql
+an_administrator_does_a_set_up_that_the_server_refuses() {
+  create_items
+  fill_items 1
+  as_administrator db "create function refuse() returns event_trigger language plpgsql as \$\$ begin
+      if session_user = 'erp' then raise insufficient_privilege using message = 'only administrators change the schema'; end if; end \$\$;
+    create event trigger policy on ddl_command_start execute function refuse()"
+  init 0 --both-ways items=trade.items
+  on 2 run --once
+  err_has 'only administrators'
+  take_advice_in err 0 check
+  run_the_script
+  once
+  chain_gives 'select id from trade.items' 1
+  leave_the_set_up
+}
+
 scenario without_the_replica_role_triggers_need_consent postgresql
 without_the_replica_role_triggers_need_consent() {
   set_up_by_an_administrator
