@@ -1096,6 +1096,35 @@ class SessionsAndFailures(unittest.TestCase):
         browser.find(".tile").click()
         browser.find(".change", "service is not connected")
 
+    def test_the_advice_for_a_user_leads_to_the_administrator_who_ends_the_problem(self):
+        texts = {"user": "service is not connected. If this lasts, tell the administrator of your node.",
+                 "impaired": "hq has an internal problem. Tell an administrator of the node"}
+
+        def log_in(account):
+            browser.command("Network.clearBrowserCookies", {})
+            browser.open(mesh.link(account=account))
+            browser.find("nav", f"{account}@hq")
+
+        def advised(code):
+            browser.find(".verdict", texts[code])
+
+        def ended(code):
+            browser.find(".verdict.good")
+            self.assertNotIn(texts[code], browser.find(".verdict").text)
+
+        self.addCleanup(mesh.tally, "up")
+        mesh.tally("down", "--node", "service")
+        mesh.tally("shell", "hq", "-c", "pause webhooks --for 60s")
+        log_in("clerk")
+        advised("user")
+        advised("impaired")
+        log_in("admin")
+        mesh.tally("shell", "hq", "-c", browser.find(".verdict code", "resume").text)
+        mesh.tally(*browser.find(".verdict code", "tally up").text.split()[1:])
+        log_in("clerk")
+        ended("user")
+        ended("impaired")
+
     def test_31_nodes_fit_one_screen_and_stale_data_says_so(self):
         large = Mesh(options.programs, scratch / "large")
         large.tally("init", large.directory, "--contract", HERE / "deeds.lua", "--nodes",

@@ -13,25 +13,6 @@ SOURCE = pathlib.Path(__file__).resolve().parents[2]
 NOTHING_TO_DO = """actor_down bootstrapping catching_up converting erasure_awaits_archive erasure_awaits_backup erasure_rewrites
     erasure_rows fetching fetching_history few_copies joining queue_full""".split()
 
-NOT_FOLLOWED = {
-    "actor_hung": "it appears only after a minute; actor_stuck is followed with the same cause",
-    "actor_overloaded": "it only says where to look",
-    "actor_restarted": "it only says where to look, and the note stays until the node restarts",
-    "core_restarted": "it only says where to look, and the note stays until the node restarts",
-    "user": "it says to tell an administrator, who gets the finding's own advice",
-    "impaired": "it says to ask an administrator",
-    "waiting": "it says to ask all nodes, which leads to another finding",
-    "contradicts": "it needs a node that signs twice, which only the fault scripts have, and they do not ask `why`",
-    "said_to_run_twice": "it needs a faulty witness; with a second process, it becomes runs_twice",
-    "halted": "a node halts only if more than f nodes are faulty; the same steps are followed for table_differs",
-    "history_stuck": "it appears only after a minute without a source; `checkpoints growth` takes these steps earlier",
-    "unreachable_from_here": "it needs a network that fails only for the shell",
-    "conversion_lacks_space": "it needs the next release; the same step is followed for erasure_lacks_space",
-    "release_lacks_version": "it needs the next release; tests/upgrade installs that without asking `why`",
-    "release_too_old": "it needs two releases that cannot be linked",
-    "release_too_new": "it needs two releases that cannot be linked",
-}
-
 # By source in tools/sync and advised command: a function of tests/end_to_end/sync, or why there is none.
 SYNC_TEXTS = {
     ("commands/file_target.cpp", "discard"): "lost_blocks_are_kept_aside",
@@ -57,7 +38,8 @@ def code_of(path):
 
 
 TESTS = {str(path.relative_to(SOURCE)): re.sub(r"(?m)^ *#.*", "", path.read_text(encoding="utf-8"))
-         for path in sorted((SOURCE / "tests/end_to_end").rglob("*")) if path.is_file() and path.suffix in ("", ".sh", ".py")}
+         for folder in ("console", "end_to_end", "upgrade") for path in sorted((SOURCE / "tests" / folder).rglob("*"))
+         if path.is_file() and path.suffix in ("", ".sh", ".py")}
 
 
 def tests_with(*patterns):
@@ -68,15 +50,14 @@ def findings():
     table = re.search(r"wordings\[\] = \{(.*?)\n\};", code_of("actors/machines/health/finding.cpp"), re.S)[1]
     codes = set(re.findall(r'^ *\{"(\w+)",\s*"[^"]*",', table, re.M))
     codes |= set(re.findall(r"'advice\.(\w+)'", code_of("actors/gateway/console/web/texts/health.js")))
-    reasons = NOT_FOLLOWED | dict.fromkeys(NOTHING_TO_DO, "")
-    for code in sorted(codes | reasons.keys()):
+    for code in sorted(codes.union(NOTHING_TO_DO)):
         tests = tests_with(*(rf'{step}(?: |\("){code}\b' for step in ("advised", "ended")))
         if code not in codes:
             yield "WRONG", code, "it is listed, but has no advice"
-        elif bool(tests) == (code in reasons):
+        elif bool(tests) == (code in NOTHING_TO_DO):
             yield "WRONG", code, "it is followed, but listed" if tests else f"no test has `advised {code}` and `ended {code}`"
         else:
-            yield "followed" if tests else "not followed" if reasons[code] else "nothing to do", code, " ".join(tests) or reasons[code]
+            yield "followed" if tests else "nothing to do", code, " ".join(tests)
 
 
 def sync_commands():

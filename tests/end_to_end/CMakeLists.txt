@@ -153,7 +153,7 @@ mesh_test(backup)
 mesh_test(twins)
 mesh_test(expiries)
 mesh_test(wrong_clock)
-mesh_test(advice CONTRACT checkpoints EXTENDED_SCENARIOS one_node four_nodes)
+mesh_test(advice CONTRACT checkpoints EXTENDED_SCENARIOS one_node four_nodes long_waits)
 mesh_test(unusable_files)
 mesh_test(nodes SCENARIOS refusals organisations observer EXTENDED_SCENARIOS under_load no_founders lost_data single large)
 run_alone(end_to_end_nodes_large) # 32 nodes

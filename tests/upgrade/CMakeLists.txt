@@ -33,10 +33,23 @@ foreach(program tally tally_admin tally_job tally_sync tallyd)
   target_link_libraries(next_${program} PRIVATE tallymesh_next ${libraries})
 endforeach()
 
+# The release after that one has no link protocol in common with this build.
+set(after_next ${CMAKE_CURRENT_BINARY_DIR}/after_next)
+add_custom_command(OUTPUT after_next_release.cpp
+  COMMAND sed "s/oldest_protocol = 1, .newest = 2/oldest_protocol = 2, .newest = 3/" messages/protocol/release.cpp > after_next_release.cpp
+  DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/messages/protocol/release.cpp VERBATIM)
+add_executable(after_next_tallyd $<TARGET_OBJECTS:tallyd> after_next_release.cpp)
+tallymesh_target(after_next_tallyd)
+set_target_properties(after_next_tallyd PROPERTIES OUTPUT_NAME tallyd RUNTIME_OUTPUT_DIRECTORY ${after_next} UNITY_BUILD OFF)
+target_compile_definitions(after_next_tallyd PRIVATE TALLYMESH_RELEASE="${PROJECT_VERSION}+after-next")
+get_target_property(libraries tallyd LINK_LIBRARIES)
+target_link_libraries(after_next_tallyd PRIVATE tallymesh_next ${libraries})
+
 test_size(limit "" "" --max-wait-ms=3000) # a loaded machine only reports the time
 add_test(NAME upgrade_rolling COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rolling_test.py $<TARGET_FILE_DIR:tallyd> ${limit})
 foreach(script new_vm sync_tables)
   add_test(NAME upgrade_${script} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script} $<TARGET_FILE_DIR:tallyd> ${next})
 endforeach()
-set_tests_properties(upgrade_rolling upgrade_new_vm upgrade_sync_tables PROPERTIES LABELS upgrade TIMEOUT ${timeout_s} ENVIRONMENT NEXT_RELEASE=${next})
-extended(upgrade_rolling upgrade_sync_tables)
+add_test(NAME upgrade_advice COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/advice $<TARGET_FILE_DIR:tallyd> ${next} ${after_next})
+set_tests_properties(upgrade_rolling upgrade_advice upgrade_new_vm upgrade_sync_tables PROPERTIES LABELS upgrade TIMEOUT ${timeout_s} ENVIRONMENT NEXT_RELEASE=${next})
+extended(after_next_tallyd upgrade_advice upgrade_rolling upgrade_sync_tables)
