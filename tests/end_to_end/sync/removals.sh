@@ -302,6 +302,21 @@ share_a_secret() {
 }
 erp_has_erased() { is_certified_with '[{node: "hq", name: "erp/sync", done: true}]'; }
 
+scenario an_accepted_difference_leaves_no_digest_of_anonymised_values sqlite
+an_accepted_difference_leaves_no_digest_of_anonymised_values() {
+  share_a_secret
+  db "insert into items values (2, 'other', 1, 5)"
+  once
+  bypass_capture 'update items set quantity = 7'
+  once 1
+  on 0 verify --accept
+  db_gives "select length(accepted) - length(replace(accepted, ':', '')) from tally_tables" 2
+  anonymise trade.items 1 name
+  once_any
+  db_gives "select length(accepted) - length(replace(accepted, ':', '')) from tally_tables" 1
+  on 0 status
+}
+
 scenario anonymising_keeps_a_conflict_of_another_field
 anonymising_keeps_a_conflict_of_another_field() {
   share_a_secret

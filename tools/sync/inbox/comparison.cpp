@@ -310,24 +310,30 @@ std::vector<std::string> marks_of(const comparison& compared, bool with_others) 
   for (const auto& found : compared.differences)
     if (with_others || compared.binding->receives || !found.on_chain
         || found.is_of_this_account)
-      marks.push_back(
-          hash(digest_kind::record, as_bytes(name_of(found.type) + found.row + found.contents))
-              .short_hex());
+      marks.push_back((found.contents.empty() ? "" : prefix_of_values(found.key))
+                      + hash(digest_kind::record,
+                             as_bytes(name_of(found.type) + found.row + found.contents))
+                            .short_hex());
   return marks;
+}
+
+std::string mark_of_all(const std::vector<std::string>& marks) {
+  return std::string(prefix_of_all)
+         + hash(digest_kind::record, as_bytes(joined(marks))).short_hex();
 }
 
 /// For verification::accepted. Very many differences are accepted only as a whole.
 std::string accepted_text(const comparison& compared) {
   constexpr std::size_t max_marks = 2000;
   const auto all = marks_of(compared, true);
-  return all.size() <= max_marks ? joined(all)
-                                 : derived_name(joined(all)) + " "
-                                       + derived_name(joined(marks_of(compared, false)));
+  return all.size() <= max_marks
+             ? join(all, std::identity(), " ")
+             : mark_of_all(all) + " " + mark_of_all(marks_of(compared, false));
 }
 
 std::uint64_t count_unaccepted(const std::vector<std::string>& marks,
                                const std::string& accepted) {
-  if (accepted.find(derived_name(joined(marks))) != accepted.npos) return 0;
+  if (accepted.find(mark_of_all(marks)) != accepted.npos) return 0;
   return std::ranges::count_if(
       marks, [&](const std::string& mark) { return accepted.find(mark) == accepted.npos; });
 }
@@ -363,13 +369,15 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
   TALLYMESH_TRY(auto compared, compare(binding, planned, local, chain, options));
   const bool is_suspected = !before.comparing.empty();
   table_events::comparison_ended ended{
-      .accepted = options.accepts || compared.differences.empty() ? accepted_text(compared)
-                                                                  : before.accepted,
+      .accepted = options.accepts || compared.differences.empty()
+                      ? std::optional(accepted_text(compared))
+                      : std::nullopt,
       .skipped =
           !is_suspected || options.accepts ? "" : still_skipped(compared, before.skipped),
       .now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
-  ended.differences = count_unaccepted(
-      marks_of(compared, is_suspected || before.differences > 0), ended.accepted);
+  ended.differences =
+      count_unaccepted(marks_of(compared, is_suspected || before.differences > 0),
+                       ended.accepted.value_or(before.accepted));
   const auto record = [&]() -> result<void> {
     // L5: with one writer, the database is right.
     if (binding.sends_by_log && !planned.log.is_kafka && !binding.rules.is_keyless

@@ -1,5 +1,9 @@
 #include "tools/sync/model/table_state.hpp"
 
+#include "messages/base/digest.hpp"
+
+#include <sstream>
+
 namespace tallymesh::tally::sync {
 
 namespace {
@@ -147,7 +151,7 @@ void handle(table_state& state, const events::comparison_began&) {
 void handle(table_state& state, const events::comparison_ended& event) {
   auto& verified = state.verified;
   verified.differences = event.differences;
-  verified.accepted = event.accepted;
+  if (event.accepted) verified.accepted = *event.accepted;
   verified.skipped = event.skipped;
   verified.compared_ms = event.now_ms;
   if (!event.skipped.empty()) return;
@@ -155,7 +159,19 @@ void handle(table_state& state, const events::comparison_ended& event) {
   if (event.differences == 0) state.missed_since.reset();
 }
 
+void handle(table_state& state, const events::row_erased& event) {
+  const auto prefix = prefix_of_values(event.key);
+  std::istringstream words(std::exchange(state.verified.accepted, {}));
+  for (std::string word; words >> word;)
+    if (!word.starts_with(prefix) && !word.starts_with(prefix_of_all))
+      state.verified.accepted += word + " ";
+}
+
 } // namespace
+
+std::string prefix_of_values(const row_key& key) {
+  return hash(digest_kind::record, as_bytes(key.hex)).short_hex() + ":";
+}
 
 recorded_catalog table_state::catalog() const {
   recorded_catalog all;

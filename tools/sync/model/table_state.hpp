@@ -65,12 +65,17 @@ struct witness {
   bool operator==(const witness&) const = default;
 };
 
+/// In verification::accepted, a digest that covers the values of this row begins with this.
+std::string prefix_of_values(const row_key& key);
+/// The same for a digest of all differences.
+inline constexpr std::string_view prefix_of_all = "all:";
+
 /// R6.1: whether the table is known to equal the chain.
 struct verification {
   std::string suspicion{}; ///< why it must be compared
   std::string comparing{}; ///< the same, from the start of that comparison
   std::string skipped{};   ///< keys that no comparison has reached since then
-  std::string accepted{};  ///< digests of the differences that a person has accepted
+  std::string accepted{};  ///< a word for each difference that a person has accepted
   std::uint64_t differences = 0, compared_ms = 0;
   std::string fingerprint{};  ///< of the catalog at the last look
   std::string restore_seen{}; ///< the operation that has shown a restore
@@ -190,9 +195,14 @@ struct witness_chosen {
 };
 struct comparison_began {};
 struct comparison_ended {
-  std::uint64_t differences = 0; ///< without those that are accepted
-  std::string accepted, skipped;
+  std::uint64_t differences = 0;       ///< without those that are accepted
+  std::optional<std::string> accepted; ///< none: it stays
+  std::string skipped;
   std::uint64_t now_ms = 0;
+};
+/// The digest of an accepted difference would confirm a guess of the row's values.
+struct row_erased {
+  row_key key;
 };
 
 } // namespace table_events
@@ -206,7 +216,7 @@ using table_event = std::variant<
     table_events::reloaded, table_events::missing_rows_inserted, table_events::caught_up,
     table_events::rows_kept, table_events::mesh_recovered, table_events::suspected,
     table_events::catalog_seen, table_events::restore_noticed, table_events::witness_chosen,
-    table_events::comparison_began, table_events::comparison_ended>;
+    table_events::comparison_began, table_events::comparison_ended, table_events::row_erased>;
 
 /// It is idempotent, because each step can be repeated after a crash.
 table_state transition(table_state state, const table_event& event);

@@ -267,6 +267,21 @@ result<void> remove_old(local_database& local, std::uint64_t days, const char* t
   return last == 0 ? result<void>() : local.execute(remove, arguments);
 }
 
+result<void> forget_accepted_differences(local_database& local, const plan& planned,
+                                         const sync_state& state,
+                                         std::span<const erasure> orders) {
+  for (const auto& binding : planned.tables) {
+    const auto& name = binding.settings.local;
+    if (state.table(name).verified.accepted.empty()) continue;
+    for (const auto& order : orders)
+      if (order.key.table == binding.settings.chain) {
+        TALLYMESH_CHECK(local.ours().transaction(
+            [&] { return local.change_table(name, table_events::row_erased{order.key}); }));
+      }
+  }
+  return {};
+}
+
 } // namespace
 
 result<bool> apply_erasures(local_database& local, chain_view& chain, const plan& planned) {
@@ -328,6 +343,7 @@ result<bool> apply_erasures(local_database& local, chain_view& chain, const plan
     return purge_copies(local, planned, part);
   };
   TALLYMESH_CHECK(in_parts(orders, purge, orders_at_once));
+  TALLYMESH_CHECK(forget_accepted_differences(local, planned, state, orders));
   if (is_incomplete) return false;
   TALLYMESH_CHECK(local.set_state({{state_key::erased_through, std::to_string(through)}}));
   return true;
