@@ -10,8 +10,8 @@ namespace tallymesh::tally::sync {
 static result<void> check_format(std::uint64_t format) {
   if (format < first_service_format)
     return make_error(errc::bad_config,
-                      "a development version has set this database up; let that version send "
-                      "its outbox and run `tally sync remove`, and start again");
+                      "the tables tally_* of this database have the unknown format "
+                          + std::to_string(format));
   if (format <= first_service_format + service_format_changes().size()) return {};
   return make_error(errc::bad_config, "a later release than " + this_release().name
                                           + " has converted the tables tally_* of this "
