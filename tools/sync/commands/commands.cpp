@@ -473,13 +473,32 @@ struct verify_options {
   bool accepts = false, is_confirmed = false;
 };
 
+result<void> end_suspicion(local_database& local, const std::string& table) {
+  TALLYMESH_CHECK(local.change_table(table, table_events::comparison_began{}));
+  return local.change_table(table, table_events::comparison_ended{});
+}
+
+/// For a table that the account may only write. Returns whether `status` still reports it.
+result<bool> skip_comparison(const settings& file, local_database& local,
+                             const std::string& table, bool accepts) {
+  if (accepts) TALLYMESH_CHECK(end_suspicion(local, table));
+  TALLYMESH_TRY(const auto state, local.state());
+  const auto& verified = state.table(table).verified;
+  const bool is_suspected = !verified.suspicion.empty() || !verified.comparing.empty();
+  std::cerr << printable(table) << " is not compared, because this account may not read it"
+            << (is_suspected
+                    ? "; `tally sync verify " + file.path + " --accept` stops its report"
+                    : "")
+            << '\n';
+  return is_suspected;
+}
+
 /// For Kafka without a reading connection.
 outcome accept_unverified(const settings& file, const invocation& args) {
   TALLYMESH_TRY(auto local, local_database::open(file));
   TALLYMESH_TRY(const auto state, local.state());
   for (const auto& table : state.tables_with(table_role::application)) {
-    TALLYMESH_CHECK(local.change_table(table, table_events::comparison_began{}));
-    TALLYMESH_CHECK(local.change_table(table, table_events::comparison_ended{}));
+    TALLYMESH_CHECK(end_suspicion(local, table));
   }
   if (args.json())
     print_json(json::array());
@@ -508,7 +527,14 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   TALLYMESH_CHECK(note_fingerprints(local, planned));
   std::vector<verified_table> tables;
   removals removed;
+  bool has_doubts = false;
   for (const auto& binding : planned.tables) {
+    if (!may_read_some(*binding.declared, binding.account)) {
+      TALLYMESH_TRY(const bool is_suspected,
+                    skip_comparison(file, local, binding.settings.local, options.accepts));
+      has_doubts |= is_suspected;
+      continue;
+    }
     progress bar("comparing " + binding.settings.local, 0);
     const auto report = [&](std::uint64_t rows) {
       bar.update(rows);
@@ -539,8 +565,9 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   const auto differs = [](const verified_table& table) {
     return !table.compared.differences.empty();
   };
-  return !options.accepts && std::ranges::any_of(tables, differs) ? exit_code::differs
-                                                                  : exit_code::ok;
+  return !options.accepts && (has_doubts || std::ranges::any_of(tables, differs))
+             ? exit_code::differs
+             : exit_code::ok;
 }
 
 void add_verify(command& parent) {

@@ -397,6 +397,7 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
   std::vector<const table_binding*> due;
   if (file.connection.empty()) return due;
   for (const auto& binding : planned.tables) {
+    if (!may_read_some(*binding.declared, binding.account)) continue;
     if (binding.sends_by_log
         && state.table(binding.settings.local).sending != sending_phase::live)
       continue;
