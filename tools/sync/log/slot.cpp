@@ -76,10 +76,10 @@ result<std::optional<log_position>> position_on_chain(chain_view& chain,
   if (!found) return found.error();
   auto position = log_position::from_text(text_at(found->row.json, "position"));
   if (position) return position;
-  return make_error(errc::bad_config,
-                    "another program has written the position " + slot + " of "
-                        + chain.self.account
-                        + "; give this file another name, and remove its state");
+  return make_error(
+      errc::bad_config,
+      "another program has written the position " + slot + " of " + chain.self.account
+          + "; run `tally sync remove --force` for this file, and give it another name");
 }
 
 result<slot_state> read_slot(local_database& local, const std::string& slot) {

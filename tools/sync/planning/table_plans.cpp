@@ -376,7 +376,7 @@ private:
           && sql_.traits.product == database::product::postgresql)
         return problem{mapping, "PostgreSQL would shorten the name of the column " + column
                                     + "; create the table yourself, with a column named "
-                                    + field};
+                                    + field + ", or with a shorter name and a `map`"};
       added.fields.push_back(with_adopted_column(sql_, declared, *declared.find_field(field)));
       added.fields.back().column.name = column;
     }

@@ -46,9 +46,10 @@ progress_on_chain(const plan& planned, chain_view& chain,
   for (const auto& partition : partitions) {
     const auto& text = texts[stream_of(planned, partition)];
     if (!all.emplace_back(debezium::partition_progress::from_text(text)) && !text.empty())
-      return make_error(errc::bad_config, "another program has written the position of "
-                                              + partition.to_text()
-                                              + "; give this file another name");
+      return make_error(
+          errc::bad_config,
+          "another program has written the position of " + partition.to_text()
+              + "; run `tally sync remove --force` for this file, and give it another name");
   }
   return all;
 }
