@@ -4,8 +4,9 @@
 - A finding of `why`, in the shell or the console: one test has `advised CODE` and `ended CODE`; see tests/end_to_end/lib.sh.
 - A command that a screen of `tally sync` prints with a comment: a test has `take_advice EXIT_CODE COMMENT`.
 - A command in another text that `tally sync status` can show: SYNC_TEXTS names the test.
+- Other advice in a failed precondition: a test has `status_says TEXT...` or `error_says TEXT...` with parts of the message.
 """
-import collections, pathlib, re, sys
+import collections, pathlib, re, shlex, sys
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 
@@ -13,21 +14,22 @@ SOURCE = pathlib.Path(__file__).resolve().parents[2]
 NOTHING_TO_DO = """actor_down bootstrapping catching_up converting erasure_awaits_archive erasure_awaits_backup erasure_rewrites
     erasure_rows fetching fetching_history few_copies joining queue_full""".split()
 
-# By source in tools/sync and advised command: a function of tests/end_to_end/sync, or why there is none.
+# By source in tools/sync and advised command: a function of tests/end_to_end/sync.
 SYNC_TEXTS = {
     ("commands/file_target.cpp", "discard"): "lost_blocks_are_kept_aside",
     ("commands/origin.cpp", "promote"): "a_promoted_copy_takes_the_place_of_the_original",
     ("commands/origin.cpp", "run"): "a_database_is_set_up_before_it_is_promoted",
     ("commands/process.cpp", "check"): "an_administrator_does_a_set_up_that_the_server_refuses",
     ("commands/process.cpp", "discard"): "a_mirror_with_lost_rows_is_not_changed_unasked",
-    ("local_database.cpp", "remove"): "it needs the program of a development version from before 0.9.0, which no test can build",
     ("log/slot.cpp", "promote"): "a_restored_log_waits_for_a_person",
+    ("log/slot.cpp", "remove"): "the_advice_ends_failed_preconditions_of_our_state",
     ("outbox/entries.cpp", "verify"): "a_change_that_the_trigger_could_not_read_is_repaired",
     ("planning/plan.cpp", "check"): "an_administrator_sets_up_an_ordinary_user",
     ("planning/planner.cpp", "remove"): "a_database_can_start_again_with_another_mesh",
     ("planning/publications.cpp", "remove"): "the_triggers_are_removed_before_the_log_is_read",
     ("planning/table_plans.cpp", "accept"): "accept_agrees_to_a_range_of_keys",
     ("publishing/publisher.cpp", "discard"): "lost_blocks_wait_for_a_person",
+    ("topics/positions.cpp", "remove"): "the_advice_ends_failed_preconditions_of_topics",
     ("topics/topic_source.cpp", "promote"): "another_cluster_needs_a_promotion",
 }
 
@@ -76,16 +78,38 @@ def sync_texts():
         name, test = " ".join(key), SYNC_TEXTS.get(key)
         if test is None or key not in found:
             yield "WRONG", name, "SYNC_TEXTS and the sources disagree"
-        elif " " in test:
-            yield "not followed", name, test
         else:
             exists = tests_with(rf"{test}\(\)", rf"\b(?:on \d|sync|take_advice_in \w+ \d) {key[1]}\b")
             yield "followed" if exists else "WRONG", name, test if exists else f"there is no test {test} with this command"
 
 
+def advising_messages():
+    """The string literals of each statement that builds a failed precondition, if they have a second clause or a demand."""
+    for path in sorted((SOURCE / "tools/sync").rglob("*.cpp")):
+        builds = r"failed_precondition =|refuse\("
+        if path.parent.name == "planning" or path.name in ("decoder.cpp", "local_database.cpp"):
+            builds = r"return\b|problems\.push_back"
+        for statement in re.sub(r"// .*", "", code_of(path)).split(";\n"):
+            text = "...".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', statement)).replace('\\"', '"')
+            if re.search(builds, statement) and re.search(r"; [\w`]|\. [A-Z]|server needs|contract must", text):
+                yield path.name, text
+
+
+def sync_preconditions():
+    messages = [(source, text) for source, text in advising_messages() if not re.search(r"(run|with) `tally sync", text)]
+    followed = {}
+    for name, test in TESTS.items():
+        for call in re.findall(r"(?m)\b(?:status|error)_says (.*)", test):
+            fitting = [message for message in messages if all(text in message[1] for text in shlex.split(call))]
+            if fitting:  # A call counts for one message, so that a new one with similar words needs its own.
+                followed[min(fitting, key=lambda message: len(message[1]))] = name
+    for message in messages:
+        yield "followed" if message in followed else "WRONG", " ".join(message), followed.get(message, "no test has `status_says` for it")
+
+
 if __name__ == "__main__":
     problems = []
-    for check in findings, sync_commands, sync_texts:
+    for check in findings, sync_commands, sync_texts, sync_preconditions:
         rows = list(check())
         print(f"\n{check.__name__}:", dict(collections.Counter(state for state, _, _ in rows)))
         for state, name, detail in rows:

@@ -51,6 +51,8 @@ expect() {
 # out_has TEXT..., err_has TEXT...: the output of the last `expect` contains all texts.
 out_has() { file_has "$scratch/out" "$@"; }
 err_has() { file_has "$scratch/err" "$@"; }
+# error_says TEXT...: the test then follows this advice. tests/documents/advice_test.py looks for these calls.
+error_says() { err_has "$@"; }
 out_lacks() {
   local text
   for text in "$@"; do

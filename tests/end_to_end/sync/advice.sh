@@ -265,20 +265,32 @@ a_change_that_the_trigger_could_not_read_is_repaired() {
   both_give 'select name from items' unread
 }
 
-# Failed preconditions name no command. status_says TEXT: the next step does what the text says.
-status_says() { on 1 status && out_has "$1"; }
-add_to_table() { echo "$1" >> sync.toml; }
+# --- Failed preconditions. Most name no command; the step after status_says does what the text says.
+
+add_to_table() { lines "$@" >> sync.toml; }
+# add_table LOCAL CHAIN DIRECTION [LINE...]
+add_table() { add_to_table '[[table]]' "local = \"$1\"" "chain = \"$2\"" "direction = \"$3\"" "${@:4}"; }
+# set_in_table KEY VALUE: in the last table.
+set_in_table() { tac sync.toml | sed "0,/^$1 = .*/s//$1 = $2/" | tac > changed.toml && mv changed.toml sync.toml; }
+# propose_app TABLES [MEMBERS]: the first version of the contract app.
+propose_app() {
+  lines 'local all = { "anyone" }' "return { contract = \"app\", version = 1, ${2:-} tables = { $1 } }" > app.lua
+  change_contract propose app.lua
+}
+# revise_app SED_SCRIPT: its second version.
+revise_app() { sed -i "s/version = 1/version = 2/; $1" app.lua && change_contract propose app.lua; }
 
 scenario the_advice_ends_failed_preconditions_of_tables sqlite
 the_advice_ends_failed_preconditions_of_tables() {
   db 'create table items (id int, name varchar(20))'
   init 1 --both-ways items=trade.items
-  status_says 'create a unique index on (id)'
+  status_says 'create a unique index on'
+  out_has '(id)'
   db 'create unique index items_id on items (id)'
   once
 
   db 'create table marks (id text primary key, counter int)'
-  add_to_table $'[[table]]\nlocal = "marks"\nchain = "trade.marks"\ndirection = "mirror"'
+  add_table marks trade.marks mirror
   status_says 'choose another name'
   sed -i 's/^local = "marks"/local = "their_marks"/' sync.toml
   once
@@ -289,11 +301,29 @@ the_advice_ends_failed_preconditions_of_tables() {
   once
 
   db 'create table parts (id int primary key, name varchar(20))'
-  add_to_table $'[[table]]\nlocal = "parts"\nchain = "trade.parts"\ndirection = "both"'
+  add_table parts trade.parts both
   status_says 'the file shares no column'
   add_to_table 'columns = ["name"]'
-  status_says 'no column has the key field id'
-  sed -i '$s/.*/columns = ["id", "name"]/' sync.toml
+  status_says 'name one in `columns`'
+  out_has 'no column has the key field id'
+  set_in_table columns '["id", "name"]'
+  once
+
+  db 'create table counters (id int primary key, n int, cost int)'
+  add_table counters trade.counter both 'columns = ["id", "n", "cost"]'
+  status_says 'the mesh has no table' 'lists them'
+  expect 0 "$tally" tables
+  out_has trade.counters
+  set_in_table chain '"trade.counters"'
+  status_says 'no field is named like the column' 'move it to local_columns'
+  set_in_table columns '["id", "n"]'
+  add_to_table 'local_columns = ["cost"]'
+  once
+
+  db 'create table visits (id int primary key, n int); create view all_visits as select * from visits'
+  add_table all_visits trade.visits capture 'columns = ["id", "n"]'
+  status_says 'a view or a virtual table; capture the tables themselves'
+  set_in_table local '"visits"'
   once
   on 0 status
 }
@@ -313,4 +343,292 @@ the_advice_ends_failed_preconditions_of_the_log() {
   set_in_file local_columns '["cost"]'
   once
   on 0 status
+}
+
+scenario the_advice_ends_failed_preconditions_of_mappings sqlite
+the_advice_ends_failed_preconditions_of_mappings() {
+  propose_app 'events = { key = { "row_id" }, append_only = true, read = all, store = all,
+    fields = { row_id = uuid, what = text{max=8}, pin = optional(encrypted(text{max=8}, { "hq" })) } }'
+  db "create table events (id text, what text, pin text); insert into events values (null, 'a', '1')"
+  lines '[fields]' 'row_id = "id"' 'what = { from = "kind", trim = true }' 'pin = { value = "1" }' 'colour = "what"' > events.toml
+  init 1 --both-ways events=app.events --map events=events.toml
+  status_says 'has no field' 'remove it from the mapping'
+  sed -i /^colour/d events.toml
+  status_says 'a constant cannot select rows by it; correct the mapping'
+  sed -i 's/^pin = .*/pin = "pin"/' events.toml
+  status_says 'there is no column' 'correct the file or the mapping'
+  sed -i 's/"kind"/"what"/' events.toml
+  status_says 'cannot be reversed' 'correct it'
+  sed -i 's/, trim = true//' events.toml
+  status_says 'no column can have the field' 'remove it from the mapping'
+  sed -i /^row_id/d events.toml
+  once
+  chain_gives 'select what from app.events' a
+}
+
+scenario the_advice_ends_failed_preconditions_of_rights sqlite
+the_advice_ends_failed_preconditions_of_rights() {
+  local fields='key = { "id" }, fields = { id = int64 }' name
+  propose_app "shown = { $fields, read = { role('reader', 'hq') }, store = all },
+    sent = { $fields, read = all, store = { role('writer', 'hq') } },
+    blind = { $fields, read = { 'admin@hq' }, store = all },
+    secrets = { key = { 'id' }, read = all, store = all, hide = { margin = { 'admin@hq' } },
+      fields = { id = int64, margin = optional(int64), pin = optional(encrypted(text{max=8}, { 'level2' })) } }"
+  init 1 --mirror app.shown=shown
+  status_says 'may not read' 'see `tally account explain`'
+  grant_explained_role shown reader
+  once
+
+  for name in sent blind; do db "create table $name (id int primary key); insert into $name values (1)"; done
+  add_table sent app.sent capture 'columns = ["id"]'
+  status_says 'see `tally account explain`'
+  out_has 'may not store in'
+  grant_explained_role sent writer
+  once
+
+  add_table blind app.blind capture 'columns = ["id"]'
+  status_says 'old values cannot be checked: set on_conflict = "local"'
+  add_to_table 'on_conflict = "local"'
+  once
+  for name in sent blind; do chain_gives "select id from app.$name" 1; done
+
+  db 'create table secrets (id int primary key, margin int, pin text)'
+  add_table secrets app.secrets both 'columns = ["id", "margin", "pin"]' 'local_columns = []'
+  status_says 'is hidden from' 'do not share it'
+  set_in_table columns '["id", "pin"]'
+  set_in_table local_columns '["margin"]'
+  status_says 'is no reader; do not share it'
+  set_in_table columns '["id"]'
+  set_in_table local_columns '["margin", "pin"]'
+  once 1 # after each change of the schema, SQLite's tables are compared
+  out_satisfies '.state == "finished" and (.unverified | keys) == ["blind"]'
+  on 1 status
+  take_advice 1 'lists the differences'
+  take_advice_in err 0 verify
+  once
+  on 0 verify
+
+  expect 0 "$tally" account revoke erp --scope write
+  status_says 'lacks the scope'
+  run_printed 0 "$(grep -o 'account grant [^`]*' "$scratch/out" | head -n 1)"
+  once
+  on 0 status
+}
+# grant_explained_role TABLE ROLE
+grant_explained_role() {
+  "$tally" account explain erp@hq "app.$1" > "$scratch/out"
+  out_has "$2"
+  expect 0 "$tally" account grant erp "$2"
+}
+
+scenario the_advice_ends_failed_preconditions_of_postgresql postgresql
+the_advice_ends_failed_preconditions_of_postgresql() {
+  db 'create table items (id int primary key); create view all_items as select * from items'
+  init 1 --capture all_items=trade.items
+  status_says 'other tables inherit from it; capture the tables themselves'
+  set_in_table local '"items"'
+  once
+
+  db 'create schema erp; create table erp.parts (id int primary key)'
+  add_table parts trade.parts capture 'columns = ["id"]'
+  once
+  db 'create table public.parts (id int primary key)' # the schema of the tables tally_* is searched first
+  status_says 'rename one of them'
+  db 'alter table public.parts rename to others'
+  once
+
+  db "create table calls (region text, id int, began timestamp, primary key (region, id)); insert into calls values ('north', 1, '2026-11-05 08:00')"
+  add_table calls trade.calls capture 'columns = ["region", "id", "began"]'
+  status_says 'has no time zone' 'zone = "Asia/Shanghai"'
+  add_to_table 'zone = "Asia/Shanghai"'
+  once
+  chain_has calls '.[0].began == "2026-11-05T00:00:00.000000Z"'
+
+  local long
+  long=a$(printf 'x%.0s' {1..62})1
+  add_table kinds trade.kinds both "columns = [\"id\", \"$long\"]"
+  status_says 'create the table yourself' 'or with a shorter name and a `map`'
+  db "create table kinds (id varchar(8) primary key, short varchar(8)); insert into kinds values ('a', 'b')"
+  lines '[fields]' 'id = "id"' "$long = \"short\"" > kinds.toml
+  sed -i '$s/.*/map = "kinds.toml"/' sync.toml
+  once
+  chain_has kinds ".[0].$long == \"b\""
+  on 0 status
+}
+
+scenario the_advice_ends_failed_preconditions_of_generated_keys postgresql
+the_advice_ends_failed_preconditions_of_generated_keys() {
+  propose_app 'items = { key = { "id" }, fields = { id = int64 }, sql = { serial = "id" }, read = all, store = all }' \
+    'serial_keys = { step = 10, nodes = { "coop" } },'
+  db 'create table items (id bigserial primary key); alter sequence items_id_seq increment by 3'
+  init 1 --both-ways items=app.items
+  status_says 'propose a version with one'
+  revise_app 's/"coop"/&, "hq"/'
+  sed -i '/^serial_/d; /^\[database\]/a serial_step = 10\nserial_offset = 2' sync.toml
+  status_says 'If it does not, run: alter sequence'
+  db "$(grep -o 'alter sequence .* increment by 10' "$scratch/out")"
+  once
+  db 'insert into items default values'
+  once
+  chain_gives 'select id % 10 from app.items' 2
+}
+
+scenario a_joined_column_gets_the_advised_type postgresql
+a_joined_column_gets_the_advised_type() {
+  propose_app 'items = { key = { "id" }, fields = { id = int64, day = optional(date) }, read = all, store = all }'
+  db 'create table items (id bigint primary key, day date)'
+  expect 0 "$tally" sync join app --db "$(postgresql_target)" --as erp
+  db 'alter table items alter day type boolean using null'
+  status_says 'cannot hold the values of' 'give it the type'
+  db "alter table items alter day type $(sed -n 's/.*give it the type \(.*\), or do not.*/\1/p' "$scratch/out") using null"
+  once
+}
+
+scenario the_advice_ends_failed_preconditions_of_writers postgresql
+the_advice_ends_failed_preconditions_of_writers() {
+  local fields='key = { "owner", "id" }, fields = { owner = text{max=8}, id = int64 }, read = all'
+  use_own_server
+  propose_app "items = { $fields, store = all }"
+  db "create table items (owner text, id int, primary key (owner, id)); insert into items values ('hq', 1)"
+  init 0 --capture items=app.items
+  sed -i '/^capture = /d; /^on_conflict = /d; /^\[database\]/a capture = "log"\nstate_in_database = true' sync.toml
+  status_says 'To overwrite their changes' 'on_conflict = "local"'
+  add_to_table 'on_conflict = "local"'
+  once
+
+  set_in_table direction '"both"'
+  status_says 'the contract must give each row one writer'
+  revise_app 's/store = all/store = { node_in("owner") }/'
+  status_says 'remove on_conflict'
+  sed -i '/^on_conflict = /d' sync.toml
+  once
+  chain_gives 'select id from app.items' 1
+
+  create_audit_trigger
+  db 'alter table items enable always trigger audit_item'
+  status_says 'Enable them without ALWAYS or REPLICA'
+  db 'alter table items enable trigger audit_item'
+  once
+
+  as_administrator db 'revoke set on parameter session_replication_role from erp'
+  status_says 'An administrator can switch them off for us'
+  as_administrator db "$(grep -o 'grant set on .* to "erp"' "$scratch/out")"
+  once
+}
+
+# For settings of the whole server, which a failed scenario must not leave to the next one.
+use_own_server() {
+  postgresql_server=pg_$BASHPID
+  start_postgresql
+  db_name=postgres as_administrator postgresql_script -c 'create role erp login replication' -c 'create database erp owner erp' \
+    -c 'grant set on parameter session_replication_role to erp'
+}
+# restart_with SETTING...
+restart_with() {
+  lines "$@" >> "$scratch/$postgresql_server/postgresql.conf"
+  stop_postgresql
+  start_postgresql
+}
+
+scenario the_advice_ends_failed_preconditions_of_the_server postgresql
+the_advice_ends_failed_preconditions_of_the_server() {
+  use_own_server
+  db "$log_items; insert into items values (1, 'a', 1, 7)"
+  expect 0 "$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp --capture log
+  change_contract propose app.lua
+  restart_with 'wal_level = replica' "synchronous_standby_names = '*'" 'synchronous_commit = local' 'max_replication_slots = 1' \
+    'max_slot_wal_keep_size = -1'
+  status_says 'the server needs wal_level = logical'
+  restart_with 'wal_level = logical'
+  status_says 'list the names of the standbys there'
+  restart_with "synchronous_standby_names = 'standby'"
+  status_says 'the server needs room for two more'
+  restart_with 'max_replication_slots = 3'
+  status_says 'Limit that, such as with: alter system'
+  grep -o 'alter system .*pg_reload_conf()' "$scratch/out" | as_administrator postgresql_script > /dev/null
+  soon db_is 'show max_slot_wal_keep_size' 20GB
+  "$postgres_bin/pg_receivewal" -d "host=$scratch/$postgresql_server user=tally application_name=standby" -D . --synchronous &
+  background+=($!) # commits wait for this standby
+  once
+  app_gives 'select name from items' a
+}
+
+scenario the_log_is_read_from_the_primary postgresql
+the_log_is_read_from_the_primary() {
+  db "$log_items"
+  share_log
+  clone_server replica
+  touch "$scratch/replica/standby.signal"
+  postgresql_server=replica start_postgresql
+  postgresql_server=replica write_copy_file
+  file=copy.toml status_says 'this server is a standby; connect to the primary'
+  write_copy_file
+  file=copy.toml once
+}
+
+# overwrite_position ACCOUNT: as another program of that account could.
+overwrite_position() {
+  expect 0 "$tally" list distribution.positions -o json
+  expect 0 "$tally" call distribution move_position --as "$1" \
+    --json "$(jq -c '.rows[0].row | {stream, from: .position, to: "foreign"}' "$scratch/out")"
+}
+
+scenario the_advice_ends_failed_preconditions_of_our_state postgresql
+the_advice_ends_failed_preconditions_of_our_state() {
+  db "$log_items; insert into items values (1, 'a', 1, 7)"
+  expect 0 "$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp --capture log
+  change_contract propose app.lua
+  mkdir sync.state
+  on 2 status
+  error_says '`state_file` in [database] can name another place'
+  sed -i '/^\[database\]/a state_file = "other.state"' sync.toml
+  once
+
+  overwrite_position erp
+  status_says 'give it another name'
+  take_advice_in out 0 remove sync.toml
+  set_in_file name '"other"'
+  once
+  db "update items set name = 'b'"
+  once
+  app_gives 'select name from items' b
+  db_gives 'select count(*) from pg_replication_slots union all select count(*) from pg_publication' 1 1
+}
+
+scenario the_tables_of_another_user_are_not_used postgresql
+the_tables_of_another_user_are_not_used() {
+  new_users second
+  as_administrator db 'grant create on schema public to second'
+  db_user=second init 0 --mirror trade.items=items
+  once
+  db_user=erp write_copy_file
+  file=copy.toml on 2 status
+  error_says 'belongs to another user; connect as that user'
+  db_user=second write_copy_file
+  file=copy.toml on 0 status
+}
+
+scenario the_advice_ends_failed_preconditions_of_mariadb mariadb
+the_advice_ends_failed_preconditions_of_mariadb() {
+  create_items
+  create_children parts cascade
+  init 1 --capture parts=trade.parts
+  status_says 'changes rows without firing triggers; share'
+  add_table items trade.items both 'columns = ["id", "name"]' 'local_columns = ["quantity", "cost"]'
+  once
+
+  create_audit_trigger
+  status_says 'these triggers must fire' 'If they may'
+  add_to_table "$(grep -o 'triggers = \[.*"\]' "$scratch/out")"
+  once
+
+  new_users narrow
+  as_administrator db 'grant lock tables on erp.* to narrow'
+  local table
+  for table in items parts audit $(our_tables); do as_administrator db "grant all on erp.$table to narrow"; done
+  db_user=narrow write_copy_file
+  file=copy.toml status_says 'grant SELECT on the whole database'
+  as_administrator db 'grant select on erp.* to narrow'
+  file=copy.toml once
+  file=copy.toml on 0 status
 }

@@ -463,6 +463,7 @@ a_view_in_the_way_stops_only_its_mirror() {
   change_contract propose two.lua
   once 2
   err_has 'a view keeps its column age'
+  status_says 'drop the view, and create it again afterwards'
   start
   put marks '{"id":"m","counter":1}'
   soon db_is 'select count(*) from marks' 1
@@ -470,6 +471,9 @@ a_view_in_the_way_stops_only_its_mirror() {
   db 'drop view ages'
   soon db_is 'select age from people' 30.0
   stop
+  db 'create view ages as select age from people'
+  once
+  db 'drop view ages'
 }
 
 scenario dangerous_tables_are_refused

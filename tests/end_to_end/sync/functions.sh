@@ -131,6 +131,10 @@ take_advice_in() {
   run_printed "$2" "${BASH_REMATCH[1]}" "${@:4}"
 }
 
+# status_says TEXT...: of a failed precondition. The scenario then follows its advice, and sees it end.
+# tests/documents/advice_test.py looks for these calls.
+status_says() { on 1 status && out_has "$@"; }
+
 # set_in_file KEY VALUE: wherever the file has this key.
 set_in_file() {
   grep -q "^$1 = " sync.toml || fail "no $1 in: $(cat sync.toml)"

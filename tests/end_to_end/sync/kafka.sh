@@ -113,6 +113,103 @@ the_advice_of_the_notes_ends_them() {
   on 0 verify
 }
 
+# typed_column NAME TYPE SEMANTIC_TYPE SOURCE_TYPE
+typed_column() {
+  echo "{\"field\":\"$1\",\"type\":\"$2\",${3:+\"name\":\"$3\",}\"optional\":true,\"parameters\":{\"scale\":\"2\",\"__debezium.source.column.type\":\"$4\",\"__debezium.source.column.length\":\"6\"}}"
+}
+# with_column COLUMN: an event in which the connector describes one column in this way.
+with_column() {
+  item_columns=$(jq -cr --argjson new "$1" 'map(if .field == $new.field then $new else . end) | tojson[1:-1]' <<< "[$item_columns]") emit u 1 "$(named wrong)"
+}
+# The connector has got the advised setting, so its next event is as it should be.
+connector_is_corrected() {
+  emit u 1 "$(named "at$binlog_position")"
+  on 0 check
+}
+
+scenario the_advice_ends_failed_preconditions_of_topics sqlite
+the_advice_ends_failed_preconditions_of_topics() {
+  item_columns+=",$(typed_column raw bytes '' BLOB),$(typed_column price bytes org.apache.kafka.connect.data.Decimal DECIMAL)"
+  item_columns+=",$(typed_column span string io.debezium.time.Interval INTERVAL),$(typed_column clock int64 io.debezium.time.MicroTime TIME)"
+  start_mock erp.main.items:2
+  partitions=2
+  emit_snapshot 1
+  adopt_topics 0 --as erp
+  change_contract propose shop.lua
+
+  with_column "$(typed_column raw string '' BLOB)"
+  status_says 'set binary.handling.mode=bytes'
+  status_says 'Or do not share it'
+  connector_is_corrected
+  with_column "$(typed_column price double '' DECIMAL)"
+  status_says 'set decimal.handling.mode=precise'
+  connector_is_corrected
+  with_column "$(typed_column span int64 io.debezium.time.MicroDuration INTERVAL)"
+  status_says 'set interval.handling.mode=string'
+  connector_is_corrected
+  with_column "$(typed_column clock int32 org.apache.kafka.connect.data.Time TIME)"
+  status_says 'remove time.precision.mode'
+  connector_is_corrected
+
+  binlog_position=$((binlog_position + 10))
+  event u 1 "$(named wrong)" | sed 's/^[^\t]*//' | produce erp.main.items 1
+  status_says "name a key in the connector's message.key.columns"
+  connector_is_corrected
+  once 1
+  out_satisfies '.refused == 0 and (.unverified.items | contains("events lack its column"))'
+  on 1 status
+  take_advice 0 'stops this report'
+  once
+  items_are "1|at$((binlog_position - 10))"
+
+  overwrite_position erp
+  emit u 1 "$(named later)"
+  once 2
+  error_says 'give it another name'
+  take_advice_in err 0 remove sync.toml
+  set_in_file name '"other"'
+  once 1 # the topic is read again, with the events that lack a column
+  on 1 status
+  take_advice 0 'stops this report'
+  once
+  items_are '1|later'
+}
+
+scenario the_advice_ends_other_encodings sqlite
+the_advice_ends_other_encodings() {
+  start_mock erp.main.{items,plain,flat,unordered}:1
+  partitions=1
+  emit_snapshot 1
+  adopt_topics 0 --tables items --as erp
+  change_contract propose shop.lua
+  local columns='key = { "id" }, fields = { id = int64, name = optional(text{max=8}) }, read = all, store = all'
+  propose_app "plain = { $columns }, flat = { $columns }, unordered = { $columns }"
+  # first_record VALUE: of the topic of `table`, which is shared from now on.
+  first_record() {
+    printf '%s\t%s\n' "$(key_of 1)" "$1" | produce "erp.main.$table" 0
+    sed -i "/^local_tables = /{s/\"$table\", //; s/, \"$table\"//; s/\"$table\"//}" sync.toml
+    add_table "$table" "app.$table" capture 'columns = ["id", "name"]' 'local_columns = ["note"]' 'on_conflict = "local"'
+  }
+  record_is_corrected() {
+    emit u 1 "$(named right)"
+    once
+    chain_gives "select name from app.$table" right
+  }
+
+  table=plain
+  first_record '{"after":{"id":1},"op":"c"}'
+  status_says 'let the producer write JSON with schemas'
+  record_is_corrected
+  table=flat
+  first_record '{"schema":{"type":"struct"},"payload":{"id":1}}'
+  status_says 'remove transformations such as ExtractNewRecordState'
+  record_is_corrected
+  table=unordered
+  first_record "$(event c 1 | sed 's/.*\t//; s/,"file":.*"row":0//')"
+  status_says 'Their source needs'
+  record_is_corrected
+}
+
 scenario a_changed_key_keeps_an_unavailable_value sqlite
 a_changed_key_keeps_an_unavailable_value() {
   share_topic 1
@@ -308,6 +405,9 @@ topics_follow_the_chain() {
   put orders "$(new_order a 1.28)" "$(new_order b 2)"
   publish trade.orders
   out_has 'until it compacts'
+  on 2 verify
+  error_says 'for files and topics, use check'
+  on 0 check
   once
   put orders "$(new_order a -1.28)" "$(new_order c 3)"
   delete orders b

@@ -169,6 +169,7 @@ functions_of_another_user_need_consent() {
   grep -o 'functions = \[.*bait"\]' "$scratch/out" > consent
   put items '{"id":3}'
   once 2
+  status_says 'If you trust that user'
   db_user=app db "create or replace function bait() returns int language sql as 'select 7'"
   cat consent >> sync.toml
   once
@@ -250,6 +251,7 @@ column_names_cannot_inject_sql() {
   init 0 --both-ways items=trade.items --map items=items.toml
   if is mariadb; then
     on 2 check --sql # its client takes a backslash for a command
+    error_says 'in a script; let'
   else
     on 0 check --sql
     "${database}_script" < "$scratch/out" > /dev/null
@@ -355,4 +357,9 @@ row_level_security_is_named() {
   db 'alter table items enable row level security; alter table items force row level security'
   init 1 --both-ways items=trade.items
   out_has 'items: row-level security' bypassrls
+  status_says 'an administrator can run: alter role'
+  as_administrator db "$(grep -o 'alter role .* bypassrls' "$scratch/out")"
+  once
+  on 0 remove
+  as_administrator db 'alter role erp nobypassrls'
 }

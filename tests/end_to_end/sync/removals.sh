@@ -723,6 +723,10 @@ a_table_with_one_of_our_names_stays() {
   err_has 'needs the name tally_history'
   on 0 remove
   db_gives 'select votes from tally_history' 7
+  on 2 status
+  error_says 'another table with this name; rename it'
+  db 'alter table tally_history rename to votes'
+  once
 }
 
 scenario a_repair_deletes_no_more_rows_than_were_confirmed postgresql
