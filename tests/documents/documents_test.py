@@ -1,24 +1,29 @@
 #!/usr/bin/python3
 """Runs the commands of the documents as they are printed, and follows their links.
 
-    tests/documents/documents_test.py BIN_DIRECTORY links|security|translation|readme|tutorial [ROOT]
+    tests/documents/documents_test.py BIN_DIRECTORY links|security|translation|readme|tutorial|GUIDE.md [ROOT]
 
 ROOT is the directory with the documents: by default the repository, or else an installed copy.
 
 In a block `sh`, each line is a command. In a block `console`, commands follow `$ `, and the other lines are their output, where
-`...` stands for any lines. A command must succeed, unless its comment is `# exit code N`. Any other block is a file, whose first
-line is a comment with its name.
+`...` stands for any lines, and `…` for any text within a line. A command must succeed, unless its comment is `# exit code N`. A block whose first line is a comment
+with only the name of a file is written to that file. `<!-- test: COMMAND -->` prepares what the reader is told to have, such as a server.
+Other blocks are not run.
 """
-import dataclasses, itertools, pathlib, re, subprocess, sys, tempfile
+import dataclasses, itertools, pathlib, re, subprocess, sys, tempfile, textwrap
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
+TESTS = SOURCE / "tests"
 FENCED_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.M | re.S)
 INDENTED_BLOCK = re.compile(r"(?<=\n\n)(?: {4}.*\n+)+")
-DEADLINE_S = 240
+STEP = re.compile(r"^<!-- test: (.*?) -->$|" + FENCED_BLOCK.pattern, re.M | re.S)
+FILE_NAME = re.compile(r"(?:#|//|--|<!--) ([\w./-]+\.\w+)(?: -->)?")
+DEADLINE_S = 480
 # What differs from run to run.
 UNSTABLE = re.compile("|".join([
     r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (?:UTC|[+-]\d\d:\d\d)",
-    r"\b(?:[0-9a-f]{12}|[0-9a-f]{32})\b",
+    r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z",
+    r"\b(?:[0-9a-f]{12}|[0-9a-f]{32}|[0-9a-f]{64})\b",
     r"height(?: |\":)\d+",
     r"\d+ http://127\.0\.0\.1:\d+",  # process id and port
     r"in [\d.,]+ m?s, [\d,]+ a second",
@@ -42,23 +47,26 @@ def read(path):
 
 
 def parse(document):
-    """Returns the commands of a document, and its files by name."""
-    commands, files = [], {}
-    for language, block in FENCED_BLOCK.findall(read(document)):
-        lines = block.splitlines()
-        if language == "sh":
-            commands += [Command(line, ["..."]) for line in lines if line]
+    """Returns the commands of a document."""
+    commands = []
+    for hidden, language, block in STEP.findall(read(document)):
+        block = textwrap.dedent(block)
+        lines = block.replace("\\\n", "").splitlines()
+        if hidden:
+            commands.append(Command(hidden, ["..."]))
         elif language == "console":
             for line in lines:
                 if line.startswith("$ "):
                     commands.append(Command(line[2:], []))
                 else:
                     commands[-1].shown_lines.append(line)
-        else:
-            files[lines[0].split()[-1]] = block
+        elif name := FILE_NAME.fullmatch(lines[0]):
+            commands.append(Command(f"cat > {name[1]} << 'END_OF_FILE'\n{block}END_OF_FILE", []))
+        elif language == "sh":
+            commands += [Command(line, ["..."]) for line in lines if line]
     if not commands:
         sys.exit(f"{document} has no commands")
-    return commands, files
+    return commands
 
 
 def stable_part(line):
@@ -66,11 +74,11 @@ def stable_part(line):
 
 
 def matches(shown_lines, output):
-    pattern = "".join(r"(?:.*\n)*" if line == "..." else re.escape(stable_part(line)) for line in shown_lines)
+    pattern = "".join(r"(?:.*\n)*" if line == "..." else re.escape(stable_part(line)).replace("…", ".*") for line in shown_lines)
     return re.fullmatch(pattern, "".join(map(stable_part, output.splitlines())))
 
 
-def run(commands, files, bin_directory):
+def run(commands, bin_directory, path="/usr/bin:/bin"):
     """Runs the commands in one shell, in a directory that looks like a built repository. Yields the first problem."""
     with tempfile.TemporaryDirectory() as scratch:
         scratch = pathlib.Path(scratch)
@@ -78,17 +86,14 @@ def run(commands, files, bin_directory):
         (scratch / "build/dev/bin").symlink_to(bin_directory)
         for folder in "configs", "contracts", "tools":
             (scratch / folder).symlink_to(SOURCE / folder)
-        for name, content in files.items():
-            (scratch / name).write_text(content, encoding="utf-8")
         script = []
         for number, command in enumerate(commands):
-            script += [f"cp {scratch}/{name} ." for name in files if name in command.text.split()]
             script += [f"{{ {command.text}\n}} &> {scratch}/{number}.out", f"echo $? > {scratch}/{number}.code", WAIT_FOR_NODES]
         try:
             subprocess.run(["bash", "-c", "\n".join(script)], cwd=scratch, stdin=subprocess.DEVNULL, timeout=DEADLINE_S,
-                           env={"PATH": "/usr/bin:/bin", "LC_ALL": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1"})
+                           env={"PATH": path, "LC_ALL": "C.UTF-8", "PYTHONDONTWRITEBYTECODE": "1", "TESTS": TESTS})
         finally:
-            for genesis in scratch.glob("**/mesh/genesis.toml"):
+            for genesis in scratch.glob("**/genesis.toml"):
                 subprocess.run([bin_directory / "tally", "down", genesis.parent, "--force"], capture_output=True)
         for number, command in enumerate(commands):
             output, code = read(scratch / f"{number}.out"), int(read(scratch / f"{number}.code"))
@@ -98,22 +103,26 @@ def run(commands, files, bin_directory):
 
 
 def check_readme(bin_directory):
-    commands, files = parse("README.md")
+    commands = parse("README.md")
     # These scripts run this test, so it only looks them up in their help.
     scripts = [command for command in commands if command.text.startswith("tools/")]
     for script in scripts:
         usage = subprocess.run([SOURCE / script.text.split()[0], "--help"], capture_output=True, text=True).stdout
         if f"  {script.text}  " not in usage:
             yield f"--help does not know `{script.text}`"
-    yield from run([command for command in commands if command not in scripts], files, bin_directory)
+    yield from run([command for command in commands if command not in scripts], bin_directory)
 
 
 def check_tutorial(bin_directory):
-    yield from run(*parse("TUTORIAL.md"), bin_directory)
+    yield from run(parse("TUTORIAL.md"), bin_directory)
+
+
+def check_guide(bin_directory):
+    yield from run(parse(sys.argv[2]), bin_directory, f"{bin_directory}:/usr/bin:/bin")
 
 
 def prose(document):
-    return FENCED_BLOCK.sub("", read(document))
+    return STEP.sub("", read(document))
 
 
 def link_targets(document):
@@ -181,5 +190,5 @@ if __name__ == "__main__":
     if len(sys.argv) > 3:
         SOURCE = pathlib.Path(sys.argv[3]).resolve(strict=True)
     checks = {"links": check_links, "security": check_security, "translation": check_translation, "readme": check_readme, "tutorial": check_tutorial}
-    problems = list(checks[sys.argv[2]](pathlib.Path(sys.argv[1]).resolve()))
+    problems = list(checks.get(sys.argv[2], check_guide)(pathlib.Path(sys.argv[1]).resolve()))
     sys.exit("\n".join(problems) or None)
