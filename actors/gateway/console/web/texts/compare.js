@@ -115,7 +115,7 @@ export default {
   'row.unreadable': ['The line cannot be read', '该行无法读取'],
   'row.undecryptable': ['The value on the chain cannot be decrypted', '链上的值无法解密'],
   'row.changed_by_export': ['The text looks changed by an export: an apostrophe in front, or a replaced character', '该文本疑似在导出时被改动：开头多了撇号，或有字符被替换'],
-  'row.erased': ['This row was erased, and must not come back', '该记录已被抹除，不能重新写入'],
+  'row.erased': ['This row was erased, and must not come back', '该记录已被擦除，不能重新写入'],
   'row.conflict': ['Someone has changed it since the comparison', '比对之后已被他人修改'],
 
   'compare.report': ['Download report', '下载报告'],
