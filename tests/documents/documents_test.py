@@ -21,6 +21,7 @@ FILE_NAME = re.compile(r"(?:#|//|--|<!--) ([\w./-]+\.\w+)(?: -->)?")
 DEADLINE_S = 480
 # What differs from run to run.
 UNSTABLE = re.compile("|".join([
+    r"^\d+ (?=\d{4}-\d\d-\d\d \d\d:)",  # the height in a history
     r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d (?:UTC|[+-]\d\d:\d\d)",
     r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z",
     r"\b(?:[0-9a-f]{12}|[0-9a-f]{32}|[0-9a-f]{64})\b",
@@ -29,7 +30,8 @@ UNSTABLE = re.compile("|".join([
     r"in [\d.,]+ m?s, [\d,]+ a second",
 ]))
 # A person types more slowly than the nodes connect and exchange a block. The test waits for this instead.
-WAIT_FOR_NODES = "[ ! -e mesh/hq/tallyd.pid ] || until tally status && tally compare; do sleep 0.05; done &> /dev/null"
+WAIT_FOR_NODES = ("[ ! -e mesh/hq/tallyd.pid ] || [ ! -d mesh/coop ] ||"
+                  " (unset TALLYMESH_AS; until tally status && tally compare; do sleep 0.05; done) &> /dev/null")
 
 
 @dataclasses.dataclass
@@ -110,6 +112,9 @@ def check_readme(bin_directory):
         usage = subprocess.run([SOURCE / script.text.split()[0], "--help"], capture_output=True, text=True).stdout
         if f"  {script.text}  " not in usage:
             yield f"--help does not know `{script.text}`"
+    for step in re.findall(r"^== (.*)", read("README.md"), re.M):
+        if step not in read("tools/demo").replace("$victim", "service"):
+            yield f"the demo has no step `{step}`"
     yield from run([command for command in commands if command not in scripts], bin_directory)
 
 
@@ -168,6 +173,8 @@ def code_lines(document):
 def check_translation(_):
     for translation in sorted(path.name for path in SOURCE.glob("*.zh-CN.md")):
         original = translation.replace(".zh-CN", "")
+        if original == "CLERKS.md":  # it exists only in Chinese
+            continue
         for english, chinese in itertools.zip_longest(code_lines(original), code_lines(translation), fillvalue="(no more code)"):
             if english != chinese:
                 yield f"{original} and {translation} have different code:\n{english}\n{chinese}"

@@ -1,4 +1,4 @@
-// The file of a synchronisation, which DATA.md describes. Value types; any thread.
+// The file of a synchronisation, which SYNC.md describes. Value types; any thread.
 #pragma once
 
 #include "messages/objects/object_store.hpp"

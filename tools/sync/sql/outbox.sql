@@ -1,4 +1,4 @@
--- What is done with tally_outbox. DATA.md explains its statuses.
+-- What is done with tally_outbox. SYNC.md explains its statuses.
 
 -- name: is_unsent
 status in ('pending', 'loading')

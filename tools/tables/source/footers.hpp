@@ -1,6 +1,6 @@
 // Finds the lines of a table that are no records: totals, repeated headers, and notes such as
 // "Reviewed by". A total is left out only if the rows above it add up to it, and a word or the
-// user says that it is one. Its numbers alone refuse it. DATA.md has the rules. One thread.
+// user says that it is one. Its numbers alone refuse it. README.md has the rules. One thread.
 #pragma once
 
 #include "configs/mapping/mapping.hpp"

@@ -1,6 +1,6 @@
 // Passes on the records of a file with names of columns, and leaves out its other lines:
 // comments, repeated headers and footers. It reads ahead only where a row may be among the last
-// ones, so it also works on a stream. DATA.md has the rules. One thread.
+// ones, so it also works on a stream. README.md has the rules. One thread.
 #pragma once
 
 #include "tools/tables/source/footers.hpp"

@@ -1,5 +1,5 @@
 // Reads a sheet of an XLSX workbook as a table: finds the names of the columns, and gives each
-// cell below them with its type. DATA.md has the rules. One thread.
+// cell below them with its type. README.md has the rules. One thread.
 #pragma once
 
 #include "messages/text/csv.hpp"

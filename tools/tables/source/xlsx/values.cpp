@@ -39,7 +39,7 @@ decimal_digits digits_in(std::string_view number) {
 }
 
 /// The shortest decimal number that means the same double: files have 1.1000000000000001 for
-/// 1.1. DATA.md explains the exception.
+/// 1.1. README.md explains the exception.
 decimal_digits shortest_digits(std::string_view stored, double value) {
   auto written = digits_in(stored);
   if (written.digits.size() <= typed_digits) return written;

@@ -1,0 +1,31 @@
+# shellcheck shell=bash
+# Starts the program that receives webhooks in API.md. It listens at $TARGET, and saves the first request in received.txt.
+
+mkfifo receiver.port receiver.done
+python3 - << 'END' &> receiver.log &
+import http.server, pathlib
+
+
+class Receiver(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        received = pathlib.Path("received.txt")
+        is_first = not received.exists()
+        if is_first:
+            received.write_text(f"{self.requestline}\n{self.headers}{body}\n")
+        self.send_response(204)
+        self.end_headers()
+        if is_first:
+            pathlib.Path("receiver.done").write_text("done\n")
+
+
+server = http.server.HTTPServer(("127.0.0.1", 0), Receiver)
+pathlib.Path("receiver.port").write_text(f"{server.server_port}\n")
+server.serve_forever()
+END
+receiver_pid=$!
+trap 'kill "$receiver_pid"' EXIT
+TARGET=http://127.0.0.1:$(timeout 60 cat receiver.port)/events
+export TARGET
+
+wait_for_webhook() { timeout 60 cat receiver.done; }
