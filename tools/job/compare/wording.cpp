@@ -2,6 +2,7 @@
 
 #include "contracts/rows/dates.hpp"
 #include "tools/job/compare/faults.hpp"
+#include "tools/tables/reconcile/report.hpp"
 
 namespace tallymesh::tally::job {
 
@@ -127,8 +128,7 @@ public:
                    + "): " + (x.is_equal() ? "equal" : "rows that differ: " + count),
                x.file + " 与“" + table + "”（区块 " + height + "，" + time + "）："
                    + (x.is_equal() ? "一致" : count + " 条记录不一致")),
-        either(grouped(x.equal) + " rows are equal, of " + grouped(x.yours) + " in yours and "
-                   + grouped(x.chain) + " on the chain",
+        either(equal_rows_text(x.equal, x.yours, x.chain),
                "文件 " + grouped(x.yours) + " 条，链上 " + grouped(x.chain) + " 条，其中 "
                    + grouped(x.equal) + " 条一致")};
     if (const auto sheet = text_at(request_, "sheet"); !sheet.empty())

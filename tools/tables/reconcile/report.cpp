@@ -85,6 +85,11 @@ std::vector<std::string> not_compared(const reconcile_result& x) {
   return names;
 }
 
+std::string equal_rows_text(std::uint64_t equal, std::uint64_t yours, std::uint64_t chain) {
+  return grouped(equal) + (equal == 1 ? " row is" : " rows are") + " equal, of "
+         + grouped(yours) + " in yours and " + grouped(chain) + " on the chain";
+}
+
 std::string verdict_of(const reconcile_result& x) {
   const auto count = x.differences.size();
   const auto verdict =
@@ -184,8 +189,7 @@ void print_reconciliation(std::ostream& out, const reconcile_result& outcome,
                                                  : colour::yellow,
                  printable(verdict_of(outcome)))
       << "\n"
-      << grouped(outcome.equal) << " rows are equal, of " << grouped(outcome.yours)
-      << " in yours and " << grouped(outcome.chain) << " on the chain\n";
+      << equal_rows_text(outcome.equal, outcome.yours, outcome.chain) << '\n';
   if (!outcome.not_in_file.empty())
     out << "not compared, because the file lacks them: " << joined(outcome.not_in_file) << '\n';
   if (outcome.footers.count > 0) out << outcome.footers.summary() << '\n';
@@ -282,8 +286,7 @@ std::string as_html(const reconcile_result& outcome) {
         "#2a2a2a}th,td{border-color:#444}}</style>\n<h1>"
       + escaped(outcome.table + ": " + verdict_of(outcome)) + "</h1>\n<p>"
       + escaped(outcome.source_name()) + " and " + escaped(place_of(outcome)) + ". "
-      + grouped(outcome.equal) + " rows are equal, of " + grouped(outcome.yours)
-      + " in yours and " + grouped(outcome.chain) + " on the chain.</p>\n";
+      + equal_rows_text(outcome.equal, outcome.yours, outcome.chain) + ".</p>\n";
   if (!outcome.not_in_file.empty())
     out += "<p>Not compared, because the file lacks them: "
            + escaped(joined(outcome.not_in_file)) + ".</p>\n";

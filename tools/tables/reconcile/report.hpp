@@ -17,6 +17,8 @@ std::string cause_text(const row_difference& x);
 std::vector<std::string> not_compared(const reconcile_result& x);
 /// "equal", "3 differences; not compared: price"
 std::string verdict_of(const reconcile_result& x);
+/// "3 rows are equal, of 4 in yours and 4 on the chain"
+std::string equal_rows_text(std::uint64_t equal, std::uint64_t yours, std::uint64_t chain);
 
 using row_text = std::function<std::string(const row_difference&)>;
 

@@ -91,8 +91,7 @@ result<void> write_workbook(const reconcile_result& outcome, const std::string& 
       .summary = {outcome.source_name() + " and " + outcome.table + " at height "
                       + std::to_string(outcome.height) + " (" + time_text(outcome.time_ms)
                       + "): " + verdict_of(outcome),
-                  grouped(outcome.equal) + " rows are equal, of " + grouped(outcome.yours)
-                      + " in yours and " + grouped(outcome.chain) + " on the chain",
+                  equal_rows_text(outcome.equal, outcome.yours, outcome.chain),
                   outcome.not_in_file.empty() ? std::string()
                                               : "not compared, because the file lacks them: "
                                                     + joined(outcome.not_in_file),

@@ -141,13 +141,14 @@ exit_code run_order(const erase_options& options, const invocation& args) {
                    "--yes, databases that have them wait for a person"));
     return exit_code::differs;
   }
-  const auto done = act(options.where, table->contract, "erase", std::move(arguments), args);
+  const client::operation order{table->contract, "erase", std::move(arguments)};
+  const auto done = act(client, order, args);
   if (done != exit_code::ok || args.json()) return done;
   std::cout << (fields.empty() ? "the row is unreadable now, and the nodes remove it"
                                : "the row stays without " + printable(joined(fields))
                                      + ", and the nodes remove its history")
-            << " from their files; see who has finished: tally erase TABLE KEY --certificate "
-               "OPERATION\n";
+            << " from their files; see who has finished: tally erase --certificate " << order.id
+            << '\n';
   return done;
 }
 
