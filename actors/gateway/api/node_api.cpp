@@ -123,6 +123,7 @@ void node_api::submit_encrypted(const requester& author, encrypted_operations en
   client->requests.resize(operations.size());
   client->operations.resize(operations.size());
   for (std::size_t i = 0; i < operations.size(); ++i) {
+    warn_if_executed(author, operations[i]);
     auto& [content, client_id, encrypted_values] = operations[i];
     auto& status = client->result.operations[i];
     if (!content) {
@@ -141,9 +142,21 @@ void node_api::submit_encrypted(const requester& author, encrypted_operations en
   hand_over(author, client, wait, std::move(done));
 }
 
+void node_api::warn_if_executed(const principal& author,
+                                contracts::checked_operation& sent) const {
+  if (sent.content || !sent.client_id) return;
+  const auto known = node.ledger.receipts.executed(author.id(), std::span(&*sent.client_id, 1));
+  if (!known || !known->front()) return;
+  auto refusal = sent.content.error();
+  refusal.context += ". But an operation with this id has been executed before; ask for its "
+                     "receipt before you send it with a new id";
+  sent.content = std::move(refusal);
+}
+
 void node_api::submit_one(const requester& author, contracts::checked_operation operation,
                           wait_options wait, const callback<operation_status>& done) {
   if (!operation.content) {
+    warn_if_executed(author, operation);
     author.trail->fail(operation.content.error()); // an XML message gets 200
     return done(operation.content.error());
   }

@@ -110,6 +110,10 @@ public:
   /// The status is never `refused`: that is an error here.
   void submit_one(const requester& author, contracts::checked_operation operation,
                   wait_options wait, const callback<operation_status>& done);
+  /// Adds to the refusal of an operation that its id has been executed, if so. A contract can
+  /// change between two attempts, and the client would then have it executed again under a new
+  /// id.
+  void warn_if_executed(const principal& author, contracts::checked_operation& sent) const;
   /// `wait_for::accepted` does not wait. Errors: not_found, overloaded, unavailable.
   void find_operation(const requester& reader, const account_id& author, const operation_id& id,
                       wait_options wait, const callback<operation_status>& done);

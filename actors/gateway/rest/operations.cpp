@@ -24,7 +24,9 @@ result<operation_lines> read_operations(const call& handled, bool is_ndjson,
   operation_lines lines;
   if (!is_ndjson) {
     lines.numbers = {0};
-    const auto& only = lines.operations.emplace_back(reader.read_json(text)).content;
+    handled.api.warn_if_executed(handled.caller,
+                                 lines.operations.emplace_back(reader.read_json(text)));
+    const auto& only = lines.operations.front().content;
     if (!only) return only.error();
     if (handled.restriction) {
       TALLYMESH_CHECK(handled.restriction(*only));

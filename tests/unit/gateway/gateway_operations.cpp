@@ -122,6 +122,20 @@ BOOST_AUTO_TEST_CASE(an_id_sent_again_returns_its_first_receipt_and_is_not_submi
   BOOST_TEST(at.node.pending_count() == 1u);
 }
 
+BOOST_AUTO_TEST_CASE(a_retry_that_a_new_contract_refuses_is_told_that_it_was_executed) {
+  test_gateway at;
+  const auto operation = store_city("4301", "长沙市", "43");
+  at.fill(with_id(operation, an_id));
+  at.node.redeclare([](contracts::contract& next) { next.tables.clear(); });
+  const auto warns = [](const json::value& answer) {
+    return text_of(answer, "detail").find("has been executed before") != std::string::npos;
+  };
+  BOOST_TEST(warns(at.post(with_id(operation, an_id)).json()));
+  BOOST_TEST(warns(
+      lines_of(at.post(with_id(operation, an_id), "", test_gateway::ndjson).get().body).at(0)));
+  BOOST_TEST(!warns(at.post(with_id(operation, std::string(32, '8'))).json()));
+}
+
 BOOST_AUTO_TEST_CASE(an_id_that_another_operation_used_is_refused) {
   test_gateway at;
   const auto first = store_city("4301", "长沙市", "43"),
