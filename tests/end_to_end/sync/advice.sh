@@ -456,6 +456,25 @@ the_advice_ends_failed_preconditions_of_postgresql() {
   on 0 status
 }
 
+scenario the_advice_lets_several_organisations_write_generated_keys sqlite mariadb
+the_advice_lets_several_organisations_write_generated_keys() {
+  local adopt=("$tally" sync adopt --db "$("${database}_target")" --contract app --as erp --writers coop --except items.cost)
+  expect 0 "$tally" node add coop --observer
+  db "create table items (id integer primary key $(is sqlite || echo auto_increment), cost int not null)"
+  expect 1 "${adopt[@]}"
+  if is sqlite; then
+    out_has 'adopt with --type TABLE.COLUMN=int64'
+    adopt+=(--type items.id=int64)
+  else
+    as_administrator db "$(grep -o 'set global auto_increment.*offset = 1' "$scratch/out")"
+  fi
+  expect 0 "${adopt[@]}"
+  out_has 'need a value; give them a default: items.cost'
+  change_contract propose app.lua
+  once
+  is sqlite || as_administrator db 'set global auto_increment_increment = 1'
+}
+
 scenario the_advice_ends_failed_preconditions_of_generated_keys postgresql
 the_advice_ends_failed_preconditions_of_generated_keys() {
   propose_app 'items = { key = { "id" }, fields = { id = int64 }, sql = { serial = "id" }, read = all, store = all }' \

@@ -150,6 +150,14 @@ private:
            && !column->is_generated;
   }
 
+  /// In SQLite, each `integer primary key` can generate keys. With --type, a person says that
+  /// the application chooses them.
+  bool is_generated_key(const std::string& name) const {
+    return present_.find(name)->is_serial
+           && !(catalog_.product == database::product::sqlite
+                && choices_.types.has(present_.name + "." + name + "=int64"));
+  }
+
   /// The primary key, or else a unique index that each row is in.
   name_list local_key() const {
     const auto is_usable = [&](const name_list& columns) {
@@ -188,7 +196,7 @@ private:
       type.default_value = {};
     }
     for (const auto& name : columns)
-      if (present_.find(name)->is_serial
+      if (is_generated_key(name)
           && table_.find(fields_.at(name))->type.kind == field_kind::int64)
         table_.sql.serial = fields_.at(name);
   }

@@ -14,6 +14,12 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
+/// An insert without it fails.
+bool needs_value(const local_column& column) {
+  return !column.is_nullable && column.default_sql.empty() && !column.is_serial
+         && !column.is_generated;
+}
+
 /// What a command has found, and what follows from it.
 struct findings {
   std::vector<std::string> notes, decisions, written, next;
@@ -339,6 +345,12 @@ public:
       lists_["a default computes the keys of these, and serial_keys has no effect on it; make "
              "sure that two writers never get the same"]
           .push_back(name);
+    for (const auto& column : present.columns)
+      if (has_partners_ && choices_.except.has(name, column.name) && needs_value(column))
+        lists_
+            ["the new rows of partners would be rejected, because these columns are not shared "
+             "and need a value; give them a default"]
+                .push_back(name + "." + column.name);
     if (has_partners_ && table.has_owner
         && std::ranges::any_of(catalog_.foreign_keys, [&](const auto& key) {
              return key.child_table == present.sql_name && key.acts()
@@ -667,8 +679,7 @@ result<void> check_table(const table_binding& binding, local_database& local, na
   const auto& name = binding.settings.local;
   const auto shared = binding.capture().columns;
   for (const auto& column : binding.table.columns)
-    if (!column.is_nullable && column.default_sql.empty() && !column.is_serial
-        && !column.is_generated
+    if (needs_value(column)
         && std::ranges::count(shared, column.name, &local_column::name) == 0)
       found.notes.push_back(name + ": new rows would be rejected, because the column "
                             + column.name

@@ -179,7 +179,8 @@ public:
     if (range.step == 1) return {};
     return {"SQLite cannot generate keys in a range, so two organisations would get "
             "the same ones. Let only one of them write; or, if the application "
-            "chooses keys that no other has, remove `serial` from the contract"};
+            "chooses keys that no other has, adopt with --type TABLE.COLUMN=int64, "
+            "which leaves `serial` out of the contract"};
   }
 
   std::string drop_index(const local_table&, const std::string& name) const override {
