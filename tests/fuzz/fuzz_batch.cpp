@@ -28,8 +28,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     TALLYMESH_INVARIANT(again && (*again)->id == (*opened)->id
                         && (*again)->full_bytes == (*opened)->full_bytes
                         && (*again)->erased == all.size());
-    TALLYMESH_INVARIANT(author_signing_digest({}, 0, (*again)->content.operations.front())
-                        == signed_digest);
+    TALLYMESH_INVARIANT((*again)->request_of(0) == (*opened)->request_of(0)
+                        && (*again)->header().signatures == (*opened)->header().signatures);
   }
   return 0;
 }

@@ -1,5 +1,6 @@
 // Decoding arguments, rows and texts. The first byte selects one.
 #include "messages/encoding/encoded_map.hpp"
+#include "messages/results/receipt.hpp"
 #include "messages/results/table_page.hpp"
 #include "tests/fuzz/fuzz_input.hpp"
 
@@ -13,6 +14,8 @@ static void read_decimal(std::string_view text, std::uint8_t scale) {
 static void compare_decoders(bytes_view input) {
   const auto decoded = decode<value_map>(input);
   const auto kept = decode<encoded_map>(input);
+  if (const auto row = decode_row(input))
+    fuzzing::require_same(encode(*row), without_salt(input));
   TALLYMESH_INVARIANT(decoded.has_value() == kept.has_value());
   if (!kept) return;
   for (const auto& [name, each] : *decoded)
