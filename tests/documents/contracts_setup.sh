@@ -22,9 +22,9 @@ END
 # Sets ID to the open proposal, and waits for the verdicts of all four nodes.
 await_verdicts() {
   ID=$(tally contract status | grep -oE '\b[0-9a-f]{32}\b') || return
-  until [ "$(tally list mesh.verdicts | grep -c "$ID")" = 4 ]; do sleep 0.05; done
+  eventually has_all_verdicts
 }
+has_all_verdicts() { [ "$(tally list mesh.verdicts | grep -c "$ID")" = 4 ]; }
 
-await_floor() {
-  until tally tables orders.shipments | grep -E '[0-9]{4}-[0-9]{2}-[0-9]{2}'; do sleep 0.05; done
-}
+await_floor() { eventually has_floor; }
+has_floor() { tally tables orders.shipments | grep -E '[0-9]{4}-[0-9]{2}-[0-9]{2}'; }

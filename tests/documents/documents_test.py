@@ -29,9 +29,20 @@ UNSTABLE = re.compile("|".join([
     r"\d+ http://127\.0\.0\.1:\d+",  # process id and port
     r"in [\d.,]+ m?s, [\d,]+ a second",
 ]))
+# `eventually COMMAND` repeats the command until it succeeds, and fails after 60 seconds. The setup scripts use it too.
+PRELUDE = """
+eventually() {
+  local deadline=$((SECONDS + 60))
+  until "$@"; do
+    ((SECONDS < deadline)) || return
+    sleep 0.05
+  done
+}
+nodes_agree() { tally status && tally compare; }
+"""
 # A person types more slowly than the nodes connect and exchange a block. The test waits for this instead.
 WAIT_FOR_NODES = ("[ ! -e mesh/hq/tallyd.pid ] || [ ! -d mesh/coop ] ||"
-                  " (unset TALLYMESH_AS; until tally status && tally compare; do sleep 0.05; done) &> /dev/null")
+                  " (unset TALLYMESH_AS; eventually nodes_agree) &> /dev/null || exit")
 
 
 @dataclasses.dataclass
@@ -88,7 +99,7 @@ def run(commands, bin_directory, path="/usr/bin:/bin"):
         (scratch / "build/dev/bin").symlink_to(bin_directory)
         for folder in "configs", "contracts", "tools":
             (scratch / folder).symlink_to(SOURCE / folder)
-        script = []
+        script = [PRELUDE]
         for number, command in enumerate(commands):
             script += [f"{{ {command.text}\n}} &> {scratch}/{number}.out", f"echo $? > {scratch}/{number}.code", WAIT_FOR_NODES]
         try:
@@ -173,8 +184,6 @@ def code_lines(document):
 def check_translation(_):
     for translation in sorted(path.name for path in SOURCE.glob("*.zh-CN.md")):
         original = translation.replace(".zh-CN", "")
-        if original == "CLERKS.md":  # it exists only in Chinese
-            continue
         for english, chinese in itertools.zip_longest(code_lines(original), code_lines(translation), fillvalue="(no more code)"):
             if english != chinese:
                 yield f"{original} and {translation} have different code:\n{english}\n{chinese}"

@@ -2,14 +2,6 @@
 # What happens between the commands of OPERATIONS.md: time passes, and the reader copies an id from an output.
 # documents_test.py stops the nodes.
 
-eventually() {
-  local deadline=$((SECONDS + 60))
-  until "$@"; do
-    ((SECONDS < deadline)) || return
-    sleep 0.05
-  done
-}
-
 # The guide stops nodes, and other tests must not take their ports meanwhile.
 reserve_ports() { /usr/bin/python3 "$TESTS/end_to_end/reserve_ports.py" mesh $$; }
 
