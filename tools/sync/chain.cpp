@@ -200,6 +200,7 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
               : change.erased.value_or(false) ? erased
                                               : deleted,
               after, change.height, change.author};
+      last.is_erased_later = last.state == erased && change.action == "store";
     }
     if (change.height <= since) return false;
     if (before.is_object()) last.past.push_back(before);

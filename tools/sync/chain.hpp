@@ -93,6 +93,7 @@ struct last_change {
   std::uint64_t height = 0;
   std::string author{};
   std::vector<json::value> past{}; ///< what changes after the height `since` have replaced
+  bool is_erased_later = false;    ///< it stored a row, whose erasure has come after `through`
 };
 result<last_change> last_change_of(client::connection& node, const contracts::table& declared,
                                    const row_key& key, std::uint64_t through = UINT64_MAX,

@@ -139,6 +139,56 @@ an_erasure_ends_a_conflict_under_an_earlier_key() {
   at_partner db_gives 'select name from items where id in (1, 4)' next
 }
 
+share_a_secret_and_change_its_key() {
+  share_items_with_partner
+  put items '{"id":1,"name":"SECRET"}'
+  at_partner once
+  expect 0 "$tally" rekey trade.items 1 id=4
+}
+
+scenario an_anonymised_row_takes_its_unshared_columns_to_its_new_key
+an_anonymised_row_takes_its_unshared_columns_to_its_new_key() {
+  share_a_secret_and_change_its_key
+  at_partner create_children notes 'cascade on update cascade'
+  at_partner db 'insert into notes values (1, 1), (2, 2)'
+  anonymise trade.items 4 name
+  expect 0 "$tally" rekey trade.items 2 id=5
+  expect 0 "$tally" rekey trade.items 5 id=6
+  put items '{"id":2,"name":"next"}'
+  seq -f '{"id":%g}' 100 2600 | expect 0 "$tally" store - --format ndjson --table trade.items # more than a page of events
+  anonymise trade.items 6 name
+  at_partner once
+  at_partner db_gives "select id, coalesce(name, 'none'), coalesce(cost, 0) from items where id < 100 order by id" '2|next|0' '3|c|3' '4|none|1' '6|none|2'
+  at_partner db_gives 'select parent from notes order by id' 4 6
+  at_partner our_tables_lack SECRET
+}
+
+scenario a_row_that_waits_for_its_new_key_is_anonymised_under_the_old_one
+a_row_that_waits_for_its_new_key_is_anonymised_under_the_old_one() {
+  share_a_secret_and_change_its_key
+  at_partner create_children orders restrict
+  at_partner db 'insert into orders values (1, 1)'
+  at_partner once 1
+  anonymise trade.items 4 name
+  at_partner once 1
+  at_partner db_gives "select id, coalesce(name, 'none') from items where cost = 1" '1|none'
+  at_partner db 'delete from orders'
+  at_partner once
+  at_partner db_gives "select id, coalesce(name, 'none') from items where cost = 1" '4|none'
+  at_partner our_tables_lack SECRET
+}
+
+scenario a_row_is_erased_after_a_new_key_that_was_never_applied
+a_row_is_erased_after_a_new_key_that_was_never_applied() {
+  share_a_secret_and_change_its_key
+  seq -f '{"id":%g}' 100 2600 | expect 0 "$tally" store - --format ndjson --table trade.items
+  erase items 4
+  at_partner once
+  at_partner db_gives 'select id from items where id < 100 order by id' 2 3
+  at_partner db_gives 'select count(*) from tally_inbox' 0
+  at_partner our_tables_lack SECRET
+}
+
 scenario many_keys_shift_in_few_blocks
 many_keys_shift_in_few_blocks() {
   create_items

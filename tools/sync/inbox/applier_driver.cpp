@@ -53,6 +53,13 @@ std::optional<row_change> local_change_in(const table_binding& binding,
     return std::nullopt; // others may refer to the local row
   if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
   change.ends_rekey = event.old_key.has_value();
+  // R6.3: an anonymised row stays, so its rekey counts although it has lost its values.
+  if (event.erased && (!change.new_key.empty() || (change.ends_rekey && after.is_null()))) {
+    if (is_delete) change.action = change_action::remove;
+    change.fields = binding.shared_fields();
+    change.is_new = !is_delete;
+    return change;
+  }
   if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
     change.action = change_action::erase;
     change.fields = binding.shared_fields();
@@ -941,6 +948,7 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
   const auto since = loaded_.table(binding.settings.local).missed_since.value_or(batch_.height);
   TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, request.key,
                                                 batch_.height, since));
+  row.is_erased_later = !present && last.is_erased_later;
   if (!present && last.state != chain_row::presence::present
       && (last.height > since || request.is_confirmed))
     row.state = last.state;

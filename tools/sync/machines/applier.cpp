@@ -139,9 +139,10 @@ void applier::on(inbox_read inbox) {
   for (const auto& [key, row] : batch_.tasks) {
     const bool is_old_delete = row.change.is_delete() && !row.stored.empty();
     const bool repairs = row.change.action == change_action::repair;
+    const bool has_moved = !row.change.origin.empty();
     if (row.held ? row.change.needs_values() && !row.change.anonymised.empty()
                  : row.change.needs_values() || row.catches_up || is_old_delete)
-      missing.rows.push_back({key, row.catches_up || repairs, repairs});
+      missing.rows.push_back({key, row.catches_up || repairs || has_moved, repairs});
   }
   if (missing.rows.empty()) return lock();
   batch_.now = phase::fetching;
@@ -152,6 +153,10 @@ void applier::fold(row_change later) {
   using enum change_action;
   const auto [place, is_first] = batch_.tasks.try_emplace(later.key, task{later});
   auto& row = place->second;
+  // R4.7: this erases only the history of an earlier key. The row stays, under its new one.
+  if (later.action == erase && later.number == 0 && row.change.has_left
+      && !row.change.anonymised.empty())
+    return;
   row.order = ++batch_.folded;
   row.catches_up = row.catches_up || later.action == catch_up;
   row.has_erasure = row.has_erasure || later.action == erase;
@@ -200,6 +205,10 @@ void applier::follow_move(task& row, const row_change& later) {
   if (is_replaced) change.origin = {};
   if (is_replaced) change.anonymised.clear();
   if (later.is_own) return;
+  if (const auto former =
+          batch_.tasks.find(change.origin); // R4.7: the local row is still there
+      former != batch_.tasks.end() && former->second.change.has_left && later.number == 0)
+    former->second.change.anonymised.insert(later.anonymised.begin(), later.anonymised.end());
   if (!later.new_key.empty()) {
     const bool is_local_row =
         change.origin.empty() && !change.has_left && !change.was_erased && !change.was_deleted;
@@ -320,6 +329,9 @@ void applier::plan(task& row, const local_row& local) {
     row.write->cascades = change.confirmed == consent::cascade;
     return;
   }
+  // R4.7: only a later block tells whether the row goes, or stays without some fields.
+  if (change.needs_values() && row.fetched.is_erased_later)
+    return hold(row, inbox_status::waiting);
   if (change.needs_values() && row.fetched.state != chain_row::presence::present)
     return plan_missing(row, local);
   if (change.needs_values() && !row.fetched.problem.empty())

@@ -66,6 +66,7 @@ struct chain_row {
   link_ids parents{};              ///< the rows that it refers to
   bool is_of_this_account = false; ///< which has changed it last
   origin counted = origin::unknown; ///< only if it was asked for
+  bool is_erased_later = false;     ///< it existed at the height that was asked for
 };
 
 inline bool has_values(const chain_row& row, const value_map& values) {
