@@ -51,7 +51,7 @@ add_library(tallymesh_database STATIC
 )
 tallymesh_target(tallymesh_database)
 target_link_libraries(tallymesh_database
-  PUBLIC tallymesh_configs PRIVATE PkgConfig::libpq PkgConfig::mariadb PkgConfig::odbc PkgConfig::sqlite3)
+  PUBLIC tallymesh_configs PRIVATE Boost::url PkgConfig::libpq PkgConfig::mariadb PkgConfig::odbc PkgConfig::sqlite3)
 
 # FILE, --db and the other options of commands that read rows.
 add_library(tallymesh_source_options STATIC source/options.cpp)

@@ -351,6 +351,33 @@ triggers_from_the_script_do_not_run_as_the_administrator() {
   chain_gives 'select id from trade.items' 1
 }
 
+scenario the_script_gives_a_reader_of_the_database_all_that_it_needs mariadb
+the_script_gives_a_reader_of_the_database_all_that_it_needs() {
+  create_items
+  db "create table orders (id varchar(20) primary key, amount decimal(12,2), item int, foreign key (item) references items (id) on delete cascade);
+    insert into items values (1, 'a', 1, 0), (2, 'b', 1, 0); insert into orders values ('x', 1, 1)"
+  new_users reader
+  as_administrator db 'grant select on erp.* to reader'
+  expect 1 "$tally" sync init sync.toml --db "mysql://reader@localhost/erp?unix_socket=$scratch/maria/socket" --as erp \
+    --both-ways items=trade.items --both-ways orders=trade.orders --mirror trade.offers
+  if [ -n "${TALLYMESH_MYSQLD:-}" ]; then # MySQL hides nothing, so it gets the rights of the guide
+    as_administrator db 'grant references, lock tables on erp.* to reader; grant select on performance_schema.events_transactions_current to reader'
+  else
+    status_says 'the server hides what its foreign keys do' 'an administrator can run: grant references'
+    as_administrator db "$(grep -o 'grant references[^;]*' "$scratch/out" | head -n 1)"
+  fi
+  on 0 check --sql
+  as_administrator mariadb_script < "$scratch/out"
+  once
+  db 'delete from items where id = 1'
+  put items '{"id":2,"name":"theirs"}'
+  put offers '{"id":1}'
+  once
+  both_give 'select id, name from items' '2|theirs'
+  chain_has orders '. == []'
+  db_gives 'select id from trade_offers' 1
+}
+
 scenario row_level_security_is_named postgresql
 row_level_security_is_named() {
   create_items

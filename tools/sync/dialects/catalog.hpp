@@ -189,6 +189,7 @@ struct session_rights {
   bool may_act_as_replica = false, is_superuser = false;
   std::string replica_grant{};       ///< empty if no statement can allow it
   std::string failed_precondition{}; ///< why it cannot write to the application's tables safely
+  std::string hidden_constraints{};  ///< why it can neither capture nor write safely
   std::string limitation{};          ///< what it cannot see, and how to allow it
 };
 

@@ -179,7 +179,7 @@ public:
       if (row.number("place") == 1) {
         auto& key = keys.emplace_back(key_in(row, rules));
         if (!visible_tables.contains(key.child))
-          key.read_child_grant = "grant select on " + key.child + " to " + user_;
+          key.read_child_grant = grant("select", key.child);
       }
       keys.back().parts.push_back({row["child_column"], row["parent_column"]});
     }
@@ -197,6 +197,12 @@ public:
       found.failed_precondition =
           "foreign keys that refer to it could be invisible; grant SELECT on the "
           "whole database";
+    TALLYMESH_TRY(const auto hidden,
+                  first_column_of(session, fill("database_with_hidden_constraints")));
+    if (!hidden.empty()) // the lock is for replacing triggers
+      found.hidden_constraints =
+          "the server hides what its foreign keys do; an administrator can run: "
+          + grant("references, lock tables", identifier(hidden.front()) + ".*");
     if (is_forbidden(innodb_ + "foreign"))
       found.limitation = "foreign keys from other databases can be invisible; to check deletes "
                          "against them, run: grant process on *.* to "
@@ -379,6 +385,10 @@ public:
   }
 
 private:
+  std::string grant(const std::string& rights, const std::string& object) const {
+    return database::with_backticks("grant " + rights + " on " + object + " to " + user_);
+  }
+
   /// "database/table" as InnoDB writes it. Only MariaDB can encode special characters in SQL.
   std::string innodb_name(const std::string& table) const {
     const auto encoded = [&](const std::string& name) {
@@ -451,6 +461,9 @@ private:
                                .default_sql = row["default_sql"],
                                .is_serial = row.is_true("is_serial")});
     }
+    const auto may_write = [](const text_row& row) { return row.is_true("may_write"); };
+    if (!rows.empty() && std::ranges::none_of(rows, may_write))
+      table.write_grant = grant("select, insert, update, delete", table.sql_name);
     return {};
   }
 

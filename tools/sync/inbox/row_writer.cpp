@@ -867,7 +867,8 @@ private:
     const auto& column = row.binding->column_of(*row.outdated.begin())->column;
     return "the column " + column.name + " (" + column.type + ") of " + table
            + " would have another value than the chain"
-           + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns" : "");
+           + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns"
+                              : "; give it the type and the precision that the writer has");
   }
 
   /// Without triggers, one look at each row is enough.

@@ -200,7 +200,8 @@ set_up_step create_table(const dialect& sql, table_binding& binding) {
   for (const auto& column : table.columns)
     if (!column.comment.empty()) append(all, comment_on(sql, table, column));
   return {set_up_step::kind::create_tables,
-          "create " + table.name + " for " + binding.settings.chain, all};
+          "create " + table.name + " for " + binding.settings.chain, all,
+          sql.script("grant_for_new_table", {{"table", table.sql_name}})};
 }
 
 void plan_indexes(const dialect& sql, const table_binding& binding, plan& planned) {

@@ -28,12 +28,16 @@ result<void> plan_service_tables(plan_builder& builder) {
                                     std::to_string(chain.self.recoveries.size())}}));
   auto all = sql.script("prepare_database");
   append(all, sql.atomically(tables));
+  statements grants;
+  for (const auto& name : service_tables)
+    append(grants, sql.script("grant_for_new_table",
+                              {{"table", catalog.own_tables.at(name).sql_name}}));
   builder.out.set_up.push_back(
       {step_kind::our_tables,
        "create "
            + (builder.file.has_state_file() ? builder.file.state_path().string()
                                             : joined(service_tables)),
-       all});
+       all, grants});
   return {};
 }
 

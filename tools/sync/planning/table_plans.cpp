@@ -325,6 +325,8 @@ private:
                                           "set on_conflict = \"local\""};
     if (binding_.receives && !catalog_.rights.failed_precondition.empty())
       return problem{missing_right, catalog_.rights.failed_precondition};
+    if (!catalog_.rights.hidden_constraints.empty())
+      return problem{missing_right, catalog_.rights.hidden_constraints};
     return {};
   }
 

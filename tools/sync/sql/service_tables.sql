@@ -95,5 +95,6 @@ create table if not exists
 -- name: take_table
 -- name: comment_on_table
 -- name: comment_on_column
+-- name: grant_for_new_table
 -- name: grant_for_triggers
 -- name: script_start

@@ -2,6 +2,7 @@
 // the binary protocol has all digits of a FLOAT.
 #include "tools/tables/database/drivers.hpp"
 
+#include <boost/url/parse.hpp>
 #include <charconv>
 #include <cstring>
 #include <iomanip>
@@ -168,20 +169,42 @@ private:
   std::vector<column> columns_;
 };
 
-/// Reads "host=db db='my erp'". Each known key is in the result.
+/// Reads "tally@db:3306/erp?sslca=ca.pem", or "host=db db='my erp'". Each known key is in the
+/// result.
 result<std::map<std::string, std::string>> mariadb_settings(std::string_view text) {
   std::map<std::string, std::string> all;
   for (const auto* key :
        {"host", "port", "unix_socket", "db", "user", "sslca", "sslcert", "sslkey"})
     all[key];
+  const auto malformed = make_error(
+      errc::bad_config, "--db: expected mysql://USER@HOST:PORT/DATABASE, or \"mysql://host=db "
+                        "db=erp user=tally\"; "
+                        "the other keys are port, unix_socket, sslca, sslcert and sslkey");
+  const auto setting = [&](const std::string& key) -> result<std::string*> {
+    if (key.starts_with("pass")) return password_in_target();
+    const auto found = all.find(key == "dbname" || key == "database" ? "db" : key);
+    if (found == all.end()) return malformed;
+    return &found->second;
+  };
+  if (text.find_first_of("/@?") < text.find('=')) {
+    const auto whole = "mysql://" + std::string(text);
+    const auto url = boost::urls::parse_uri(whole);
+    if (!url || url->has_fragment()) return malformed;
+    if (url->has_password()) return password_in_target();
+    all["user"] = url->user();
+    all["host"] = url->host_address();
+    all["port"] = url->port();
+    all["db"] = url->path().erase(0, 1);
+    for (const auto& parameter : url->params()) {
+      TALLYMESH_TRY(auto* const content, setting(parameter.key));
+      *content = parameter.value;
+    }
+    return all;
+  }
   std::istringstream in{std::string(text)};
   for (std::string key; std::getline(in >> std::ws, key, '=');) {
-    if (key.starts_with("pass")) return password_in_target();
-    if (key == "dbname" || key == "database") key = "db";
-    if (!all.contains(key) || !(in >> std::quoted(all[key], '\'')))
-      return make_error(errc::bad_config,
-                        "--db: expected \"mysql://host=db db=erp user=tally\"; the other keys "
-                        "are port, unix_socket, sslca, sslcert and sslkey");
+    TALLYMESH_TRY(auto* const content, setting(key));
+    if (!(in >> std::quoted(*content, '\''))) return malformed;
   }
   return all;
 }
@@ -410,7 +433,8 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
 }
 
 std::string with_backticks(std::string_view sql) {
-  if (!sql.starts_with("create ") && !sql.starts_with("alter ") && !sql.starts_with("drop "))
+  if (!sql.starts_with("create ") && !sql.starts_with("alter ") && !sql.starts_with("drop ")
+      && !sql.starts_with("grant "))
     return std::string(sql);
   std::string written;
   char quote = 0; // that is open

@@ -29,9 +29,9 @@ struct parameter {
 std::string with_placeholders(std::string_view statement,
                               const std::function<std::string(parameter)>& placeholder);
 
-/// For MariaDB and MySQL: CREATE, ALTER and DROP get backticks around their names. The binary
-/// log has them as they were written, and Debezium stops at double quotes. The session does
-/// this itself.
+/// For MariaDB and MySQL: CREATE, ALTER, DROP and GRANT get backticks around their names. The
+/// binary log has them as they were written, and Debezium stops at double quotes. So does a
+/// client into which a person pastes them. The session does this itself.
 std::string with_backticks(std::string_view sql);
 
 /// Errors of statements: refused (a value or a constraint; other rows may still fit),

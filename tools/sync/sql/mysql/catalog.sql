@@ -25,7 +25,8 @@ select table_id from {innodb}tables where name = {innodb_name}
 select column_name as name, column_type as type, data_type as type_name, column_comment as comment,
   coalesce(generation_expression, '') <> '' as is_generated, is_nullable = 'YES' as is_nullable,
   extra like '%on update%' as updates_itself, extra like '%auto_increment%' as is_serial,
-  ordinal_position as version, character_set_name as charset, column_default as default_sql
+  ordinal_position as version, character_set_name as charset, column_default as default_sql,
+  privileges like '%insert%' or privileges like '%update%' as may_write
 from information_schema.columns where {is_this_table} order by ordinal_position
 
 -- name: describe_indexes
@@ -52,6 +53,12 @@ where event_object_schema = database() and event_object_table = {table_name}
 -- name: tables_without_transactions
 select table_name from information_schema.tables
 where table_schema = database() and locate(table_name, {body}) > 0 and engine <> 'InnoDB'
+
+-- name: database_with_hidden_constraints
+-- MariaDB shows them only to a user with another right than SELECT to the whole database.
+select database() from dual
+where exists (select 1 from information_schema.key_column_usage where table_schema = database())
+  and not exists (select 1 from information_schema.table_constraints where table_schema = database())
 
 -- name: foreign_key_rules
 select constraint_schema as child_schema, constraint_name as name, delete_rule as on_delete, update_rule as on_update

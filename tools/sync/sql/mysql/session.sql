@@ -79,6 +79,10 @@ alter table {table} comment {comment}
 -- name: comment_on_column
 alter table {table} modify {definition}
 
+-- name: grant_for_new_table
+-- With CREATE among the rights, the table need not exist yet.
+grant all on {table} to {user}
+
 -- name: grant_for_triggers
 -- Triggers run as the user of tally sync, also if an administrator creates them.
 grant select, trigger on {table} to {user};
