@@ -18,9 +18,20 @@ the_advice_ends_refusals_and_conflicts() {
   put orders "$(new_order a 2)"
   db 'update orders set amount = 3'
   on 1 run --once
-  take_advice 0 'the local row is right' "$(first_stuck)"
+  take_advice 0 'all fields of the local row win' "$(first_stuck)"
   once
   chain_has orders 'map(.amount) == ["3.00"]'
+
+  put orders "$(new_order a 4 theirs)"
+  db 'update orders set amount = 5'
+  on 1 run --once
+  take_advice 0 'in a conflict, the changed fields win' "$(first_stuck)"
+  put orders "$(new_order a 6)" # nobody has seen this value
+  on 1 run --once
+  take_advice 0 'in a conflict, the changed fields win' "$(first_stuck)"
+  once
+  chain_has orders 'map([.amount, .note]) == [["5.00", "theirs"]]'
+  db_gives 'select note from orders' theirs
 
   db 'update orders set amount = 1000'
   on 1 run --once

@@ -311,7 +311,7 @@ struct decision_options {
   std::vector<std::string> numbers;
   std::string side;
   bool all = false, only = false, deletes = false, incomplete = false, overwrites = false,
-       lost = false, is_confirmed = false;
+       keeps_local = false, lost = false, is_confirmed = false;
 };
 
 result<selection> selection_of(const decision_options& options) {
@@ -361,6 +361,32 @@ outcome discard_lost(const settings& file, const decision_options& options,
   return exit_code::ok;
 }
 
+/// R4.6: the values of the chain that `status` shows become the condition.
+result<std::uint64_t> keep_local_values(local_database& local, const decision_options& options,
+                                        const selection& entries) {
+  if (options.overwrites || options.all || options.deletes || options.incomplete)
+    return make_error(errc::bad_config, "use --keep-local only with the numbers of entries");
+  TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
+  std::vector<const status::stuck_entry*> conflicts;
+  for (const auto number : entries.numbers) {
+    const auto stuck = std::ranges::find(now.stuck, number, &status::stuck_entry::number);
+    if (stuck == now.stuck.end() || stuck->state != entry_status::conflict
+        || !stuck->on_chain.is_object())
+      return make_error(errc::refused,
+                        "`tally sync status` shows no values of the chain for entry "
+                            + std::to_string(number) + "; --overwrite sends its whole row");
+    conflicts.push_back(&*stuck);
+  }
+  std::uint64_t count = 0;
+  for (const auto* stuck : conflicts) {
+    TALLYMESH_TRY(const bool is_decided,
+                  replace_version(local.ours(), stuck->number, stuck->version,
+                                  json::serialize(stuck->on_chain)));
+    count += is_decided ? 1 : 0;
+  }
+  return count;
+}
+
 outcome carry_out(const settings& file, const decision_options& options, decision choice,
                   const invocation& args) {
   if (options.lost) return discard_lost(file, options, args);
@@ -374,8 +400,11 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
   }
   TALLYMESH_CHECK(confirm_deletes(removed, dependents, options.is_confirmed, args));
   TALLYMESH_TRY(const auto count,
-                decide(local.ours(), entries, options.overwrites ? decision::overwrite : choice,
-                       options.is_confirmed ? std::nullopt : std::optional(removed)));
+                options.keeps_local
+                    ? keep_local_values(local, options, entries)
+                    : decide(local.ours(), entries,
+                             options.overwrites ? decision::overwrite : choice,
+                             options.is_confirmed ? std::nullopt : std::optional(removed)));
   if (count == 0 && entries.chain_deletes && !entries.all) {
     TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
     for (const auto& stuck : now.stuck_rows)
@@ -413,8 +442,10 @@ void add_decision(command& parent, decision choice, std::string description,
         "--lost", options->lost,
         "What mirrors, files or topics have kept of the blocks that a recovery has lost");
   if (choice == decision::retry) {
+    added.flag("--keep-local", options->keeps_local,
+               "In a conflict, let the changed fields win; the chain keeps the other fields");
     added.flag("--overwrite", options->overwrites,
-               "Send the whole rows, whatever the chain has now");
+               "Send the whole rows, also over the partners' changes of other fields");
     added.flag("--incomplete", options->incomplete,
                "Apply the parts of large transactions whose end has not come");
   }
@@ -766,7 +797,7 @@ void tallymesh::tally::add_sync(command& program) {
   sync::add_decision(parent, sync::decision::retry,
                      "Send refused changes or conflicts again, or confirm deletes that wait.",
                      {"tally sync retry sync.toml --all",
-                      "tally sync retry sync.toml 17 --overwrite",
+                      "tally sync retry sync.toml 17 --keep-local",
                       "tally sync retry sync.toml --deletes"});
   sync::add_decision(
       parent, sync::decision::discard,

@@ -220,7 +220,7 @@ result<bool> take_decision(const api::sync_choice& request, const status& now,
   const auto height = number_in(request.version.substr(mark + height_mark.size()));
   TALLYMESH_TRY(const auto seen, row_seen_at(height, stuck->key, chain));
   if (!seen) return false;
-  return replace_version(local, number, version, *seen);
+  return replace_version(local, number, version, json_text(*seen));
 }
 
 std::string subject_of(const api::sync_choice& request) {

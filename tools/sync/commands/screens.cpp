@@ -268,9 +268,10 @@ void print_status(const settings& file, const status& now, const process_view& p
     print_values(stuck);
   }
   if (now.count(entry_status::refused) + now.count(entry_status::conflict) > 0)
-    print_commands(file, "for each entry, or with --all:",
+    print_commands(file, "for each entry:",
                    {{"retry", " NUMBER", "the cause is gone"},
-                    {"retry", " NUMBER --overwrite", "the local row is right"},
+                    {"retry", " NUMBER --keep-local", "in a conflict, the changed fields win"},
+                    {"retry", " NUMBER --overwrite", "all fields of the local row win"},
                     {"discard", " NUMBER", "give the change up"}});
   if (const auto count = now.count(entry_status::paused); count > 0)
     print_commands(file,

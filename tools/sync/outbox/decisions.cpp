@@ -178,13 +178,13 @@ result<bool> decide_version(local_database& local, std::uint64_t number,
 
 /// If it ends halfway, the entries are only retried, and a person decides again.
 result<bool> replace_version(local_database& local, std::uint64_t number,
-                             const std::string& version, const value_map& seen) {
+                             const std::string& version, const std::string& seen_json) {
   const auto& sql = local.sql();
   TALLYMESH_TRY(const auto operation, operation_of_version(local, number, version));
   if (!operation) return false;
   TALLYMESH_TRY(const auto earlier,
                 local.select("earlier_replacements", {{"operation", sql.text(*operation)}}));
-  std::map<std::uint64_t, std::string> seen_rows{{number, json_text(seen)}};
+  std::map<std::uint64_t, std::string> seen_rows{{number, seen_json}};
   for (const auto& row : earlier)
     seen_rows.emplace(row.number("number"), row["chain_row"]);
   TALLYMESH_TRY(const bool was_failed,

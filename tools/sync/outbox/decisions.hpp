@@ -58,6 +58,6 @@ result<bool> decide_version(local_database& local, std::uint64_t number,
 /// R4.6: the same for decision::replace; see entry::seen. The rest of its transaction is sent
 /// again with its own conditions.
 result<bool> replace_version(local_database& local, std::uint64_t number,
-                             const std::string& version, const value_map& seen);
+                             const std::string& version, const std::string& seen_json);
 
 } // namespace tallymesh::tally::sync
