@@ -16,7 +16,13 @@ result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_en
   auto fields = stored_row(row);
   if (migrates) {
     TALLYMESH_INVARIANT(runner != nullptr);
-    TALLYMESH_TRY(fields, runner->migrate_row(version, to, fields, gas_left));
+    TALLYMESH_TRY(auto migrated, runner->migrate_row(version, to, fields, gas_left));
+    // `renamed` promises to keep the value, also if the function has read it by its new name.
+    for (const auto& [old_name, new_name] : to.renamed)
+      if (const auto* content = find(fields, old_name);
+          content && !find(migrated, old_name) && !find(migrated, new_name))
+        put(migrated, new_name, *content);
+    fields = std::move(migrated);
     // A ciphertext opens only in the field for which it was made.
     for (const auto& each : to.encrypted) {
       const auto& name = to.fields[each.number].name;

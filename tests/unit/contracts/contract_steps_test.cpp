@@ -384,6 +384,22 @@ BOOST_AUTO_TEST_CASE(a_renamed_field_and_a_default_reach_all_rows_and_indexes) {
   check_indexes();
 }
 
+BOOST_AUTO_TEST_CASE(a_migration_loses_a_renamed_field_only_if_it_says_none) {
+  put({{"group", 3L}, {"id", 10'000L}, {"serial", -5L}});
+  put({{"group", 4L}, {"id", 10'001L}, {"serial", -6L}});
+  approve(shop(2, "group = int64, code = optional(text{max=12}), number = optional(int64)",
+               R"(renamed = { serial = 'number' },
+    migrate = { from = 1, row = function(old)
+      return { id = old.id, group = old.group, number = old.serial == -6 and none or old.number }
+    end })"));
+
+  finish_phase();
+
+  BOOST_TEST((row("shop.items", 10'000L)
+              == make_row({{"group", 3L}, {"id", 10'000L}, {"number", -5L}})));
+  BOOST_TEST((row("shop.items", 10'001L) == make_row({{"group", 4L}, {"id", 10'001L}})));
+}
+
 BOOST_AUTO_TEST_CASE(an_index_is_built_again_if_its_field_takes_the_values_of_another) {
   const std::string rest = "index = { {'number'} }";
   approve(shop(2, first_fields + ", number = optional(int64)", rest));

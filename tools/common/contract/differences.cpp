@@ -131,6 +131,7 @@ std::string line_of(const contract_difference& difference) {
   const auto what = subject + (subject.empty() || aspect.empty() ? "" : ": ") + aspect
                     + (name.empty() ? "" : " " + name);
   if (!after) return what + " removed";
+  if (aspect == "rename of") return subject + ": field " + name + " renamed to " + *after;
   if (!before && aspect == "hide") return what + " added: visible only to " + *after;
   if (!before) return what + (after->empty() ? " added" : " added: " + *after);
   return what + (after->empty() ? " changed" : ": " + *before + " -> " + *after);
@@ -150,8 +151,16 @@ difference_list declared_differences(const contracts::contract& before,
 std::vector<std::string> differences_between(const contracts::contract& before,
                                              const contracts::contract& after) {
   std::vector<std::string> lines;
-  for (const auto& each : declared_differences(before, after))
-    if (each.aspect != "decrypt") lines.push_back(line_of(each));
+  const auto all = declared_differences(before, after);
+  const auto is_renamed = [&](const contract_difference& field) {
+    return !field.after && std::ranges::any_of(all, [&](const contract_difference& other) {
+      return other.aspect == "rename of" && other.subject == field.subject
+             && other.name == field.name && other.after;
+    });
+  };
+  for (const auto& each : all)
+    if (each.aspect != "decrypt" && !(each.aspect == "field" && is_renamed(each)))
+      lines.push_back(line_of(each));
   for (auto& each : encryption_differences(before, after))
     lines.push_back(std::move(each));
   return lines;
