@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Makes the Chinese screenshots in actors/gateway/console/pictures by following CLERKS.zh-CN.md. Needs the package python3-pil."""
+"""Makes the screenshots in actors/gateway/console/pictures by following CLERKS.zh-CN.md. Needs the package python3-pil."""
 import argparse
 import contextlib
 import io
@@ -66,11 +66,11 @@ def compare(file):
     browser.find("section.verdict", "不一致")
 
 
-def save_picture(name, height):
+def save_picture(name, height, suffix=".zh-CN"):
     browser.resize(1366, height)
     wait_for(lambda: not browser.texts("[aria-busy=true]"))
     browser.run("document.activeElement.blur(); scrollTo(0, 0)")
-    file = PICTURES / f"{name}.zh-CN.png"
+    file = PICTURES / f"{name}{suffix}.png"
     screenshot = Image.open(io.BytesIO(browser.driver.get_screenshot_as_png())).convert("RGB")
     screenshot.quantize(256, Image.Quantize.MAXCOVERAGE, kmeans=1, dither=Image.Dither.NONE).save(file, optimize=True)
     assert file.stat().st_size < MAX_PICTURE_BYTES, f"{file} is too large"
@@ -92,11 +92,30 @@ def start_mesh(cleanup):
     mesh.tally("store", TUTORIAL / "hq.xlsx", "--table", "traffic.rows", "--map", scratch / "traffic.toml", "--as", "li-na")
 
 
-def add_business():
+def save_english_pictures():
+    """For README.md and DATA.md, before the companies get their Chinese names."""
+    log_in("chen-jie")
+    browser.prefer("en", "light")
+    browser.find(".drop input:enabled").send_keys(str(TUTORIAL / "coop.csv"))
+    click("button", "Compare")
+    browser.find("section.verdict", "differ")
+    save_picture("comparison", 520, "")
+    browser.prefer("zh", "light")
+    log_in("li-na")
+    browser.prefer("en", "light")
+    browser.find(".line", "1 late")
+    save_picture("overview", 700, "")
+    browser.prefer("zh", "light")
+
+
+def add_display_names():
     for node, name in COMPANIES.items():
         mesh.call("mesh.set_display_name", {"display_name": name}, node=node)
     for account, (node, name) in CLERKS.items():
         mesh.call("mesh.set_display_name", {"name": account, "display_name": name}, node=node)
+
+
+def add_business():
     for table, rows in (("customers", CUSTOMERS), ("invoices", INVOICES)):
         file = scratch / f"{table}.csv"
         file.write_text("\n".join(map(",".join, [rows[0], *(row.values() for row in rows)])))
@@ -190,6 +209,8 @@ if __name__ == "__main__":
         compare(TUTORIAL / "coop.csv")
         save_picture("comparison", 520)
         add_business()
+        save_english_pictures()
+        add_display_names()
         ask_about_a_workbook()
         take_the_values()
         find_a_record()
