@@ -28,8 +28,8 @@ groups:
         expr: tallymesh_stale_seconds > 30
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} is cut off or behind, and refuses reads or soon will"
-          description: Run `tally shell --all -c why`.
+          summary: "{{ $labels.instance }} reaches no quorum, or is behind; it refuses reads, and writes wait"
+          description: Too many voters may be down. Run `tally shell --all -c why`.
       - alert: TallymeshActorFails
         expr: tallymesh_actors_switched_off + tallymesh_actors_hung > 0
         for: 1m

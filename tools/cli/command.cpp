@@ -312,10 +312,15 @@ int command::parse_and_run(int argc, const char* const* argv) {
   return static_cast<int>(at->state_->handler(args));
 }
 
+void report_waiting(const error& cause) {
+  std::cerr << "waiting for the node: " << printable(cause.context) << '\n';
+}
+
 exit_code report(const error& failure) {
   const auto* advice = failure.code == errc::unauthenticated ? "; check --token"
                        : failure.reason == "stale" || failure.reason == "no_quorum"
-                           ? "; the option is --consistency local"
+                           ? ". To read old data, add --consistency local. A write needs a "
+                             "quorum; `tally shell --all -c why` says what is missing"
                        : failure.reason == "tls_failed"
                            ? " (use --ca to name the certificate to trust)"
                            : "";

@@ -101,5 +101,7 @@ private:
 exit_code report(const error& failure);
 /// The same, but returns exit_code::differs for errc::not_found.
 exit_code report_absence(const error& failure);
+/// For connection_options::on_waiting.
+void report_waiting(const error& cause);
 
 } // namespace tallymesh::cli

@@ -705,8 +705,9 @@ void add_node(command& program) {
   preparing.flag("--rekey", options->rekey, "New keys for a node of the mesh");
   preparing.flag("--founder", options->founder, "For a new mesh; see `tally node found`");
   preparing.option("--gateway-port", options->gateway_port,
-                   "Port for clients (0: that of --address plus 1300, such as 8700)", 0,
-                   65'535);
+                   "Port for clients (0: that of --address plus 1300, such as 8700; a free one "
+                   "for a node that joins on loopback)",
+                   0, 65'535);
   preparing.on_run([options](const invocation& args) { return run_prepare(*options, args); });
 
   add_found(node);

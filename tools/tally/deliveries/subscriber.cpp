@@ -19,10 +19,6 @@ std::string rest_of(const api::delivery& delivery) {
   return text.substr(text.find(','));
 }
 
-void report_waiting(const error& cause) {
-  std::cerr << "waiting for the node: " << cause.context << '\n';
-}
-
 } // namespace
 
 subscriber::subscriber(subscription subscription, client::http_target target)

@@ -19,7 +19,7 @@ struct account_options {
   std::string name, key_file, other_node, tokens_file, display_name;
   std::uint64_t days = 0; ///< 0: the token does not end
   std::string bytes_per_day, gas_per_second;
-  std::vector<std::string> roles, scopes;
+  std::vector<std::string> roles, named_roles, scopes;
   bool admin = false, save = false;
 };
 using options_ptr = std::shared_ptr<account_options>;
@@ -94,9 +94,11 @@ exit_code run_key(const account_options& options, const invocation& args) {
   if (args.json())
     print_json(json::value{{"private", file}, {"public", shared}});
   else
-    std::cout << "private key " << file << ": keep it secret, and sign with --sign-with "
-              << file << "\npublic key  " << shared
-              << ": give it to an administrator of your node, for --key\n";
+    std::cout
+        << "private key " << file
+        << ": keep it secret. It is for --sign-with, or --decrypt-with of a backup"
+        << "\npublic key  " << shared
+        << ": an administrator needs it for --key of an account, or --encrypt-to of a backup\n";
   return exit_code::ok;
 }
 
@@ -289,8 +291,10 @@ exit_code run_change(const account_options& options, const invocation& args,
 }
 
 /// `action`: grant or revoke.
-exit_code run_rights(const account_options& options, const invocation& args,
+exit_code run_rights(const account_options& given, const invocation& args,
                      const std::string& action) {
+  auto options = given;
+  options.roles.insert(options.roles.end(), given.named_roles.begin(), given.named_roles.end());
   auto names = options.roles;
   for (const auto& scope : options.scopes)
     names.push_back("the scope " + scope);
@@ -457,6 +461,7 @@ void add_account(command& program) {
     for (auto* each : {&grant, &revoke}) {
       of_account(*each);
       each->first.optional_arguments("ROLE", each->second->roles, "Names of the roles");
+      each->first.option("--role", each->second->named_roles, "The same as ROLE");
       each->first.option("--scope", each->second->scopes, scope_help);
       each->second->where.declare(each->first, true);
     }
@@ -524,8 +529,9 @@ void add_account(command& program) {
   }
   add_logins(group);
   {
-    auto key = sub("key", "Create a key with which an account signs its operations.",
-                   {"tally account key li-na.key"}, run_key);
+    auto key = sub(
+        "key", "Create a pair of keys, for an account that signs, or for encrypted backups.",
+        {"tally account key li-na.key"}, run_key);
     key.first.argument("FILE", key.second->key_file, "Private key file to create");
   }
   {

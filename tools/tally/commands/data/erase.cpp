@@ -330,7 +330,10 @@ result<std::vector<proven_erasure>> fetch(const erase_options& options,
   TALLYMESH_TRY(auto proven, is_unsigned ? unsigned_orders(file, anchor) : checked);
   TALLYMESH_CHECK(check_answer(client, proven, options));
   if (!is_complete(proven)) TALLYMESH_CHECK(add_reported_syncs(client, proven));
-  if (is_unsigned && std::ranges::none_of(proven.front().syncs, is_awaited)) return checked;
+  if (is_unsigned && std::ranges::none_of(proven.front().syncs, is_awaited))
+    return make_error(errc::not_found, checked.error().context
+                                           + "; the nodes sign when they have erased the row, "
+                                             "so repeat this command in a moment");
   if (!options.to.empty() && !is_unsigned)
     TALLYMESH_CHECK(write_certificate(options.to, json::serialize(file) + "\n"));
   return proven;

@@ -441,8 +441,9 @@ result<store_result> store(const store_options& options) {
   if (!options.corrects.empty()) {
     TALLYMESH_CHECK(check_discrepancy(options, gateways.front()));
   }
-  client::connection client(targets_of(gateways),
-                            {.retry_for = std::chrono::seconds(options.timeout_s)});
+  client::connection client(
+      targets_of(gateways),
+      {.retry_for = std::chrono::seconds(options.timeout_s), .on_waiting = report_waiting});
   row_feed feed(client, options, options.source);
   TALLYMESH_CHECK(feed.open(table, !options.call.empty(), is_file));
   TALLYMESH_TRY(auto done, options.has_transactions()
