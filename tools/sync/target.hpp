@@ -25,7 +25,8 @@ struct chain_event : api::change_event {
   /// If an erasure spares other rows that have had `key`: the changes that it covers.
   /// Otherwise it covers all before it.
   std::optional<std::set<event_place>> only_changes;
-  bool spares_row = false; ///< of such an erasure: another row has had the key since
+  bool spares_row = false;     ///< of such an erasure: another row has had the key since
+  bool is_earlier_key = false; ///< of an erasure: the row has left `key` before
   /// Of the delete of a row that stays without these fields, and of the store that follows it.
   std::set<std::string> anonymised_fields;
 

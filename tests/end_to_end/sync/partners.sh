@@ -168,14 +168,41 @@ a_row_that_waits_for_its_new_key_is_anonymised_under_the_old_one() {
   share_a_secret_and_change_its_key
   at_partner create_children orders restrict
   at_partner db 'insert into orders values (1, 1)'
+  put items '{"id":4,"quantity":5,"parent":6}' '{"id":1,"name":"next"}'
   at_partner once 1
   anonymise trade.items 4 name
+  anonymise trade.items 4 parent
   at_partner once 1
   at_partner db_gives "select id, coalesce(name, 'none') from items where cost = 1" '1|none'
   at_partner db 'delete from orders'
   at_partner once
   at_partner db_gives "select id, coalesce(name, 'none') from items where cost = 1" '4|none'
   at_partner our_tables_lack SECRET
+}
+
+scenario a_row_is_erased_under_the_earlier_key_of_an_anonymised_one sqlite
+a_row_is_erased_under_the_earlier_key_of_an_anonymised_one() {
+  share_a_secret_and_change_its_key
+  expect 0 "$tally" rekey trade.items 2 id=1
+  anonymise trade.items 4 name
+  erase items 1
+  at_partner once
+  at_partner db_gives "select id, coalesce(name, 'none'), cost from items order by id" '3|c|3' '4|none|1'
+}
+
+scenario a_row_is_erased_under_a_key_that_the_database_does_not_get sqlite
+a_row_is_erased_under_a_key_that_the_database_does_not_get() {
+  db 'create table calls (no int primary key, cents int)'
+  lines '[fields]' 'region = { value = "north" }' 'id = "no"' 'fee = { from = "cents", as = "number", unit = "0.01" }' > calls.toml
+  init 0 --both-ways calls=trade.calls --map calls=calls.toml
+  put calls '{"region":"north","id":1,"fee":"777.77"}'
+  once
+  expect 0 "$tally" rekey trade.calls north,1 region=south
+  put calls '{"region":"north","id":1,"fee":"1.00"}'
+  erase calls south,1
+  once
+  db_gives 'select no, cents from calls' '1|100'
+  our_tables_lack 77777
 }
 
 scenario a_row_is_erased_after_a_new_key_that_was_never_applied

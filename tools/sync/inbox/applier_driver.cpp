@@ -31,6 +31,13 @@ bool is_local(const table_binding* binding) {
 
 error load_stopped() { return make_error(errc::expired, "the load was stopped"); }
 
+/// Whether the local table gets the changes under this key.
+bool receives_key(const table_binding& binding, const json::value& texts) {
+  const auto parts = typed_key(*binding.declared, list_of(texts));
+  const auto key = parts ? row_key_of(*binding.declared, *parts) : parts.error();
+  return key && binding.has_constants(*parts, true) && !binding.is_logged(*key);
+}
+
 /// Nothing if the event changes no row of the local table.
 std::optional<row_change> local_change_in(const table_binding& binding,
                                           const chain_event& event) {
@@ -54,7 +61,8 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
   change.ends_rekey = event.old_key.has_value();
   // R6.3: an anonymised row stays, so its rekey counts although it has lost its values.
-  if (event.erased && (!change.new_key.empty() || (change.ends_rekey && after.is_null()))) {
+  const auto& other_key = is_delete ? event.new_key : event.old_key;
+  if (event.erased && after.is_null() && other_key && receives_key(binding, other_key->json)) {
     if (is_delete) change.action = change_action::remove;
     change.fields = binding.shared_fields();
     change.is_new = !is_delete;
@@ -63,6 +71,7 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
     change.action = change_action::erase;
     change.fields = binding.shared_fields();
+    change.is_earlier_key = event.is_earlier_key;
     return change;
   }
   if (!is_delete && after.is_null()) return std::nullopt; // it was erased later

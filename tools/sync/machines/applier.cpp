@@ -153,9 +153,12 @@ void applier::fold(row_change later) {
   using enum change_action;
   const auto [place, is_first] = batch_.tasks.try_emplace(later.key, task{later});
   auto& row = place->second;
-  // R4.7: this erases only the history of an earlier key. The row stays, under its new one.
-  if (later.action == erase && later.number == 0 && row.change.has_left
-      && !row.change.anonymised.empty())
+  // R4.7: if the row were erased as a whole, it would no longer be on its way to a new key.
+  const auto comes_from_here = [&](const auto& other) {
+    return other.second.change.origin == later.key;
+  };
+  if (later.is_earlier_key && row.change.has_left
+      && std::ranges::any_of(batch_.tasks, comes_from_here))
     return;
   row.order = ++batch_.folded;
   row.catches_up = row.catches_up || later.action == catch_up;
@@ -405,7 +408,8 @@ void applier::plan_anonymising(task& row, const local_row& local) {
   auto& write = row.write ? *row.write : row.write.emplace(row_write{change.key});
   const auto& values = change.needs_values() ? row.fetched.values : change.values;
   for (const auto& name : change.anonymised) {
-    const auto* target = change.is_delete() ? nullptr : find(values, name);
+    // If the local row has left, the values under its key are those of another row.
+    const auto* target = change.is_delete() || change.has_left ? nullptr : find(values, name);
     write.copied.erase(name);
     if (has_value(local.values, name, target != nullptr ? *target : value())) continue;
     if (target != nullptr)

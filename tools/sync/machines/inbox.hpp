@@ -66,8 +66,9 @@ struct row_change {
   bool is_new = false; ///< it has created the row
   link_ids identities{}, parents{}; ///< of its row; the second only with `values`
 
-  row_key new_key{};       ///< of a delete that begins a rekey
-  bool ends_rekey = false; ///< of the store that follows it
+  row_key new_key{};           ///< of a delete that begins a rekey
+  bool ends_rekey = false;     ///< of the store that follows it
+  bool is_earlier_key = false; ///< of an erasure: the row has left this key before
 
   bool is_delete() const {
     return action == change_action::remove || action == change_action::erase;
