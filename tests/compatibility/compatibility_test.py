@@ -13,6 +13,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "console"))
+from interface import interface
 from mesh import Mesh, run_tests
 
 ADDRESS = re.compile(r"127\.0\.0\.1:\d+")
@@ -39,6 +40,7 @@ class Compatibility(unittest.TestCase):
         for folder in folders:
             self.enterContext(chdir(self.enterContext(tempfile.TemporaryDirectory())))
             subprocess.run(["tar", "--extract", "--no-same-owner", "--file", folder / "files.tar.xz"], check=True)
+            self.names = set((folder / "interface.txt").read_text().splitlines())
             yield json.loads((folder / "responses.json").read_text())
 
     @contextmanager
@@ -77,6 +79,13 @@ class Compatibility(unittest.TestCase):
             self.mesh.tally("backup", "restore", "backup")
             with self.running():
                 self.check_responses(responses)
+
+    def test_commands_options_exit_codes_settings_and_metrics_stay(self):
+        for _ in self.releases():
+            with self.running():
+                self.mesh.tally("sync", "promote", "sync.toml", "--yes")
+                self.mesh.tally("sync", "run", "sync.toml", "--once")  # for its metrics
+                self.assertEqual(self.names - interface(self.mesh), set())
 
     def test_old_proofs_are_verified(self):
         for _ in self.releases():
