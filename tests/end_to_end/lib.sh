@@ -21,10 +21,27 @@ start_test() {
   trap 'exit 143' INT TERM
 }
 
+# belongs_to_test PID: it descends from this script, or is a daemon that works in its directory.
+belongs_to_test() {
+  local pid=$1
+  while [ "${pid:-0}" -gt 1 ]; do
+    [ "$pid" -ne $$ ] || return 0
+    pid=$(sed -n 's/^PPid:\t//p' "/proc/$pid/status" 2> /dev/null) || return 1
+  done
+  [[ $(readlink "/proc/$1/cwd")/ == "$scratch"/* ]]
+}
+# Some have ended long ago, and another program can have their number now.
+end_background() {
+  local each
+  for each in "${background[@]}"; do
+    if belongs_to_test "$each"; then kill "$each" 2> /dev/null || true; fi
+  done
+}
+
 clean_up() {
   local code=$? each
   trap - EXIT INT TERM
-  for each in "${background[@]}"; do kill "$each" 2> /dev/null || true; done
+  end_background
   for each in "${nodes[@]}"; do signal_node CONT "$each" 2> /dev/null || true; done
   for each in "$mesh" "${other_meshes[@]}"; do
     "$tally" down "$each" --timeout 10 --force > /dev/null 2>&1 || true
