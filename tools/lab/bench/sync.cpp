@@ -238,8 +238,10 @@ public:
     wait_until_equal();
     const auto expected = arrived() + clients * per_client;
     const auto before = server_cpu_s(session(0));
-    space_.run({program(), "-n", "-c", std::to_string(clients), "-t",
-                std::to_string(per_client), addresses[0]});
+    const auto child = space_.start({program(), "-n", "-c", std::to_string(clients), "-t",
+                                     std::to_string(per_client), addresses[0]});
+    wait_until(
+        "pgbench", [&] { return space_.has_succeeded(child, "pgbench"); }, 900);
     wait_until("the transactions of pgbench", [&] {
       std::this_thread::sleep_for(std::chrono::milliseconds(100)); // polling interval
       return arrived() == expected;
