@@ -3,6 +3,7 @@
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/change_steps.hpp"
+#include "contracts/execution/conversion.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/rules_in_force.hpp"
 #include "contracts/execution/test_runner.hpp"
@@ -178,6 +179,35 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
             + " rows were tried, and no operations replayed");
 }
 
+/// A migration that forgets an optional field is valid, so only its results show the mistake.
+void note_removed_values(findings& into, const contracts::contract& before,
+                         const contracts::contract_entry& after, contracts::engine& code,
+                         const contracts::table_source& below, std::uint64_t& gas_left) {
+  constexpr std::size_t max_rows = 10'000;
+  auto left = std::min(gas_left / 2, 10 * contracts::step_gas);
+  gas_left -= left;
+  for (const auto& plan : contracts::plans_for(before, after.declared)) {
+    if (!plan.migrates) continue;
+    std::set<std::string> removed;
+    std::size_t rows = 0;
+    below.rows(
+        plan.before->full_name, {}, [&](bytes_view key, const contracts::held_row& held) {
+          if (!held.row) return ++rows < max_rows;
+          left -= std::min(left, contracts::prices.value * held.row->size());
+          const auto next = convert_row(&code, after, *plan.after, true, key, *held.row, left);
+          if (!next) return false;
+          const auto kept = contracts::stored_row(*next);
+          for (const auto& [name, content] : contracts::stored_row(*held.row))
+            if (plan.after->find_field(name) != nullptr && find(kept, name) == nullptr)
+              removed.insert(name);
+          return ++rows < max_rows;
+        });
+    for (const auto& name : removed)
+      into.note("the migration removes values of " + plan.after->full_name + "." + name);
+  }
+  gas_left += left;
+}
+
 void fit_rows(findings& into, const candidate& x, contracts::contract declared,
               const contracts::contract_set& now, const storage::ledger_view& ledger,
               const storage::ledger_head& head, const contracts::table_source& below,
@@ -199,6 +229,9 @@ void fit_rows(findings& into, const candidate& x, contracts::contract declared,
   if (tried.can_wait && !declared.has_migrate) return note_waiting(into, *tried.why_not);
   if (tried.why_not) return into.refuse(std::move(*tried.why_not));
   const auto& entry = *tried.rules->find_entry(declared.name);
+  if (const auto* before = now.find_contract(declared.name))
+    note_removed_values(into, *before, entry.change ? *entry.change->after : entry, code, below,
+                        gas_left);
   if (!entry.change) return;
   contracts::transaction tx(*tried.rules, over, below,
                             facts_at(head, x.proposer, now.mesh().newest.epoch));
@@ -361,6 +394,8 @@ public:
   }
 
   void finish() {
+    if (described_ == 0 && into_.differing > 0)
+      into_.note("the differences are not described, because the rows are not public");
     if (described_ > 0 && into_.differing > described_)
       into_.note("and " + std::to_string(into_.differing - described_)
                  + " more operations would have had a different result");

@@ -185,6 +185,23 @@ BOOST_AUTO_TEST_CASE(verification_does_not_reveal_what_a_called_contract_returns
          "guest@hq may not read; they are checked when it is activated");
 }
 
+BOOST_AUTO_TEST_CASE(a_verdict_names_the_field_that_a_migration_empties) {
+  const node_with_card at(cards(1, "", ""));
+  const auto findings_of = [&](const std::string& result) {
+    return at
+        .verify(
+            "return { contract = 'people', version = 2, tables = { cards = { key = {'id'}, "
+            "fields = { id = text{max=8}, pin = optional(text{max=4}) }, read = {'anyone'}, "
+            "migrate = { from = 1, row = function(old) return "
+            + result + " end } } } }")
+        .text(500);
+  };
+
+  BOOST_TEST(findings_of("{ id = old.id }")
+             == "the migration removes values of people.cards.pin");
+  BOOST_TEST(findings_of("old") == "");
+}
+
 BOOST_AUTO_TEST_CASE(a_candidate_cannot_guess_values_that_its_proposer_may_not_read) {
   const auto guess = [](const std::string& rights, const std::string& call) {
     const node_with_card at(cards(1, "unique = { {\"pin\"} }, " + rights, hidden));

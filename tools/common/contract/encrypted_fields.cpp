@@ -19,7 +19,7 @@ decryption_rights decryption_rights_of(const contracts::encrypted_field& field) 
     else if (reader.type != kind::node_in)
       rights.try_emplace({reader.name, ""});
     else if (!reader.nodes)
-      rights[{"every node", reader.name}].insert("its name");
+      rights[{"a node", reader.name}].insert("its own name");
     else
       for (const auto& [owned, node] : *reader.nodes)
         rights[{node, reader.name}].insert(owned);
