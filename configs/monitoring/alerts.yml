@@ -173,10 +173,10 @@ groups:
           summary: "The database of the synchronisation {{ $labels.name }} keeps {{ $value | humanize1024 }}B of its log"
           description: Its disk can fill. Run `tally sync status` with its file; `tally sync remove` drops the slot.
       - alert: TallymeshSyncNeedsPerson
-        expr: tallymesh_sync_refused + tallymesh_sync_conflicts + tallymesh_sync_rejected > 0
+        expr: tallymesh_sync_refused + tallymesh_sync_conflicts + tallymesh_sync_rejected + tallymesh_sync_paused > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} changes of the synchronisation {{ $labels.name }} at {{ $labels.instance }} wait for a person"
+          summary: "Changes of the synchronisation {{ $labels.name }} at {{ $labels.instance }} wait for a person"
           description: Run `tally sync status` with its file.
       - alert: TallymeshAuditLogFailing
         expr: tallymesh_audit_log_failing > 0

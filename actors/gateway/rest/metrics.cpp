@@ -132,8 +132,10 @@ static void write_syncs(metric_writer& out, const std::vector<node::sync_state>&
   };
   if (all.empty()) return;
   family("sync_up", "1 if the process of `tally sync` works and reports.", [](const report& x) {
-    return int{!x.is_silent() && (x.state == "running" || x.state == "loading")};
+    return int{!x.is_silent() && x.state != "failing" && x.state != "stopped"};
   });
+  family("sync_paused", "1 if deletes wait for a person.",
+         [](const report& x) { return int{x.state == "paused"}; });
   family("sync_lag_blocks", "Blocks that its database lacks.", &report::lag_blocks);
   family("sync_pending", "Changes in its outbox that are not final.", &report::pending);
   family("sync_oldest_pending_seconds", "Age of the oldest of them.",

@@ -636,12 +636,24 @@ struct join_options : first_options {
   std::string contract, on_conflict = "wait", column_zone;
 };
 
+/// The fields for times have microseconds. Only PostgreSQL's types have them by default.
+bool rounds_times(const dialect& sql, const local_column& column) {
+  if (column.kind != column_kind::datetime && column.kind != column_kind::local_datetime)
+    return false;
+  const auto& type = column.base_type;
+  return type.find("(6)") == type.npos
+         && (sql.traits.commits_definitions || type.find('(') != type.npos);
+}
+
 /// Adds the statements for columns that are narrower than their fields.
 void check_widths(const dialect& sql, const plan& planned, findings& found) {
+  std::vector<std::string> rounding;
   for (const auto& binding : planned.tables) {
     if (!binding.receives || binding.settings.is_mirror() || !binding.settings.map.empty())
       continue;
     for (const auto* shared : binding.columns()) {
+      if (rounds_times(sql, shared->column))
+        rounding.push_back(binding.settings.local + "." + shared->column.name);
       const auto remedy = widen_column(sql, binding, *shared);
       if (remedy.empty()) continue;
       found.notes.push_back(binding.settings.local + ": the column " + shared->column.name
@@ -653,6 +665,11 @@ void check_widths(const dialect& sql, const plan& planned, findings& found) {
       append(found.widening, remedy);
     }
   }
+  if (!rounding.empty())
+    found.notes.push_back(
+        "these columns keep no microseconds, so a partner's row that has them "
+        "would wait; give both sides the same precision: "
+        + joined(rounding));
 }
 
 /// R2.3: only the capture shows what the application's triggers do to shared tables.

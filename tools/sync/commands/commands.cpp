@@ -127,6 +127,8 @@ outcome init(init_options options, const invocation& args) {
   if (std::filesystem::exists(file.path))
     return make_error(errc::conflict, file.path + " exists; edit it, or remove it first");
   TALLYMESH_TRY(file.tables, tables_of(options));
+  for (const auto& table : file.tables) // before an account is added for them
+    TALLYMESH_CHECK(table_name::from_text(table.chain));
   if (options.reads_log) file.capture = capture_method::log;
   file.has_state_in_database =
       options.reads_log && std::ranges::any_of(file.tables, &table_settings::receives);
@@ -275,9 +277,8 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
         declared && *declared != nullptr)
       stuck.name = stuck.key.table + " " + key_text(**declared, stuck.key);
   print_status(file, *now, view, args);
-  return now->needs_person() || has_rest || view.state == process_state::failing
-             ? exit_code::differs
-             : exit_code::ok;
+  return now->needs_person() || has_rest || view.needs_person() ? exit_code::differs
+                                                                : exit_code::ok;
 }
 
 void add_run(command& parent) {
@@ -301,7 +302,8 @@ void add_run(command& parent) {
 void add_status(command& parent) {
   add_with_file(
       parent, "status",
-      "Show lag, pending changes, refusals and conflicts.\nExit code 1 if a person is needed.",
+      "Show lag, pending changes, refusals and conflicts.\nExit code 1 if a person is needed, "
+      "also if the process is `silent`: it has stopped reporting without having ended.",
       {"tally sync status sync.toml"}, [](const settings& file, const invocation& args) {
         return show_status(file, std::nullopt, args);
       });

@@ -179,8 +179,7 @@ outcome show_files_status(const settings& file, chain_view chain, process_view p
       std::cout << "when you have saved what you need: tally sync discard "
                 << printable(file.path) << " --lost\n";
   }
-  return process.state == process_state::failing || !lost.empty() ? exit_code::differs
-                                                                  : exit_code::ok;
+  return process.needs_person() || !lost.empty() ? exit_code::differs : exit_code::ok;
 }
 
 outcome discard_lost_files(const settings& file, bool is_confirmed, const invocation& args) {

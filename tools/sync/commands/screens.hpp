@@ -12,6 +12,11 @@ struct process_view {
   process_state state = process_state::stopped;
   std::string problem{};
   std::optional<std::uint64_t> head{};
+
+  /// A silent process has ended, or hangs, without saying so.
+  bool needs_person() const {
+    return state == process_state::failing || state == process_state::silent;
+  }
 };
 
 struct verified_table {

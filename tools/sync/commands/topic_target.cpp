@@ -99,7 +99,7 @@ outcome show_topics_status(const settings& file, chain_view chain, process_view 
     if (!rows.empty())
       print_table(std::cout, {{"topic"}, {"height", true}, {"events", true}}, rows);
   }
-  return process.state == process_state::failing ? exit_code::differs : exit_code::ok;
+  return process.needs_person() ? exit_code::differs : exit_code::ok;
 }
 
 outcome discard_lost_events(const settings& file, bool is_confirmed, const invocation& args) {
