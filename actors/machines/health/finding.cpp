@@ -190,7 +190,8 @@ constexpr wording wordings[] = {
     {"unknown_plan", "is refused by {peer}, which has accepted the recovery {plan}",
      "ask the other operators; then switch this copy off, or run `tally node recover accept`"},
     {"link_cut", "has no link to {peer}, although both are running",
-     "check the network between them"},
+     "check the network between them, unless one has just started, or has new keys and must "
+     "still run `tally node join`"},
     {"cut_off",
      "cannot confirm writes: it has links to {links} other voters, and needs {needed}",
      "repair the links below; until then, its clients can use another node"},

@@ -125,8 +125,11 @@ public:
     if (!show_plan(make_plan, encryption)) return false;
     if (const auto done = admit(invitation, "rekey_node", {}); !done || !*done) return done;
     return wait([&] { return awaited_for_work(); })
-           && end("in_force",
-                  name_ + " works with new keys, and its old keys are no longer valid");
+           && end(
+               "in_force",
+               name_
+                   + " works with new keys, and the mesh refuses its old ones. After a theft, "
+                     "also replace its tokens, operator.key and the gateway's TLS key");
   }
 
   result<bool> remove() {

@@ -144,10 +144,12 @@ result<std::string> new_token(const account_options& options, const gateway& at,
     std::cerr
         << "warning: the former token has ended, but the chain has not recorded this yet. "
            "The node keeps trying;\nuntil then, a restored backup would accept that token\n";
-  if (!options.save) return token;
-  const auto saved =
-      configs::replace_file(token_file(at.directory, options.name), token + "\n");
-  if (!saved) return lost_token(options, saved.error().context);
+  const auto file = token_file(at.directory, options.name);
+  // A saved token that has just ended would lock its user out.
+  if (!options.save && (at.directory.empty() || ::access(file.c_str(), W_OK) != 0))
+    return token;
+  const auto saved = configs::replace_file(file, token + "\n");
+  if (!saved && options.save) return lost_token(options, saved.error().context);
   return token;
 }
 
