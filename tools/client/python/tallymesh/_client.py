@@ -113,7 +113,8 @@ class Client:
 
     def submit(self, operation: Operation) -> Receipt:
         """Waits until the operation is final. Raises RefusedError if it was refused, and OutcomeUnknownError if
-        there is no receipt but may be one. After any other Error, it was not executed.
+        there is no receipt but may be one. After any other Error, this object was not executed. If you have made it
+        with the id of an earlier attempt, that one may have been: ask `receipt` before you use a new id.
 
         A set that is not atomic returns its receipt also if some rows were refused: check `refused_rows`.
         """

@@ -189,7 +189,9 @@ public final class Client implements AutoCloseable {
    * @param operation a new one, or one whose outcome is unknown
    * @return its receipt. A set that is not atomic has one also if some rows were refused: check {@link Receipt#refusedRows}
    * @throws RefusedException if it was refused
-   * @throws OutcomeUnknownException if there is no receipt but may be one. After any other TallymeshException, it was not executed
+   * @throws OutcomeUnknownException if there is no receipt but may be one. After any other TallymeshException, this object was not
+   *     executed. If you have made it with the id of an earlier attempt, that one may have been: ask for its receipt before you use a new
+   * id
    */
   public Receipt submit(Operation operation) {
     long deadline = newDeadline();
