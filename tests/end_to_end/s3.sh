@@ -56,8 +56,10 @@ s3_start() {
 s3_is_ready() {
   kill -0 "$s3_pid" || fail "the S3 server has ended: $(tail -n 20 "$scratch/s3/log")"
   s3_request PUT "$s3_bucket" > /dev/null || true # it exists after a restart
-  # The first write to a bucket can wait about 15 seconds for a volume.
-  s3_request PUT "$s3_bucket/probe" ready && [ "$(s3_request GET "$s3_bucket/probe")" = ready ] &&
+  # In its first 15 seconds, the server stores only small objects; one of several chunks waits for a volume.
+  local content
+  content=$(printf '%9000000s' ready)
+  s3_request PUT "$s3_bucket/probe" "$content" && [ "$(s3_request GET "$s3_bucket/probe")" = "$content" ] &&
     s3_request DELETE "$s3_bucket/probe"
 }
 
@@ -71,7 +73,7 @@ s3_stop() {
 s3_request() {
   curl --silent --fail --max-time 20 --aws-sigv4 aws:amz:us-east-1:s3 --user "$(< "$s3_credentials")" --request "$1" \
     --header "x-amz-content-sha256: $(printf %s "${3:-}" | sha256sum | cut -c 1-64)" \
-    ${3:+--header 'Content-Type: text/plain' --data-binary "$3"} "$s3_endpoint/$2"
+    ${3:+--header 'Content-Type: text/plain' --data-binary @-} "$s3_endpoint/$2" < <(printf %s "${3:-}")
 }
 
 # s3_names BUCKET: of the first 1,000 objects.
