@@ -657,8 +657,8 @@ the_advice_ends_failed_preconditions_of_mariadb() {
   local table
   for table in items parts audit $(our_tables); do as_administrator db "grant all on erp.$table to narrow"; done
   db_user=narrow write_copy_file
-  file=copy.toml status_says 'grant SELECT on the whole database'
-  as_administrator db 'grant select on erp.* to narrow'
+  file=copy.toml status_says 'grant SELECT and REFERENCES on the whole database'
+  as_administrator db 'grant select, references on erp.* to narrow'
   file=copy.toml once
   file=copy.toml on 0 status
 }

@@ -358,7 +358,7 @@ the_script_gives_a_reader_of_the_database_all_that_it_needs() {
     insert into items values (1, 'a', 1, 0), (2, 'b', 1, 0); insert into orders values ('x', 1, 1)"
   new_users reader
   as_administrator db 'grant select on erp.* to reader'
-  expect 1 "$tally" sync init sync.toml --db "mysql://reader@localhost/erp?unix_socket=$scratch/maria/socket" --as erp \
+  expect "$([ -n "${TALLYMESH_MYSQLD:-}" ] && echo 0 || echo 1)" "$tally" sync init sync.toml --db "mysql://reader@localhost/erp?unix_socket=$scratch/maria/socket" --as erp \
     --both-ways items=trade.items --both-ways orders=trade.orders --mirror trade.offers
   if [ -n "${TALLYMESH_MYSQLD:-}" ]; then # MySQL hides nothing, so it gets the rights of the guide
     as_administrator db 'grant references, lock tables on erp.* to reader; grant select on performance_schema.events_transactions_current to reader'

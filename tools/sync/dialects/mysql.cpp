@@ -194,9 +194,9 @@ public:
     };
     session_rights found;
     if (is_forbidden("tally_no_such_table"))
-      found.failed_precondition =
-          "foreign keys that refer to it could be invisible; grant SELECT on the "
-          "whole database";
+      found.failed_precondition = "foreign keys that refer to it could be invisible; grant "
+                                  "SELECT and REFERENCES on the "
+                                  "whole database";
     TALLYMESH_TRY(const auto hidden,
                   first_column_of(session, fill("database_with_hidden_constraints")));
     if (!hidden.empty()) // the lock is for replacing triggers
