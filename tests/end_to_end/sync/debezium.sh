@@ -65,11 +65,23 @@ survive_faults() {
   done
   touch stop
   wait_for_all "${loops[@]}"
-  soon dumps_agree
+  # The load has a fixed rate, so a busy machine has a backlog. The deadline is for each step of the partner.
+  until dumps_agree; do
+    cp coop.dump earlier.dump
+    (soon partner_has_advanced) || fail "$(where_changes_wait)"
+  done
   become_equal
   at hq on 0 verify
   stop_syncs
   echo "$round faults, $(kcat -b "$brokers" -C -t "$shared.transaction" -eq | grep -c '"END"') ends of transactions in Kafka"
+}
+partner_has_advanced() { dumps_agree || ! cmp -s coop.dump earlier.dump; }
+where_changes_wait() {
+  local side
+  echo "$(diff -a hq.dump coop.dump | grep -ac '^<') rows differ. The connector: $(curl -s "http://$connect_address/connectors/$shared/status")"
+  grep -a -E 'WARN|ERROR' "$scratch/kafka/connect.log" | tail -n 5
+  for side in "${sides[@]}"; do "$tally" sync status "$side.toml" || true; done
+  "$tally" sync verify hq.toml | head -n 20
 }
 has_grown_from() { (($("${@:2}") > $1 + 100)); }
 changes_in() { on_chain "select count(*) from history($shared.$1)"; }
