@@ -378,6 +378,12 @@ the_script_gives_a_reader_of_the_database_all_that_it_needs() {
   db_gives 'select id from trade_offers' 1
 }
 
+scenario a_port_of_localhost_is_not_ignored mariadb
+a_port_of_localhost_is_not_ignored() {
+  MYSQL_UNIX_PORT=$scratch/maria/socket expect 2 "$tally" sync init sync.toml --db mysql://tally@localhost:1/erp --as erp --mirror trade.items
+  err_has "server on 'localhost'"
+}
+
 scenario row_level_security_is_named postgresql
 row_level_security_is_named() {
   create_items

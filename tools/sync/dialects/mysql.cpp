@@ -284,7 +284,7 @@ public:
             && column.generator.position == range.offset))
       return {};
     return {"two organisations would get the same keys. Put these settings into the "
-            "server's configuration, and let the application connect again after: "
+            "server's configuration, and reconnect the application when you have run: "
             "set global auto_increment_increment = "
             + std::to_string(range.step)
             + ", global auto_increment_offset = " + std::to_string(range.offset)};

@@ -387,6 +387,9 @@ result<handle<MYSQL, mysql_close>> mariadb_link(std::string_view settings,
   mysql_options(session.get(), MYSQL_OPT_LOCAL_INFILE,
                 &off); // a server could ask for our files
   mysql_options(session.get(), MYSQL_SET_CHARSET_NAME, "utf8mb4");
+  // For "localhost", the library would take the default socket, which can be another server's.
+  if (const unsigned tcp = MYSQL_PROTOCOL_TCP; port != 0 && !text("unix_socket"))
+    mysql_options(session.get(), MYSQL_OPT_PROTOCOL, &tcp);
   if (text("sslca") || text("sslcert"))
     mysql_ssl_set(session.get(), text("sslkey"), text("sslcert"), text("sslca"), nullptr,
                   nullptr);
