@@ -5,6 +5,8 @@
 #include "actors/history/ordered_erasures.hpp"
 #include "actors/runtime/messaging/background.hpp"
 
+#include <spdlog/spdlog.h>
+
 namespace tallymesh::history {
 
 static constexpr std::int64_t patience_ms = 60'000;
