@@ -1,4 +1,5 @@
 // `tally node`: adds, removes, rekeys and moves the nodes of a running mesh (OPERATIONS.md).
+#include "configs/mapping/field_rule.hpp"
 #include "messages/base/file_descriptor.hpp"
 #include "tools/admin/founding.hpp"
 #include "tools/admin/groups.hpp"
