@@ -190,8 +190,8 @@ a_row_is_erased_under_the_earlier_key_of_an_anonymised_one() {
   at_partner db_gives "select id, coalesce(name, 'none'), cost from items order by id" '3|c|3' '4|none|1'
 }
 
-scenario a_row_is_erased_under_a_key_that_the_database_does_not_get sqlite
-a_row_is_erased_under_a_key_that_the_database_does_not_get() {
+# The database gets only the north. Another call takes the key there.
+share_a_call_and_move_it_away() {
   db 'create table calls (no int primary key, cents int)'
   lines '[fields]' 'region = { value = "north" }' 'id = "no"' 'fee = { from = "cents", as = "number", unit = "0.01" }' > calls.toml
   init 0 --both-ways calls=trade.calls --map calls=calls.toml
@@ -199,8 +199,49 @@ a_row_is_erased_under_a_key_that_the_database_does_not_get() {
   once
   expect 0 "$tally" rekey trade.calls north,1 region=south
   put calls '{"region":"north","id":1,"fee":"1.00"}'
+}
+
+scenario a_row_is_erased_under_a_key_that_the_database_does_not_get sqlite
+a_row_is_erased_under_a_key_that_the_database_does_not_get() {
+  share_a_call_and_move_it_away
   erase calls south,1
   once
+  db_gives 'select no, cents from calls' '1|100'
+  our_tables_lack 77777
+}
+
+scenario an_erasure_is_not_reported_while_its_row_waits_under_a_reused_key
+an_erasure_is_not_reported_while_its_row_waits_under_a_reused_key() {
+  create_items
+  create_children orders restrict
+  db "insert into items values (1, 'SECRET', 1, 0); insert into orders values (1, 1)"
+  init 0 --both-ways items=trade.items
+  once
+  expect 0 "$tally" rekey trade.items 1 id=4
+  delete items 4
+  put items '{"id":1,"name":"next"}'
+  once 1
+  erase items 4
+  erasure_waits_for_children orders
+  both_give 'select id, name from items' '1|next'
+  our_tables_lack SECRET
+}
+# erasure_waits_for_children TABLE: it is reported only when that is empty.
+erasure_waits_for_children() {
+  once 1
+  ! has_reported_the_erasure || fail 'the erasure counts as carried out'
+  db "delete from $1"
+  once
+  has_reported_the_erasure || fail 'the erasure is not reported'
+}
+
+scenario an_erasure_is_not_reported_while_its_row_waits_to_leave_the_database sqlite
+an_erasure_is_not_reported_while_its_row_waits_to_leave_the_database() {
+  share_a_call_and_move_it_away
+  db 'create table bills (call int references calls); insert into bills values (1)'
+  once 1
+  erase calls south,1
+  erasure_waits_for_children bills
   db_gives 'select no, cents from calls' '1|100'
   our_tables_lack 77777
 }

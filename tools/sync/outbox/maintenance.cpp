@@ -20,6 +20,8 @@ struct erasure {
   bool is_earlier_key = false;
   field_names anonymised{};   ///< the row stays without these
   bool has_other_row = false; ///< the local row with this key has come after the erased one
+  bool may_remain =
+      false; ///< under this earlier key, where the applier spares it for another row
   std::uint64_t first = 0, last = height; ///< the blocks in which the erased row had the key
 
   // Only of an anonymised row:
@@ -47,13 +49,14 @@ result<void> read_history(local_database& local, chain_view& chain, const plan& 
                               }));
   if (!order.is_earlier_key || is_newest_erased.value_or(true) || heights.empty()) return {};
   TALLYMESH_TRY(const auto state, local.state());
-  TALLYMESH_TRY(
-      const bool is_held,
-      local.exists("has_unmoved_row", {{"key", local.sql().text(order.key.to_text())}}));
-  if (is_held
-      || (planned.receiver_of(order.key.table) != nullptr
-          && state.local_height < *heights.rbegin()))
-    return {};
+  const sql_arguments key{{"key", local.sql().text(order.key.to_text())}};
+  const auto* receiver = planned.receiver_of(order.key.table);
+  if (receiver != nullptr && !receiver->settings.is_mirror()) {
+    TALLYMESH_TRY(const bool is_leaving, local.exists("has_leaving_row", key));
+    order.may_remain = is_leaving || state.local_height < order.height;
+  }
+  TALLYMESH_TRY(const bool is_held, local.exists("has_unmoved_row", key));
+  if (is_held || (receiver != nullptr && state.local_height < *heights.rbegin())) return {};
   order.has_other_row = true;
   order.first = *heights.begin();
   order.last = *heights.rbegin();
@@ -344,7 +347,7 @@ result<bool> apply_erasures(local_database& local, chain_view& chain, const plan
   };
   TALLYMESH_CHECK(in_parts(orders, purge, orders_at_once));
   TALLYMESH_CHECK(forget_accepted_differences(local, planned, state, orders));
-  if (is_incomplete) return false;
+  if (is_incomplete || std::ranges::any_of(orders, &erasure::may_remain)) return false;
   TALLYMESH_CHECK(local.set_state({{state_key::erased_through, std::to_string(through)}}));
   return true;
 }

@@ -31,6 +31,11 @@ select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 -- The local row with this key is still the one that the chain has moved or erased.
 select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erased = 1 or action = 'erase') limit 1
 
+-- name: has_leaving_row
+-- The local row with this key has got another one, which was then deleted or is outside the local table.
+select 1 from {tally_inbox} where row_key = {key} and has_left = 1
+  and not exists (select 1 from {tally_inbox} where origin_key = {key}) limit 1
+
 -- name: has_waiting_erasures
 select 1 from {tally_inbox} where (was_erased = 1 or action = 'erase' or anonymised is not null) and not {is_emptied} limit 1
 
