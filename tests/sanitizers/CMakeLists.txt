@@ -29,8 +29,8 @@ function(sanitized_sync name)
 endfunction()
 if(DEFINED ENV{TALLYMESH_FULL_TESTS})
   foreach(database postgresql mariadb sqlite)
-    foreach(part RANGE 7) # so that both cores are busy until the end
-      sanitized_sync(sync_${database}_${part} ${database} ${part}/8)
+    foreach(part RANGE 15) # each must fit the time limit on a slow machine
+      sanitized_sync(sync_${database}_${part} ${database} ${part}/16)
     endforeach()
   endforeach()
 else()
