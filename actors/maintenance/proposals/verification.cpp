@@ -190,20 +190,25 @@ void note_removed_values(findings& into, const contracts::contract& before,
     if (!plan.migrates) continue;
     std::set<std::string> removed;
     std::size_t rows = 0;
+    bool is_complete = true;
     below.rows(
         plan.before->full_name, {}, [&](bytes_view key, const contracts::held_row& held) {
-          if (!held.row) return ++rows < max_rows;
+          if (++rows > max_rows) return is_complete = false;
+          if (!held.row) return true;
           left -= std::min(left, contracts::prices.value * held.row->size());
           const auto next = convert_row(&code, after, *plan.after, true, key, *held.row, left);
-          if (!next) return false;
+          if (!next) return is_complete = false;
           const auto kept = contracts::stored_row(*next);
           for (const auto& [name, content] : contracts::stored_row(*held.row))
             if (plan.after->find_field(name) != nullptr && find(kept, name) == nullptr)
               removed.insert(name);
-          return ++rows < max_rows;
+          return true;
         });
     for (const auto& name : removed)
       into.note("the migration removes values of " + plan.after->full_name + "." + name);
+    if (!is_complete)
+      into.note("only the first rows of " + plan.after->full_name
+                + " were checked for values that the migration removes");
   }
   gas_left += left;
 }

@@ -202,6 +202,20 @@ BOOST_AUTO_TEST_CASE(a_verdict_names_the_field_that_a_migration_empties) {
   BOOST_TEST(findings_of("old") == "");
 }
 
+BOOST_AUTO_TEST_CASE(a_verdict_says_if_it_could_not_look_for_emptied_fields_in_all_rows) {
+  const node_with_card at(cards(1, "", ""));
+  const auto next = cards(
+      2, "migrate = { from = 1, row = function(old) for _ = 1, 10000 do end return old end }",
+      "");
+  std::uint64_t gas = 1000; // ends as just enough for the activation
+  while (gas < verification_gas && !at.verify(next, gas).good)
+    gas *= 2;
+
+  BOOST_TEST(at.verify(next, gas).text(100)
+             == "only the first rows of people.cards were checked for values that the "
+                "migration removes");
+}
+
 BOOST_AUTO_TEST_CASE(a_candidate_cannot_guess_values_that_its_proposer_may_not_read) {
   const auto guess = [](const std::string& rights, const std::string& call) {
     const node_with_card at(cards(1, "unique = { {\"pin\"} }, " + rights, hidden));
