@@ -9,6 +9,7 @@
 #include "tools/tally/commands/audit/verify.hpp"
 #include "tools/tally/groups.hpp"
 
+#include <boost/endian/conversion.hpp>
 #include <iostream>
 
 namespace tallymesh::tally {
@@ -293,13 +294,34 @@ json::array as_json(const std::vector<proven_erasure>& all) {
   return out;
 }
 
+/// The texts and natural numbers that have this encoding, such as ` (text "P-17")`; empty if
+/// there are none. A certificate does not have the types of the key.
+std::string reading_of(bytes_view key) {
+  constexpr std::uint8_t sign_bit = 0x80; // no text begins with it
+  std::vector<std::string> parts;
+  while (!key.empty()) {
+    if (key.front() == sign_bit && key.size() >= sizeof(std::uint64_t)) {
+      parts.push_back("integer " + std::to_string(boost::endian::load_big_u56(key.data() + 1)));
+      key = key.subspan(sizeof(std::uint64_t));
+      continue;
+    }
+    const std::string text(key.begin(), std::ranges::find(key, 0));
+    if (text.empty() || text.size() == key.size() || printable(valid_utf8(text)) != text)
+      return "";
+    parts.push_back("text " + json::serialize(json::string(text)));
+    key = key.subspan(text.size() + 1);
+  }
+  return " (" + joined(parts) + ")";
+}
+
 void print(const std::vector<proven_erasure>& all) {
   for (const auto& proven : all) {
     const auto& erasure = proven.order;
     std::vector<std::vector<cell>> lines{
         {"operation", erasure.id.hex()},
         {"table", erasure.table},
-        {erasure.only_row ? "earlier key (encoded)" : "key (encoded)", to_hex(erasure.key)},
+        {erasure.only_row ? "earlier key (encoded)" : "key (encoded)",
+         to_hex(erasure.key) + reading_of(erasure.key)},
         {"reason", erasure.reason},
         {"ordered by", erasure.author + "@" + erasure.node + " at height "
                            + std::to_string(erasure.height) + ", "
@@ -315,6 +337,7 @@ void print(const std::vector<proven_erasure>& all) {
     if (!proven.erased_by.empty()) proven.basis.add_to(lines);
     print_table(std::cout, {{"what"}, {"value"}}, lines);
   }
+  if (is_complete(all)) std::cout << "\nvalid: no node's signature is missing\n";
 }
 
 result<std::vector<proven_erasure>> fetch(const erase_options& options,
