@@ -61,7 +61,7 @@ the_advice_ends_paused_deletes_and_differences() {
   on 0 undo
   take_advice 0 these "$(db 'select min(number) from tally_undo')"
   on 0 undo
-  take_advice 0 'all of a table' items
+  on 0 undo --table items --yes
   take_advice 1 'sends the rows that differ'
   once
   both_give 'select min(id), count(*) from items' '3|18'
@@ -81,7 +81,7 @@ the_advice_ends_paused_deletes_and_differences() {
   take_advice 1 'change the database'
   once
   on 0 undo
-  take_advice 0 all
+  take_advice 0 'this one and all newer ones' 1
   db_gives 'select name from items where id = 3' hidden
 }
 

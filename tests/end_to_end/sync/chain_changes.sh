@@ -31,7 +31,7 @@ a_discard_restores_fields_and_keeps_new_rows() {
   put orders "$(new_order new 5)"
   once
   db_gives "select coalesce(note, 'none'), internal from orders where id = 'new' and amount = 5" 'none|3'
-  on 0 undo --all
+  on 0 undo --all --yes
   db_gives "select note from orders where id = 'new' and amount = 1000" 'too much'
 }
 

@@ -261,7 +261,7 @@ column_names_cannot_inject_sql() {
   put items '{"id":1,"quantity":2}'
   delete items 2
   once
-  on 0 undo --all
+  on 0 undo --all --yes
   chain_gives 'select name, quantity, parent from trade.items' 'mine|2|3'
   db_gives 'select * from items order by id' '1|mine|2|3|101' '2|b|2|2|102'
   db_gives 'select id from canary' 1

@@ -13,7 +13,7 @@ undo_restores_deleted_rows() {
   out_satisfies 'map([.table, .action]) == [["items", "delete"], ["items", "delete"]]'
   on 0 undo "$(out_value '.[0].number')"
   db_gives 'select count(*) from items' 2
-  on 0 undo --all
+  on 0 undo --all --yes
   sends_nothing 1
   expect 0 "$tally" account grant erp manager # a reload must not repeat the deletes
   sends_nothing 1
@@ -21,6 +21,22 @@ undo_restores_deleted_rows() {
   on 1 verify --repair-from local
   once
   chain_gives 'select id from trade.items order by id' 1 2 3
+}
+
+scenario undo_takes_back_no_older_delete_unasked
+undo_takes_back_no_older_delete_unasked() {
+  create_items
+  share_items 4
+  delete items 1
+  once
+  delete items 2 3
+  once
+  on 2 undo --table items
+  err_has '3 deletes and 0 updates' --since --yes
+  db_gives 'select id from items' 4
+  on 0 undo
+  take_advice 0 'this one and all newer ones' "$(db 'select number from tally_undo order by number limit 1 offset 1')"
+  db_gives 'select id from items order by id' 2 3 4
 }
 
 scenario undo_gives_local_columns_to_rows_that_are_back
@@ -48,7 +64,7 @@ undo_keeps_the_new_primary_key_of_a_row_that_is_back() {
   put items '{"id":1}'
   once
   db 'insert into notes values (8)'
-  on 0 undo --all
+  on 0 undo --all --yes
   db_gives 'select local_id, cost from items join notes on parent = local_id' '8|101'
 }
 
@@ -61,7 +77,7 @@ a_large_local_value_stops_no_other_row() {
   delete items 1
   put items '{"id":2}'
   once_any
-  if [ "$exit_code" -eq 0 ]; then on 0 undo --all; else out_satisfies '.referenced_rows[0].problem | test("max_allowed_packet")'; fi
+  if [ "$exit_code" -eq 0 ]; then on 0 undo --all --yes; else out_satisfies '.referenced_rows[0].problem | test("max_allowed_packet")'; fi
   db_gives 'select id, coalesce(length(document), 0) from items order by id' '1|9000000' '2|0'
 }
 
@@ -79,7 +95,7 @@ undo_restores_values_of_all_types() {
   delete items 1
   once
   db_gives 'select count(*) from items' 0
-  on 0 undo --all
+  on 0 undo --all --yes
   db_gives "$query" "$before"
 }
 
@@ -94,7 +110,7 @@ undo_restores_a_value_that_the_chain_never_had() {
   once
   out_satisfies '.copies == 1'
   db_gives 'select name from items' theirs theirs
-  on 0 undo --all
+  on 0 undo --all --yes
   sends_nothing 1
   db_gives 'select name from items order by id' mine theirs
 }
@@ -144,7 +160,7 @@ an_erasure_removes_the_copies() {
   once
   out_satisfies '.copies == 1'
   our_tables_lack SECRET
-  on 0 undo --all
+  on 0 undo --all --yes
   db_gives 'select id from items' 2
 }
 
@@ -264,6 +280,9 @@ a_customer_with_an_invoice_is_anonymised() {
   anonymise app.people 2 name,phone
   anonymise app.people 1 name,phone,mail
   soon certificate_is '.missing == ["hq"] and .anonymised == ["mail", "name", "phone"] and any(.synchronisations[]; .name == "partner/partner" and (.done | not))'
+  expect 1 "$tally" erase --certificate "$erasure"
+  out_has '(integer 1)'
+  out_lacks valid:
   at_partner once
   at_partner db_gives "select id, name, substr(phone, 1, 3), coalesce(mail, 'none'), city from people order by id" '1|***|***|none|new' '2|***|***|none|x'
   at_partner db_gives 'select id from bills' 7
@@ -378,7 +397,7 @@ anonymising_keeps_the_copies_of_other_fields() {
   anonymise trade.items 1 name
   once
   our_tables_lack SECRET
-  on 0 undo --all
+  on 0 undo --all --yes
   db_gives "select coalesce(name, 'none'), quantity from items" 'none|2'
 }
 
@@ -681,7 +700,7 @@ a_discard_that_removes_a_row_asks() {
   on 0 discard --all --yes
   once
   db_gives 'select id from items' 2
-  on 0 undo --all
+  on 0 undo --all --yes
   db_gives 'select name, cost from items where id = 1' 'mine|101'
 }
 

@@ -1006,7 +1006,8 @@ void add_adoption(command& parent) {
   auto& adopt_command = parent.add(
       "adopt",
       "Share the tables of an existing database.\nWrites a contract and a file from its "
-      "catalog, and changes nothing else. Exit code 1 if something is to be decided first.",
+      "catalog, and adds an account. The database stays as it is. Exit code 1 if something is "
+      "to be decided first.",
       {"tally sync adopt --db postgresql://tally@db/shop",
        ("tally sync adopt --db sqlite3://shop.db --tables orders,customers --readers sd,js "
         "--encrypt customers.phone"),

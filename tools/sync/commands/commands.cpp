@@ -303,7 +303,7 @@ void add_status(command& parent) {
   add_with_file(
       parent, "status",
       "Show lag, pending changes, refusals and conflicts.\nExit code 1 if a person is needed, "
-      "also if the process is `silent`: it has stopped reporting without having ended.",
+      "also if the process has crashed or hangs; its state is then `silent`.",
       {"tally sync status sync.toml"}, [](const settings& file, const invocation& args) {
         return show_status(file, std::nullopt, args);
       });
@@ -457,13 +457,27 @@ void add_decision(command& parent, decision choice, std::string description,
 struct undo_options {
   std::vector<std::string> numbers;
   std::string table;
-  bool all = false;
+  std::uint64_t since = 0;
+  bool all = false, is_confirmed = false;
 };
+
+/// Besides a mistake, the copies have the deletes and decisions that were intended. `copies`:
+/// the newest first.
+std::string consequence_of_restoring(const std::vector<stored_copy>& copies) {
+  const auto deletes =
+      std::ranges::count(copies, undo_copy::kind::remove,
+                         [](const stored_copy& stored) { return stored.copy.action; });
+  return "this takes back " + counted(deletes, "delete", "deletes") + " and "
+         + counted(copies.size() - deletes, "update", "updates") + " since "
+         + time_text(static_cast<std::int64_t>(copies.back().created_ms))
+         + ", also intended ones (--since selects fewer)";
+}
 
 outcome undo(const settings& file, const undo_options& options, const invocation& args) {
   constexpr std::size_t max_listed = 30;
   TALLYMESH_TRY(const auto numbers, numbers_in(options.numbers));
-  if (numbers.empty() && options.table.empty() && !options.all) {
+  const bool has_numbers = !numbers.empty() || options.since > 0;
+  if (!has_numbers && options.table.empty() && !options.all) {
     TALLYMESH_TRY(auto local, local_database::open(file));
     TALLYMESH_TRY(const auto now, read_status(local, nullptr, true));
     TALLYMESH_TRY(
@@ -478,8 +492,13 @@ outcome undo(const settings& file, const undo_options& options, const invocation
   // A failed precondition can be a trigger that has no consent.
   if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
     return make_error(errc::bad_config, problem);
-  TALLYMESH_TRY(const auto copies,
+  TALLYMESH_TRY(auto copies,
                 read_copies(both.local, {numbers, options.table, SIZE_MAX, !numbers.empty()}));
+  std::erase_if(copies,
+                [&](const stored_copy& stored) { return stored.number < options.since; });
+  if (!has_numbers && copies.size() > 1)
+    TALLYMESH_CHECK(
+        require_confirmation(consequence_of_restoring(copies), options.is_confirmed, args));
   TALLYMESH_TRY(const auto restored, restore(both.local, both.planned, copies));
   print_restored(file, restored, args);
   return restored.skipped.empty() ? exit_code::ok : exit_code::differs;
@@ -492,13 +511,17 @@ void add_undo(command& parent) {
                     "List and restore local rows that were deleted or overwritten.\nWithout a "
                     "selection it only lists them. Restored rows are not sent.",
                     {"tally sync undo sync.toml", "tally sync undo sync.toml 17 18",
-                     "tally sync undo sync.toml --table orders"},
+                     "tally sync undo sync.toml --since 17 --table orders"},
                     [options](const settings& file, const invocation& args) {
                       return undo(file, *options, args);
                     });
   added.optional_arguments("COPY", options->numbers, "Restore these copies");
-  added.option("--table", options->table, "Restore all copies of this local table");
+  added.option("--since", options->since,
+               "Restore the copy with this number, and all newer ones", 1, INT64_MAX);
+  added.option("--table", options->table, "Restore the copies of this local table");
   added.flag("--all", options->all, "Restore all copies");
+  added.flag("--yes", options->is_confirmed,
+             "Do not ask before copies of any age are restored");
 }
 
 struct verify_options {

@@ -92,9 +92,12 @@ void print_inbox_line(const status& now, const process_view& process) {
   const bool is_level = process.head && lag == 0 && now.inbox.empty() && !now.needs_person()
                         && process.state != process_state::failing;
   std::cout << "from the chain: at height " << grouped(*now.height)
-            << (is_level  ? ", level"
-                : lag > 0 ? ", " + grouped(lag) + " behind"
-                          : "");
+            << (is_level ? ", level" : "");
+  if (lag > 0) // the last report of a run can be a block itself
+    std::cout << ", "
+              << (process.state == process_state::finished
+                      ? counted(lag, "block has", "blocks have") + " come since"
+                      : grouped(lag) + " behind");
   for (const auto& [state, count] : now.inbox)
     std::cout << ", " << grouped(count) << ' '
               << (state == inbox_status::waiting  ? "waiting for local changes"
@@ -446,8 +449,7 @@ void print_copies(const settings& file, const std::vector<stored_copy>& copies,
               << " older ones, which -o json lists\n";
   print_commands(file, "to restore them:",
                  {{"undo", " COPY...", "these"},
-                  {"undo", " --table TABLE", "all of a table"},
-                  {"undo", " --all", "all"}});
+                  {"undo", " --since COPY", "this one and all newer ones"}});
 }
 
 void print_restored(const settings& file, const restored_copies& result,
