@@ -40,8 +40,9 @@ eventually() {
 }
 nodes_agree() { tally status && tally compare; }
 """
-# A person types more slowly than the nodes connect and exchange a block. The test waits for this instead.
-WAIT_FOR_NODES = ("[ ! -e mesh/hq/tallyd.pid ] || [ ! -d mesh/coop ] ||"
+# A person types more slowly than the nodes connect and exchange a block. The test waits for this instead,
+# unless hq is down, or the document has set `stops_node`.
+WAIT_FOR_NODES = ("[ -v stops_node ] || [ ! -e mesh/hq/tallyd.pid ] || [ ! -d mesh/coop ] ||"
                   " (unset TALLYMESH_AS; eventually nodes_agree) &> /dev/null || exit")
 
 
