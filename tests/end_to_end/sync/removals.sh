@@ -281,7 +281,7 @@ a_customer_with_an_invoice_is_anonymised() {
   anonymise app.people 1 name,phone,mail
   soon certificate_is '.missing == ["hq"] and .anonymised == ["mail", "name", "phone"] and any(.synchronisations[]; .name == "partner/partner" and (.done | not))'
   expect 1 "$tally" erase --certificate "$erasure"
-  out_has '(integer 1)'
+  out_has '(digits 1)'
   out_lacks valid:
   at_partner once
   at_partner db_gives "select id, name, substr(phone, 1, 3), coalesce(mail, 'none'), city from people order by id" '1|***|***|none|new' '2|***|***|none|x'

@@ -295,13 +295,14 @@ json::array as_json(const std::vector<proven_erasure>& all) {
 }
 
 /// The texts and natural numbers that have this encoding, such as ` (text "P-17")`; empty if
-/// there are none. A certificate does not have the types of the key.
+/// there are none. A certificate does not have the types of the key, so a decimal lacks its
+/// point.
 std::string reading_of(bytes_view key) {
   constexpr std::uint8_t sign_bit = 0x80; // no text begins with it
   std::vector<std::string> parts;
   while (!key.empty()) {
     if (key.front() == sign_bit && key.size() >= sizeof(std::uint64_t)) {
-      parts.push_back("integer " + std::to_string(boost::endian::load_big_u56(key.data() + 1)));
+      parts.push_back("digits " + std::to_string(boost::endian::load_big_u56(key.data() + 1)));
       key = key.subspan(sizeof(std::uint64_t));
       continue;
     }
