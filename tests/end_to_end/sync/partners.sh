@@ -222,6 +222,9 @@ an_erasure_is_not_reported_while_its_row_waits_under_a_reused_key() {
   put items '{"id":1,"name":"next"}'
   once 1
   erase items 4
+  once 1
+  # Otherwise this and all later erasures would be repeated, also on newer changes.
+  db_gives "select value from tally_state where name = 'erased_through'" "$(on_chain 'select max(height) from erasure.erasures')"
   erasure_waits_for_children orders
   both_give 'select id, name from items' '1|next'
   our_tables_lack SECRET

@@ -141,7 +141,7 @@ public:
     constexpr int max_passes = 3;
     for (int pass = 0; pass < max_passes; ++pass) {
       TALLYMESH_CHECK(send_and_apply());
-      if (plan_.reads_log()) break;
+      if (plan_.reads_log() && !file_.has_state_in_database) break;
       TALLYMESH_TRY(const bool is_erased, apply_erasures(local_, chain_, plan_));
       if (is_erased) break;
     }
@@ -289,7 +289,7 @@ private:
     }
     TALLYMESH_TRY(const auto state, local_.state());
     TALLYMESH_TRY(const bool is_waiting, local_.ours().exists("has_waiting_erasures"));
-    return is_waiting
+    return is_waiting || !state.reused_keys.empty()
                ? 0
                : std::min({state.height, state.local_height.value_or(0), state.erased_through});
   }

@@ -438,7 +438,8 @@ void print_copies(const settings& file, const std::vector<stored_copy>& copies,
   }
   if (args.json()) return print_json(all);
   if (copies.empty()) {
-    std::cout << "there is nothing to undo\n";
+    std::cout << "there is nothing to undo here. If your application has deleted rows, your "
+                 "partners have the copies\n";
     return;
   }
   print_table(std::cout,

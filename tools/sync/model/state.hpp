@@ -28,6 +28,9 @@ struct sync_state {
   bool keeps_lost_rows = false;
   bool has_found_lost_rows = false; ///< until then, they are only suspected
   std::uint64_t erased_through = 0; ///< the height of the last erasure that was purged
+  /// R4.2: keys that another row has on the chain, but an erased one may still have here.
+  /// Separated by spaces.
+  std::string reused_keys{};
 
   std::string loaded_for{};                    ///< plan::load_version
   std::string history_for{};                   ///< the same of the tables in tally_history
@@ -60,6 +63,7 @@ enum class state_key {
   recoveries,
   keeps_lost_rows,
   erased_through,
+  reused_keys,
   loaded_for,
   history_for,
   position,
@@ -74,10 +78,10 @@ constexpr auto names_of(state_key) {
                     "identity_name",   "identity_lineage", "identity_location",
                     "is_copy",         "has_read_log",     "applier_mark",
                     "diverged_at",     "promoted_at",      "recoveries",
-                    "keeps_lost_rows", "erased_through",   "loaded_for",
-                    "history_for",     "position",         "height",
-                    "local_height",    "deletes_sent",     "deletes_applied",
-                    "topic_schemas"};
+                    "keeps_lost_rows", "erased_through",   "reused_keys",
+                    "loaded_for",      "history_for",      "position",
+                    "height",          "local_height",     "deletes_sent",
+                    "deletes_applied", "topic_schemas"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

@@ -20,8 +20,7 @@ struct erasure {
   bool is_earlier_key = false;
   field_names anonymised{};   ///< the row stays without these
   bool has_other_row = false; ///< the local row with this key has come after the erased one
-  bool may_remain =
-      false; ///< under this earlier key, where the applier spares it for another row
+  bool may_remain = false;    ///< see sync_state::reused_keys
   std::uint64_t first = 0, last = height; ///< the blocks in which the erased row had the key
 
   // Only of an anonymised row:
@@ -30,6 +29,21 @@ struct erasure {
   bool is_deleted = false;     ///< on the chain, since then
   bool is_gone = false;        ///< here too, so the unfinished entries are of another row
 };
+
+/// Whether the applier has not reached this height, or a row still waits to leave the table
+/// under this key.
+result<bool> may_have_moved_row(local_database& local, const plan& planned,
+                                const sync_state& state, const row_key& key,
+                                std::uint64_t height) {
+  const auto receives =
+      [&](const table_binding& binding) { // also while the account may not read
+        const auto& table = binding.settings;
+        return table.chain == key.table && table.receives() && !table.is_mirror();
+      };
+  if (std::ranges::none_of(planned.tables, receives)) return false;
+  if (state.local_height < height) return true;
+  return local.exists("has_leaving_row", {{"key", local.sql().text(key.to_text())}});
+}
 
 /// Only the history knows the calls that have changed the row, and when it had an earlier key.
 result<void> read_history(local_database& local, chain_view& chain, const plan& planned,
@@ -49,14 +63,15 @@ result<void> read_history(local_database& local, chain_view& chain, const plan& 
                               }));
   if (!order.is_earlier_key || is_newest_erased.value_or(true) || heights.empty()) return {};
   TALLYMESH_TRY(const auto state, local.state());
-  const sql_arguments key{{"key", local.sql().text(order.key.to_text())}};
-  const auto* receiver = planned.receiver_of(order.key.table);
-  if (receiver != nullptr && !receiver->settings.is_mirror()) {
-    TALLYMESH_TRY(const bool is_leaving, local.exists("has_leaving_row", key));
-    order.may_remain = is_leaving || state.local_height < order.height;
-  }
-  TALLYMESH_TRY(const bool is_held, local.exists("has_unmoved_row", key));
-  if (is_held || (receiver != nullptr && state.local_height < *heights.rbegin())) return {};
+  TALLYMESH_TRY(order.may_remain,
+                may_have_moved_row(local, planned, state, order.key, order.height));
+  TALLYMESH_TRY(
+      const bool is_held,
+      local.exists("has_unmoved_row", {{"key", local.sql().text(order.key.to_text())}}));
+  if (is_held
+      || (planned.receiver_of(order.key.table) != nullptr
+          && state.local_height < *heights.rbegin()))
+    return {};
   order.has_other_row = true;
   order.first = *heights.begin();
   order.last = *heights.rbegin();
@@ -285,11 +300,34 @@ result<void> forget_accepted_differences(local_database& local, const plan& plan
   return {};
 }
 
+result<void> store_reused_keys(local_database& local, const std::set<std::string>& keys) {
+  return local.set_state({{state_key::reused_keys, join(keys, std::identity(), " ")}});
+}
+
+/// R4.2: when the row under such a key has gone, its copy goes too, and the erasure is
+/// complete.
+result<void> release_reused_keys(local_database& local, const plan& planned) {
+  TALLYMESH_TRY(const auto state, local.state());
+  const auto keys = words_in(state.reused_keys);
+  auto remaining = keys;
+  for (const auto& key : keys) {
+    TALLYMESH_TRY(const bool may_remain,
+                  may_have_moved_row(local, planned, state, row_key::from_text(key),
+                                     state.erased_through));
+    if (may_remain) continue;
+    TALLYMESH_CHECK(
+        local.execute("delete_copies_of_moved_rows", {{"key", local.sql().text(key)}}));
+    remaining.erase(key);
+  }
+  return remaining == keys ? result<void>() : store_reused_keys(local, remaining);
+}
+
 } // namespace
 
 result<bool> apply_erasures(local_database& local, chain_view& chain, const plan& planned) {
   constexpr std::size_t orders_at_once = 200;
   const auto& sql = local.sql();
+  TALLYMESH_CHECK(release_reused_keys(local, planned));
   TALLYMESH_TRY(const auto state, local.state());
   std::vector<erasure> orders;
   std::uint64_t through = 0;
@@ -347,7 +385,11 @@ result<bool> apply_erasures(local_database& local, chain_view& chain, const plan
   };
   TALLYMESH_CHECK(in_parts(orders, purge, orders_at_once));
   TALLYMESH_CHECK(forget_accepted_differences(local, planned, state, orders));
-  if (is_incomplete || std::ranges::any_of(orders, &erasure::may_remain)) return false;
+  if (is_incomplete) return false;
+  auto reused_keys = words_in(state.reused_keys);
+  for (const auto& order : orders)
+    if (order.may_remain) reused_keys.insert(order.key.to_text());
+  TALLYMESH_CHECK(store_reused_keys(local, reused_keys));
   TALLYMESH_CHECK(local.set_state({{state_key::erased_through, std::to_string(through)}}));
   return true;
 }

@@ -163,6 +163,9 @@ delete from {tally_undo} where {condition}
 -- name: delete_copies_of_keys
 delete from {tally_undo} where row_key in {keys}
 
+-- name: delete_copies_of_moved_rows
+delete from {tally_undo} where row_key = {key} and coalesce(height, 0) = 0
+
 -- name: last_old_copy
 select max(number) from (select number, created_at from {tally_undo} order by number limit {count}) oldest
 where {age_ms} >= {keep_ms}
