@@ -28,3 +28,7 @@ copy_fingerprint() {
   # shellcheck disable=SC2034 # the guide uses it
   FINGERPRINT=$(tally node recover accept hq.statement coop.statement --dry-run | sed -n 's/^Fingerprint: //p')
 }
+
+free_port() { tally init spare --nodes solo -o json | jq '.nodes[0].link_port'; }
+# printed_after TEXT: the rest of the line that an earlier command has begun with this text.
+printed_after() { sed -n "s/^$1 //p" ./*.out; }
