@@ -183,7 +183,7 @@ def code_lines(document):
 
 
 def check_translation(_):
-    for translation in sorted(path.name for path in SOURCE.glob("*.zh-CN.md")):
+    for translation in sorted(map(str, [*SOURCE.glob("*.zh-CN.md"), *SOURCE.glob("configs/examples/*/*.zh-CN.md")])):
         original = translation.replace(".zh-CN", "")
         for english, chinese in itertools.zip_longest(code_lines(original), code_lines(translation), fillvalue="(no more code)"):
             if english != chinese:

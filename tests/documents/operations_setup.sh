@@ -30,5 +30,3 @@ copy_fingerprint() {
 }
 
 free_port() { tally init spare --nodes solo -o json | jq '.nodes[0].link_port'; }
-# printed_after TEXT: the rest of the line that an earlier command has begun with this text.
-printed_after() { sed -n "s/^$1 //p" ./*.out; }

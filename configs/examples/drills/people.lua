@@ -1,0 +1,8 @@
+-- The contract of the practice mesh: everybody reads, and hq stores and erases.
+return {
+  contract = "people", version = 1,
+  tables = { persons = {
+    key = { "id" }, fields = { id = text{max=16}, name = text{max=64}, phone = optional(text{max=20}) },
+    read = { "anyone" }, store = { "hq" }, erase = { "hq" },
+  } },
+}
