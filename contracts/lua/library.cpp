@@ -197,7 +197,8 @@ namespace {
 /// Visits everything that a value refers to. Uses a work list instead of recursion.
 class freezer {
 public:
-  explicit freezer(lua_State* lua) : lua_(lua) {}
+  freezer(lua_State* lua, const field_name_set& decimal_fields)
+      : lua_(lua), decimal_fields_(decimal_fields) {}
 
   void everything_in(int at) {
     at = lua_absindex(lua_, at);
@@ -256,22 +257,23 @@ private:
     const auto dumped = dump_function(lua_);
     spend_bytes(lua_, 8 * dumped.size()); // many closures can share a large function
     const auto names = [this](std::string_view name) { return unknown_name_of(lua_, name); };
-    if (const auto fault = find_code_fault(dumped, true, names))
+    if (const auto fault = find_code_fault(dumped, true, names, decimal_fields_))
       raise_at_line(lua_, fault->line, fault->message);
     for (int i = 1; lua_getupvalue(lua_, function, i) != nullptr; ++i)
       note();
   }
 
   lua_State* lua_;
+  const field_name_set& decimal_fields_;
   std::set<const void*> seen_;
   int waiting_ = 0, count_ = 0, line_ = 1;
 };
 
 } // namespace
 
-void freeze_deep(lua_State* lua, int at) {
+void freeze_deep(lua_State* lua, int at, const field_name_set& decimal_fields) {
   luaL_checkstack(lua, 16, nullptr);
-  freezer(lua).everything_in(at);
+  freezer(lua, decimal_fields).everything_in(at);
 }
 
 // --- the order of keys

@@ -3,6 +3,7 @@
 // address. Inside a sandbox; one thread.
 #pragma once
 
+#include "contracts/lua/loading/code_check.hpp"
 #include "messages/encoding/value.hpp"
 
 #include <string>
@@ -53,8 +54,8 @@ bool is_frozen(lua_State* lua, int at);
 /// Makes the table read-only, but not the tables inside it.
 void freeze(lua_State* lua, int at);
 /// Freezes the value and everything that it and its functions refer to. Raises an error if a
-/// function uses floats or assigns to a variable outside it.
-void freeze_deep(lua_State* lua, int at);
+/// function does not pass `find_code_fault`.
+void freeze_deep(lua_State* lua, int at, const field_name_set& decimal_fields);
 
 /// Pushes a sorted list of the table's keys: integers, then strings, then booleans.
 void push_ordered_keys(lua_State* lua, int at);

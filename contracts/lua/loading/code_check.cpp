@@ -4,34 +4,55 @@
 #include "messages/base/result.hpp"
 
 #include <algorithm>
+#include <bitset>
 #include <cstdint>
 #include <cstring>
 #include <lua.hpp>
+#include <map>
 #include <vector>
 
 namespace tallymesh::contracts {
 
 namespace {
 
-// Lua 5.4's instructions that create or compare floats, or assign to a variable of an enclosing
-// function.
+// The instructions of Lua 5.4 that the checks look for.
 enum opcode : std::uint32_t {
+  op_move = 0,
   op_loadf = 2,
   op_loadk = 3,
+  op_loadnil = 8,
   op_setupval = 10,
   op_gettabup = 11,
   op_getfield = 14,
   op_settabup = 15,
   op_setfield = 18,
+  op_newtable = 19,
+  op_self = 20,
+  op_addi = 21,
   op_addk = 22,
+  op_mulk = 24,
   op_powk = 26,
   op_divk = 27,
   op_idivk = 28,
+  op_add = 34,
+  op_mul = 36,
   op_pow = 38,
   op_div = 39,
+  op_mmbin = 46,
+  op_mmbink = 48,
+  op_unm = 49,
+  op_close = 54,
+  op_jmp = 56,
+  op_eq = 57,
   op_eqk = 60,
   op_eqi = 61,
   op_gei = 65,
+  op_test = 66,
+  op_testset = 67,
+  op_call = 68,
+  op_return = 70,
+  op_return1 = 72,
+  op_extraarg = 82,
 };
 constexpr std::uint8_t float_constant = 0x13, int_constant = 0x03, short_text = 0x04,
                        long_text = 0x14;
@@ -47,7 +68,8 @@ struct function_code {
   std::string_view body; ///< in the dump: parameters, instructions and constants
   std::vector<std::uint32_t> code;
   std::vector<bool> float_constants;
-  std::vector<std::string> texts; ///< of constants; empty for others
+  std::vector<bool> number_constants; ///< integers, and texts such as "12.50"
+  std::vector<std::string> texts;     ///< of constants; empty for others
   std::vector<upvalue> upvalues;
   std::vector<function_code> inner;
   std::vector<int> lines; ///< of each instruction
@@ -124,6 +146,10 @@ private:
       into.float_constants.push_back(kind == float_constant);
       if (kind == float_constant || kind == int_constant) take(8);
       into.texts.push_back(kind == short_text || kind == long_text ? text() : std::string());
+      const auto& last = into.texts.back();
+      into.number_constants.push_back(
+          kind == int_constant
+          || (!last.empty() && last.find_first_not_of("-.0123456789") == last.npos));
     }
   }
   void read_lines(function_code& into) {
@@ -230,10 +256,106 @@ std::optional<std::string> fault_of_names(const function_code& x, std::size_t i,
   return used.member.empty() ? std::nullopt : names(used.name + "." + used.member);
 }
 
+/// Lua calls __eq only for two values of the same type, so `row.amount == 0` would be false
+/// for each amount. This follows decimals through the registers of one function to find such
+/// comparisons. It reads a loop once, and knows nothing of arguments and upvalues.
+class decimal_tracker {
+public:
+  decimal_tracker(const function_code& function, const field_name_set& decimal_fields)
+      : function_(function), decimal_fields_(decimal_fields) {}
+
+  bool equates_with_constant(std::uint32_t instruction) const {
+    const auto op = instruction & 0x7F, a = instruction >> 7 & 0xFF,
+               b = instruction >> 16 & 0xFF;
+    return decimals_[a] && (op == op_eqi || (op == op_eqk && function_.number_constants[b]));
+  }
+
+  /// Call it for each instruction, in order.
+  void advance(std::size_t at) {
+    const auto op = function_.code[at] & 0x7F;
+    if (op == op_jmp)
+      jump(at);
+    else if (op >= op_return && op <= op_return1)
+      decimals_.reset();
+    else if (writes_register(op))
+      write(function_.code[at]);
+    if (const auto joining = jump_targets_.extract(at + 1)) decimals_ |= joining.mapped();
+  }
+
+private:
+  using registers = std::bitset<256>;
+
+  void write(std::uint32_t instruction) {
+    const auto op = instruction & 0x7F, a = instruction >> 7 & 0xFF;
+    const bool is_decimal = yields_decimal(instruction);
+    factories_[a] = yields_factory(instruction);
+    new_tables_[a] = op == op_newtable;
+    if (op == op_loadnil || op >= op_call) { // these can write all registers from `a` on
+      const auto below = ~(~registers() << a);
+      decimals_ &= below;
+      new_tables_ &= below;
+    }
+    decimals_[a] = is_decimal;
+  }
+
+  /// A jump is conditional if a comparison or a test comes before it.
+  void jump(std::size_t at) {
+    constexpr std::uint32_t zero_offset = (1 << 24) - 1;
+    const auto before = at == 0 ? 0 : function_.code[at - 1], op = before & 0x7F;
+    auto carried = decimals_;
+    const bool jumps_if_nil = (op == op_test || op == op_testset) && (before >> 15 & 1) == 0;
+    if (jumps_if_nil) carried[before >> 7 & 0xFF] = false;
+    if (const auto offset = function_.code[at] >> 7; offset >= zero_offset)
+      jump_targets_[at + 1 + offset - zero_offset] |= carried;
+    if (op < op_eq || op > op_testset) decimals_.reset();
+  }
+
+  static bool writes_register(std::uint32_t op) {
+    return !(op == op_setupval || (op >= op_settabup && op <= op_setfield)
+             || (op >= op_mmbin && op <= op_mmbink) || (op >= op_close && op <= op_test)
+             || op == op_extraarg);
+  }
+
+  bool yields_decimal(std::uint32_t instruction) const {
+    const auto op = instruction & 0x7F, a = instruction >> 7 & 0xFF,
+               b = instruction >> 16 & 0xFF, c = instruction >> 24;
+    if (op == op_getfield)
+      return !new_tables_[b] && decimal_fields_.contains(function_.texts[c]);
+    if (op == op_call) return factories_[a];
+    if (op >= op_add && op <= op_mul) return decimals_[b] || decimals_[c];
+    return (op == op_move || op == op_testset || op == op_unm
+            || (op >= op_addi && op <= op_mulk))
+           && decimals_[b];
+  }
+
+  bool yields_factory(std::uint32_t instruction) const {
+    const auto op = instruction & 0x7F, b = instruction >> 16 & 0xFF, c = instruction >> 24;
+    const auto& texts = function_.texts;
+    if (op == op_gettabup) return texts[c] == "decimal" && function_.upvalues[b].name == "_ENV";
+    const bool is_named_method = op == op_self && (instruction >> 15 & 1) != 0;
+    return is_named_method && decimals_[b] && (texts[c] == "round" || texts[c] == "div");
+  }
+
+  const function_code& function_;
+  const field_name_set& decimal_fields_;
+  registers decimals_;
+  registers factories_;  ///< functions that return a decimal
+  registers new_tables_; ///< made by this function, so their fields have no declared type
+  std::map<std::size_t, registers> jump_targets_; ///< the decimals that arrive there
+};
+
 std::optional<code_fault> check(std::vector<const function_code*>& path, bool outside_variables,
-                                const name_check& names) {
+                                const name_check& names, const field_name_set& decimal_fields) {
   const auto& function = *path.back();
+  decimal_tracker decimals(function, decimal_fields);
   for (std::size_t i = 0; i < function.code.size(); ++i) {
+    if (decimals.equates_with_constant(function.code[i]))
+      return code_fault{
+          line_of(function, i),
+          "this value is a decimal, or has the name of one, and no decimal equals "
+          "an integer or a text; convert both sides, as in "
+          "decimal(row.amount) == decimal(0)"};
+    decimals.advance(i);
     if (names)
       if (auto why = fault_of_names(function, i, names))
         return code_fault{line_of(function, i), std::move(*why)};
@@ -253,7 +375,7 @@ std::optional<code_fault> check(std::vector<const function_code*>& path, bool ou
     return code_fault{std::max(function.first_line, 1), "holds a number with a fraction"};
   for (const auto& each : function.inner) {
     path.push_back(&each);
-    if (auto fault = check(path, outside_variables, names)) return fault;
+    if (auto fault = check(path, outside_variables, names, decimal_fields)) return fault;
     path.pop_back();
   }
   return std::nullopt;
@@ -291,10 +413,11 @@ std::string code_without_place(std::string_view dumped) {
 }
 
 std::optional<code_fault> find_code_fault(std::string_view dumped, bool outside_variables,
-                                          const name_check& names) {
+                                          const name_check& names,
+                                          const field_name_set& decimal_fields) {
   const auto whole = dump_reader(dumped).function();
   std::vector path{&whole};
-  return check(path, outside_variables, names);
+  return check(path, outside_variables, names, decimal_fields);
 }
 
 } // namespace tallymesh::contracts

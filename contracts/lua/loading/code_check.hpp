@@ -1,11 +1,12 @@
 // Searches compiled code for what contracts may not do: use floats, whose rounding can differ
-// between machines, or assign to variables outside a function, which would outlive the
-// operation. Depends on the bytecode format of the linked Lua, which check_lua verifies. Pure;
-// one thread.
+// between machines, assign to variables outside a function, which would outlive the operation,
+// or compare a decimal with a constant that it can never equal. Depends on the bytecode format
+// of the linked Lua, which check_lua verifies. Pure; one thread.
 #pragma once
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -22,11 +23,14 @@ struct code_fault {
 /// nothing.
 using name_check = std::function<std::optional<std::string>(std::string_view name)>;
 
+using field_name_set = std::set<std::string_view>;
+
 /// Checks a dumped function and all functions inside it. `outside_variables`: also reject
 /// assignments to variables outside the function, as for all functions that remain after
-/// loading.
+/// loading. `decimal_fields`: the names that stand for a decimal in `row.NAME`.
 std::optional<code_fault> find_code_fault(std::string_view dumped, bool outside_variables,
-                                          const name_check& names = {});
+                                          const name_check& names = {},
+                                          const field_name_set& decimal_fields = {});
 
 /// The instructions and constants of a dumped function and all functions inside it, without
 /// what depends on its place in the file.

@@ -1237,6 +1237,25 @@ std::string shown_file_name(std::string_view file_name) {
   return printable(std::string(file_name.substr(0, 250)), 240);
 }
 
+static void collect_field_names(const std::vector<field>& fields, field_name_set& decimals,
+                                field_name_set& others) {
+  for (const auto& field : fields) {
+    (field.kind == field_kind::decimal ? decimals : others).insert(field.name);
+    collect_field_names(field.members, decimals, others);
+  }
+}
+
+/// The names that the contract gives only to decimals, in all its tables and actions.
+static field_name_set decimal_fields_of(const contract& declared) {
+  field_name_set decimals, others{"height", "time"}; // those of ctx are integers
+  for (const auto& table : declared.tables)
+    collect_field_names(table.fields, decimals, others);
+  for (const auto& action : declared.actions)
+    collect_field_names(action.params, decimals, others);
+  std::erase_if(decimals, [&](std::string_view name) { return others.contains(name); });
+  return decimals;
+}
+
 result<contract> read_file(sandbox& box, made_types& types, std::string_view source,
                            std::string_view file, const parse_limits& limits,
                            const parse_options& options,
@@ -1253,7 +1272,7 @@ result<contract> read_file(sandbox& box, made_types& types, std::string_view sou
     box.evaluate(lua, source, stand_in);
     parsed = declaration_parser(lua, types, file_name, options, source).read_contract();
     parsed.source = digest_of_file;
-    freeze_deep(lua, -1);
+    freeze_deep(lua, -1, decimal_fields_of(parsed));
     if (keep) keep(lua, parsed);
   });
   if (!failure) return parsed;

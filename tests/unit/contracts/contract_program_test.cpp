@@ -239,6 +239,46 @@ BOOST_AUTO_TEST_CASE(fractions_are_refused_wherever_they_come_from) {
   }
 }
 
+BOOST_AUTO_TEST_CASE(a_decimal_is_not_compared_with_a_constant_that_it_can_never_equal) {
+  for (const std::string bad :
+       {"return row.amount == 0", "return 100000 ~= row.amount", "return row.amount == '0.00'",
+        "local rest = p.n - row.amount; ctx.require(rest >= 0, 'short'); return rest == 0",
+        "local sum = 0; for _, r in ipairs({row}) do sum = sum + r.amount end; return sum ~= 0",
+        "return (-row.amount * 2):round(0, 'up') == 1", "return decimal(p.id) == 0",
+        "return (row and row.amount or 0) == 0",
+        "local a = row.amount; if not a then return end; local b = a or 0; return b == 0"}) {
+    const auto loaded =
+        program::make(with_body("local row = ctx.get('orders', 'a'); " + bad), "orders.lua");
+    BOOST_TEST(
+        (!loaded && contains(loaded.error().context, "orders.lua:8: this value is a decimal")),
+        bad);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(comparisons_that_can_be_true_are_accepted_beside_decimals) {
+  const std::string read_row = "ctx.store('orders', { id = 'a', amount = '0.00', count = 0 }); "
+                               "local row = ctx.get('orders', 'a'); ";
+  for (const std::string good :
+       {"return decimal(row.amount) == decimal(0)", "return decimal(row.count) == decimal(0)",
+        "return row.amount ~= nil and row.amount <= 0 and row.count == 0",
+        "return row.amount:units() == 0", "return tostring(row.amount) == '0.00'",
+        "local x = row.amount; x = row.count; return x == 0",
+        "return (row.amount and 1 or 2) == 1", "return (row.amount and row.count) == 0",
+        "local counts = { amount = 0 }; return counts.amount == 0",
+        "local x = row.count; if x > 5 then x = row.amount else return x == 0 end",
+        "local x = row.count; if x > 5 then x = row.amount; return x end; return x == 0",
+        "do local a, b = 1, row.amount end; local a, b = select(1, 1, 2); return b == 2"}) {
+    BOOST_TEST((returned(read_row + good) == value(true)), good);
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_name_can_stand_for_a_decimal_in_one_table_and_an_integer_in_another) {
+  compiled(R"(return { contract = "shop", version = 1, tables = {
+    prices = { key = {"id"}, fields = { id = int64, amount = decimal{scale=2} } },
+    stock = { key = {"id"}, fields = { id = int64, amount = int64 },
+              check = function(row) return row.amount ~= 0 end } } })");
+}
+
 BOOST_AUTO_TEST_CASE(strings_are_never_converted_to_numbers) {
   for (const std::string bounds : {"'1', 2", "'0.1', 1", "1, '2'", "1, 2, '1'", "p.id, 2",
                                    "1, p.id", "'1e300', '2e300'"}) {
