@@ -13,7 +13,9 @@ namespace tallymesh {
 
 void initialise_crypto() { TALLYMESH_INVARIANT(sodium_init() >= 0); }
 
-void random_bytes(std::span<std::uint8_t> out) { randombytes_buf(out.data(), out.size()); }
+void random_bytes(std::span<std::uint8_t> out) {
+  if (!out.empty()) randombytes_buf(out.data(), out.size()); // it takes no null pointer
+}
 
 result<public_key> public_key::from_hex(std::string_view text) {
   const auto raw = tallymesh::from_hex(text);
