@@ -533,8 +533,10 @@ result<std::string> streamer::judge(const extent& sent, const sending::receipt& 
     max_changes_ = rows.size() / 2;
     return std::string();
   }
-  const auto [whole, cause] = rows[names_row ? receipt.step - 2 : 0];
-  explain(*whole, *cause, receipt);
+  const auto [whole, refused] = rows[names_row ? receipt.step - 2 : 0];
+  const auto index = refused - whole->changes.data();
+  explain(*whole, *refused, receipt); // it can append to the changes, which moves them
+  const auto* const cause = whole->changes.data() + index;
   // Later changes of its rows were judged without knowing this.
   // K7: also those that are held already, so that the last values stay.
   std::set<row_key> changed;
