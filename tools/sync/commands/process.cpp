@@ -139,11 +139,14 @@ public:
   result<status> run_until_level() {
     // The entries of an anonymised row go again after the local row has followed.
     constexpr int max_passes = 3;
-    for (int pass = 0; pass < max_passes; ++pass) {
+    bool is_erased = false;
+    for (int pass = 0; pass < max_passes && !is_erased; ++pass) {
       TALLYMESH_CHECK(send_and_apply());
       if (plan_.reads_log() && !file_.has_state_in_database) break;
-      TALLYMESH_TRY(const bool is_erased, apply_erasures(local_, chain_, plan_));
-      if (is_erased) break;
+      TALLYMESH_CHECK(while_applier_waits([&]() -> result<void> {
+        TALLYMESH_TRY(is_erased, apply_erasures(local_, chain_, plan_));
+        return {};
+      }));
     }
     TALLYMESH_TRY(const auto state, local_.state());
     for (const auto* binding : tables_to_compare(file_, plan_, state, 0, false)) {
@@ -334,17 +337,29 @@ private:
     return {};
   }
 
+  result<void> while_applier_waits(const std::function<result<void>()>& work) {
+    return applier_ ? applier_->while_idle(work) : work();
+  }
+
+  /// Two sessions work in turn, and the server must not end the one that waits.
   result<void> send_and_apply() {
-    TALLYMESH_CHECK(send_present_entries());
-    TALLYMESH_TRY(const auto head, head_height(chain_.node, true));
-    TALLYMESH_CHECK(maintain_tables());
+    std::uint64_t head = 0;
+    const auto send = [&]() -> result<void> {
+      TALLYMESH_CHECK(send_present_entries());
+      TALLYMESH_TRY(head, head_height(chain_.node, true));
+      return maintain_tables();
+    };
+    TALLYMESH_CHECK(while_applier_waits(send));
+    return local_.while_idle([&] { return apply_up_to(head); });
+  }
+
+  result<void> apply_up_to(std::uint64_t head) {
     while (applier_ && !applier_->has_read(head) && !is_stopping) {
       TALLYMESH_CHECK(applier_->advance(100ms));
       report_if_due(process_state::running);
     }
     if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
-    return applier_ ? local_.while_idle([&] { return applier_->drain_inbox(); })
-                    : result<void>();
+    return applier_ ? applier_->drain_inbox() : result<void>();
   }
 
   /// For another thread.

@@ -30,6 +30,10 @@ public:
   result<void> advance(std::chrono::milliseconds wait);
   /// Applies all of the inbox that can be applied.
   result<void> drain_inbox();
+  /// Keeps its session open during long work in other sessions.
+  result<void> while_idle(const std::function<result<void>()>& other_work) {
+    return local_.while_idle(other_work);
+  }
 
   std::set<std::string> tables() const override;
   feed_cursor cursor() const override { return {position_, local_height_}; }
