@@ -247,7 +247,7 @@ constexpr bool as_declared() {
 static_assert(as_declared(), "each rule stands here once, in the order of rules.hpp");
 
 /// Processor time for a seed, as much as thousands of normal runs. Some mutants never end.
-constexpr time_t max_run_s = 5;
+constexpr time_t max_run_s = 15; // s9_notarization ends after 3 to 5 s on a slow machine
 
 /// Shared with the searching process, which can end at any time.
 struct shared_note {
