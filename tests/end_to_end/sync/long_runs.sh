@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The server ends a session of `tally sync` that is idle for 60 s. A slow trigger stands for a backlog that takes longer.
+# The server ends a session of `tally sync` that is idle for 60 s. A slow statement stands for a backlog that takes longer.
 
 scenario one_run_may_apply_for_over_a_minute mariadb
 one_run_may_apply_for_over_a_minute() {
@@ -24,4 +24,19 @@ one_run_may_send_for_over_a_minute() {
   once
   db_gives 'select is_called::int from calls' 1
   both_give 'select id from items order by id' 1 2
+}
+
+scenario the_log_is_read_after_a_load_that_outlasts_its_stream postgresql
+the_log_is_read_after_a_load_that_outlasts_its_stream() {
+  create_orders
+  init 0 --log --capture orders=trade.orders --on-conflict local --mirror trade.parts
+  once
+  db 'create table items (id int primary key, check (pg_sleep(12) is not null))'
+  db "alter database erp set wal_sender_timeout = '10s'"
+  lines '[[table]]' 'chain = "trade.items"' 'local = "items"' 'direction = "receive"' 'columns = ["id"]' >> sync.toml
+  put items '{"id":1}'
+  db "insert into orders (id, amount) values ('a', 1)"
+  once
+  both_give 'select id from items' 1
+  both_give 'select id from orders' a
 }

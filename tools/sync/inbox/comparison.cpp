@@ -67,13 +67,18 @@ private:
     if (digests_.empty() || !may_retire(declared)) return {};
     TALLYMESH_TRY(const auto floor, floor_at(chain_.node, declared, out_.height));
     std::set<std::string> ordered, erased;
-    TALLYMESH_CHECK(chain_.node.each_row("erasure.erasures", {{"table", declared.full_name}},
-                                         [&](const client::row& order) {
-                                           if (digests_.contains(order.text("row_key")))
-                                             ordered.insert(order.text("row_key"));
-                                           return true;
-                                         }));
+    result<void> alive;
+    std::size_t count = 0;
+    const auto note = [&](const client::row& order) {
+      if (digests_.contains(order.text("row_key"))) ordered.insert(order.text("row_key"));
+      if (++count % 1000 == 0) alive = local_.execute("keep_alive");
+      return alive.has_value();
+    };
+    TALLYMESH_CHECK(
+        chain_.node.each_row("erasure.erasures", {{"table", declared.full_name}}, note));
+    if (!alive) return alive;
     for (const auto& hex : ordered) { // the key can have got a new row since
+      TALLYMESH_CHECK(local_.execute("keep_alive"));
       TALLYMESH_TRY(const auto last,
                     last_change_of(chain_.node, declared, {declared.full_name, hex}));
       if (last.state == chain_row::presence::erased) erased.insert(hex);

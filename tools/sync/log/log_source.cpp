@@ -121,9 +121,11 @@ public:
       TALLYMESH_CHECK(look_for_repairs());
       return needs_repair();
     }
-    TALLYMESH_CHECK(link_ ? link_->report(received_lsn_, 0, true) : result<void>());
+    TALLYMESH_CHECK(link_ ? note_loss(link_->report(received_lsn_, 0, true)) : result<void>());
     return true;
   }
+
+  bool has_lost_stream() const { return has_lost_stream_; }
 
   source::backlog unsent() const {
     const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
@@ -272,6 +274,12 @@ private:
     return end;
   }
 
+  template <class T>
+  result<T> note_loss(result<T> of_link) {
+    if (!of_link) has_lost_stream_ = true;
+    return of_link;
+  }
+
   result<void> start_stream() {
     const auto& sql = local_.sql();
     const auto command = sql.fill(
@@ -290,7 +298,7 @@ private:
 
   result<void> read_messages(std::uint64_t limit) {
     for (is_behind_ = true; !has_reached_snapshot_ && !machine().has_enough();) {
-      TALLYMESH_TRY(const auto received, link_->receive());
+      TALLYMESH_TRY(const auto received, note_loss(link_->receive()));
       if (!received) {
         is_behind_ = false;
         return {};
@@ -385,10 +393,11 @@ private:
     const auto lsn = machine().position().lsn;
     const bool confirms = lsn > confirmed_lsn_ && now >= last_report_ + 100ms;
     if (!confirms && !wants_keepalive && !must_report_ && now < last_report_ + 5s) return {};
-    if (confirms) TALLYMESH_CHECK(link_->report(received_lsn_, confirmed_lsn_ = lsn, false));
+    if (confirms)
+      TALLYMESH_CHECK(note_loss(link_->report(received_lsn_, confirmed_lsn_ = lsn, false)));
     must_report_ = false;
     last_report_ = now;
-    return link_->report(received_lsn_, 0, wants_keepalive);
+    return note_loss(link_->report(received_lsn_, 0, wants_keepalive));
   }
 
   const settings& file_;
@@ -405,7 +414,7 @@ private:
 
   std::unique_ptr<database::replication_link> link_;
   bool is_in_transaction_ = false, is_behind_ = false, has_keepalive_ = false,
-       must_report_ = false;
+       must_report_ = false, has_lost_stream_ = false;
   row_key last_deleted_; ///< by the change before
   std::vector<std::uint32_t> unconfirmed_xids_;
   std::uint64_t received_lsn_ = 0, confirmed_lsn_ = 0, behind_since_ms_ = 0;
@@ -448,8 +457,13 @@ public:
   }
 
 private:
+  /// The server ends a stream that is not read, as during a long load. A new one is tried once.
   template <class Work>
   std::invoke_result_t<Work> with_reader(const Work& work) {
+    if (reader_) {
+      auto done = work();
+      if (done || !std::exchange(reader_, nullptr)->has_lost_stream()) return done;
+    }
     return with_open(reader_, work, file_, plan_, local_, chain_);
   }
 

@@ -346,6 +346,7 @@ result<bool> apply_erasures(local_database& local, chain_view& chain, const plan
       }));
   if (through == 0) return true;
   for (auto& order : orders) {
+    TALLYMESH_CHECK(local.execute("keep_alive"));
     TALLYMESH_CHECK(read_history(local, chain, planned, order));
     if (!order.anonymised.empty())
       TALLYMESH_CHECK(look_at_anonymised_row(local, chain, planned, state, order));
