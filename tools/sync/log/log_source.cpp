@@ -457,12 +457,14 @@ public:
   }
 
 private:
-  /// The server ends a stream that is not read, as during a long load. A new one is tried once.
+  /// The server ends a stream that is not read, as during a long load. It is reopened only
+  /// once, so that a lasting error is reported.
   template <class Work>
   std::invoke_result_t<Work> with_reader(const Work& work) {
-    if (reader_) {
+    if (reader_ && !has_reopened_) {
       auto done = work();
       if (done || !std::exchange(reader_, nullptr)->has_lost_stream()) return done;
+      has_reopened_ = true;
     }
     return with_open(reader_, work, file_, plan_, local_, chain_);
   }
@@ -473,6 +475,7 @@ private:
   chain_view& chain_;
   load_progress progress_;
   std::unique_ptr<log_reader> reader_;
+  bool has_reopened_ = false;
 };
 
 } // namespace
