@@ -247,7 +247,9 @@ constexpr bool as_declared() {
 static_assert(as_declared(), "each rule stands here once, in the order of rules.hpp");
 
 /// Processor time for a seed, as much as thousands of normal runs. Some mutants never end.
-constexpr time_t max_run_s = 15; // s9_notarization ends after 3 to 5 s on a slow machine
+constexpr time_t max_run_s = 5;
+/// Others end late: s9_notarization can need more than 5 s on a slow machine.
+constexpr time_t max_mutant_run_s = 15;
 
 /// Shared with the searching process, which can end at any time.
 struct shared_note {
@@ -307,9 +309,10 @@ outcome run_script(const faults::script& script, options chosen) {
   chosen.nodes = hunt.nodes;
   chosen.check_order = hunt.check_order;
   chosen.strategies = hunt.strategies;
+  const auto limit_s = rules_of(hunt.without).empty() ? max_run_s : max_mutant_run_s;
   for (std::uint64_t i = 0; i < hunt.seeds; ++i) {
     note.seed = chosen.seed = hunt.first_seed + i;
-    const itimerval limit{{0, 0}, {max_run_s, 0}};
+    const itimerval limit{{0, 0}, {limit_s, 0}};
     setitimer(ITIMER_PROF, &limit, nullptr);
     const auto one = script ? run_script(*script, chosen) : run(chosen);
     if (one.passed()) continue;
