@@ -32,6 +32,13 @@ public:
   std::vector<std::vector<std::pair<std::size_t, event>>> transactions; ///< with partitions
   std::map<std::string, std::size_t> changes;                           ///< by transaction
 
+  /// A connector that knows of no commit yet names the LSN of its stored offset instead.
+  void note_restart() {
+    auto& first = transactions.front();
+    for (auto& [partition, content] : first)
+      if (content.is_in_log()) content.position.major = first[1].second.position.minor;
+  }
+
 private:
   void add_transaction(int number) {
     const auto id = std::to_string(number);
@@ -47,7 +54,7 @@ private:
     for (std::size_t i = 0; i < changes[id]; ++i) {
       const std::size_t table = random_() % 2;
       // Transactions overlap, so the second number does not always grow.
-      const source_position position{static_cast<std::uint64_t>(number),
+      const source_position position{number == 1 ? 0 : 1000ul + number,
                                      1000 - 10ul * number + i, 0, 0, end.position.time_ms};
       const auto add = [&](kind type, std::int64_t key, bool changes_key) {
         event change{.type = type,
@@ -156,6 +163,7 @@ private:
     if (++crashes_ > 5) return;
     on_their_way_ = {};
     next_ = stored_offset_;
+    log_.note_restart();
     now_ms_ += 60'000;
   }
 
@@ -210,7 +218,8 @@ private:
       for (const auto* key : {&change.key, &change.old_key}) {
         if (key->empty()) continue;
         auto& last = last_changes_[{merged.table, key->front().second.to_text()}];
-        if (std::exchange(last, change.position.place()) >= change.position.place())
+        const std::pair place(std::stoul(change.transaction), change.position.minor);
+        if (std::exchange(last, place) >= place)
           violate("a row was set back by the transaction " + change.transaction);
       }
     }
@@ -323,6 +332,54 @@ BOOST_FIXTURE_TEST_CASE(a_resumed_transaction_waits_for_its_lagging_rest, two_pa
   update(4, 5000, "1");
   wait_until(60'000);
   BOOST_TEST(merged == "cccc;");
+}
+
+/// Debezium 3.7 writes no second begin marker here, and counts on from its stored offset.
+BOOST_FIXTURE_TEST_CASE(a_resumed_first_transaction_has_no_event_twice, two_partitions) {
+  const auto change = [&](std::uint64_t last_commit, std::uint64_t lsn,
+                          std::uint64_t written_ms) {
+    add(0, written_ms,
+        {.type = kind::update, .position = {last_commit, lsn, 0, 0, 1000}, .transaction = "1"});
+  };
+  add(1, 1000, {.type = kind::begin, .transaction = "1"});
+  change(0, 11, 1000);
+  change(0, 12, 1000);
+  change(11, 12, 5000);
+  end("1", 3, 5000);
+  wait_until(60'000);
+  BOOST_TEST(merged == "cc");
+  change(11, 13, 5000);
+  wait_until(60'000);
+  BOOST_TEST(merged == "ccc;");
+}
+
+BOOST_FIXTURE_TEST_CASE(repeated_rows_of_a_copy_do_not_stand_in_for_its_rest, two_partitions) {
+  const auto table = std::make_shared<table_description>(
+      table_description{database_family::postgresql, {}, {}, {}});
+  const auto copy = [&](std::uint64_t order, std::uint64_t written_ms) {
+    event row{.type = kind::create,
+              .table = table,
+              .position = {5, 11, 1, order, 1000},
+              .transaction = "1"};
+    row.can_share_position = true;
+    add(0, written_ms, std::move(row));
+  };
+  add(1, 1000, {.type = kind::begin, .transaction = "1"});
+  for (const std::uint64_t written_ms : {1000, 5000}) {
+    copy(1, written_ms);
+    copy(2, written_ms);
+  }
+  end("1", 3, 5000);
+  wait_until(60'000);
+  copy(3, 5000);
+  wait_until(60'000);
+  BOOST_TEST(merged.find(';') == merged.size() - 1, "not one transaction: " << merged);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_transaction_that_overlaps_the_first_is_no_repeat, two_partitions) {
+  add(0, 1000, {.type = kind::update, .position = {0, 12, 0, 0, 1000}});
+  add(0, 1000, {.type = kind::update, .position = {13, 11, 0, 0, 1000}});
+  BOOST_TEST(merged == "c;c;");
 }
 
 } // namespace sync_debezium_merger_tests

@@ -70,7 +70,7 @@ result<void> read_position(const json::value& source, event& out) {
     out.can_share_position = true;
     out.changes_key = out.changes_key && position.order > 0; // nothing else pairs its halves
   }
-  if (position.place() != source_position().place() || out.type == event_kind::read) return {};
+  if (position.major != 0 || position.minor != 0 || out.type == event_kind::read) return {};
   return make_error(
       errc::unsupported,
       "its events have no position that would reveal a repeat. Their source needs "

@@ -38,7 +38,6 @@ struct source_position {
   std::uint64_t row = 0, order = 0;
   std::uint64_t time_ms = 0; ///< of its commit, or of its snapshot
 
-  auto place() const { return std::pair(major, minor); }
   bool operator==(const source_position&) const = default;
 };
 

@@ -36,21 +36,33 @@ void each_number(Progress& progress, const auto& visit) {
     visit(*flag);
 }
 
+/// K2. PostgreSQL's connector names no last commit in its first transaction. If it resumes
+/// there, it names the LSN of its stored offset. A real commit would be behind all those
+/// changes.
+bool resumes(const source_position& position, const source_position& first) {
+  return first.major == 0 && position.major <= first.minor && position.time_ms == first.time_ms;
+}
+
+std::strong_ordering compare_places(const source_position& left, const source_position& right) {
+  if (resumes(left, right) || resumes(right, left)) return left.minor <=> right.minor;
+  return std::tie(left.major, left.minor) <=> std::tie(right.major, right.minor);
+}
+
 /// K2. After a fail-over, the log can begin again; then only the time shows it.
 bool is_after(const source_position& position, const source_position& last) {
   if (position.time_ms > last.time_ms) return true;
-  if (position.place() != last.place()) return position.place() > last.place();
+  if (const auto places = compare_places(position, last); places != 0) return places > 0;
   return position.row > last.row || position.order > last.order;
 }
 
 bool precedes_in_log(const source_position& left, const source_position& right) {
-  return std::tie(left.major, left.minor, left.order, left.row)
-         < std::tie(right.major, right.minor, right.order, right.row);
+  if (const auto places = compare_places(left, right); places != 0) return places < 0;
+  return std::tie(left.order, left.row) < std::tie(right.order, right.row);
 }
 
 void advance(source_position& last, source_position position) {
   position.time_ms = std::max(position.time_ms, last.time_ms);
-  if (position.place() == last.place()) {
+  if (compare_places(position, last) == 0) {
     position.row = std::max(position.row, last.row);
     position.order = std::max(position.order, last.order);
   }
@@ -199,10 +211,10 @@ void merger::add_change(partition_state& partition, const record& received, even
   } else if (change.is_in_log() && change.type != event_kind::truncate) {
     is_new = is_after(position, read.last_change);
     may_be_repeat = !is_new && change.can_share_position
-                    && position.place() == read.last_change.place()
+                    && compare_places(position, read.last_change) == 0
                     && (position.order == 0 || position.order != read.last_change.order
                         || change.table->family == database_family::other);
-    if (is_new && position.place() < read.last_change.place())
+    if (is_new && compare_places(position, read.last_change) < 0)
       raise_doubt(partition.table, "the position in the log of its database has gone back, as "
                                    "after a fail-over or a restore");
     if (is_new) advance(read.last_change, position);
@@ -283,7 +295,7 @@ bool merger::has_whole_attempt(const transaction_state& transaction) {
     const auto next_begin = begins.upper_bound(end_ms + restart_ms);
     auto first = next_begin == begins.begin() ? events.begin()
                                               : first_event_after(*std::prev(next_begin));
-    if (first == events.begin()) return transaction.merged >= count;
+    if (first == events.begin()) return transaction.merged - transaction.copied_again >= count;
     const auto last =
         next_begin == begins.end() ? events.end() : first_event_after(*next_begin);
     std::uint64_t read = 0;
@@ -396,7 +408,7 @@ merger::partition_state* merger::first_in_order() {
     const auto& [content, written_ms, progress, may_be_repeat] = partition.events.front();
     // An earlier transaction can show up late, in front of the open one. It is merged with it.
     const bool is_earlier = content.is_in_log()
-                                ? content.position.place() < open_position_.place()
+                                ? compare_places(content.position, open_position_) < 0
                                 : written_ms <= stream_ms_;
     if (!open_.empty() && !open_.contains(content.transaction) && !is_earlier
         && content.type != event_kind::unreadable)
@@ -419,11 +431,13 @@ void merger::open_transaction(const partition_state& partition, const queued_eve
     stream_commit_ms_ = std::max(stream_commit_ms_, content.position.time_ms);
   has_uncommitted_ = true;
   if (!has_markers_ || content.transaction.empty()) return;
-  if (open_.empty() || content.position.place() > open_position_.place())
+  if (open_.empty() || compare_places(content.position, open_position_) > 0)
     open_position_ = content.position;
   open_.insert(content.transaction);
   auto& transaction = transactions_[content.transaction];
   ++transaction.merged;
+  if (taken.may_be_repeat && content.table->family == database_family::postgresql)
+    ++transaction.copied_again;
   transaction.has_marker |= taken.written_ms > taken.progress.joined_ms && !taken.may_be_repeat;
   transaction.tables.insert(partition.table);
 }
@@ -459,7 +473,7 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   if (!is_settled_after(partition.events.front().written_ms)) return std::nullopt;
   const bool is_late = std::ranges::any_of(partitions_, [&](const partition_state& other) {
     return other.table == partition.table && !is_after(position, other.merged.last_change)
-           && position.place() != other.merged.last_change.place();
+           && compare_places(position, other.merged.last_change) != 0;
   });
   partition.read.last_truncate = table.last_truncate = position;
   take(partition, out);
@@ -476,7 +490,7 @@ std::optional<merged_event> merger::merge_key_change(partition_state& partition)
     if (other.table != partition.table || other.events.size() <= place) return false;
     const auto& content = other.events[place].content;
     return content.type == type && content.changes_key
-           && content.position.place() == first.content.position.place()
+           && compare_places(content.position, first.content.position) == 0
            && content.position.row / 2 == first.content.position.row / 2
            && (content.table->family != database_family::other
                || content.position.order
@@ -519,7 +533,7 @@ merged_event merger::merge_row(partition_state& partition) {
     table.snapshot_end_ms = first.written_ms;
   const bool is_truncated = first.content.is_in_log()
                             && !is_after(first.content.position, table.last_truncate)
-                            && first.content.position.place() < table.last_truncate.place();
+                            && compare_places(first.content.position, table.last_truncate) < 0;
   merged_event out{.type =
                        is_truncated ? merged_event::kind::nothing : merged_event::kind::change,
                    .is_in_later_snapshot = is_in_snapshot && first.progress.has_later_snapshot};

@@ -105,6 +105,7 @@ private:
   struct transaction_state {
     std::optional<std::uint64_t> expected{}; ///< events of our tables
     std::uint64_t merged = 0, written_ms = 0, commit_ms = 0;
+    std::uint64_t copied_again = 0; ///< of `merged`: rows of a COPY that may be repeats
     /// The producer's attempts, by the time of writing: their begin markers, the counts of
     /// their end markers, and the events that were read, with repeats.
     std::set<std::uint64_t> begins{};
