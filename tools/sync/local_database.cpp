@@ -136,9 +136,13 @@ result<std::optional<std::string>>
 local_database::attempt(const std::function<result<void>()>& work) {
   TALLYMESH_CHECK(run("savepoint tally"));
   const auto done = work();
-  // An index, a check or a trigger can answer one row with any error.
-  if (!done && (done.error().code == errc::overloaded || !run("rollback to savepoint tally")))
-    return done.error();
+  if (!done) { // an index, a check or a trigger can answer one row with any error
+    if (done.error().code == errc::overloaded) return done.error();
+    if (const auto undone = run("rollback to savepoint tally"); !undone)
+      return make_error(done.error().code,
+                        done.error().context
+                            + "; then the transaction was lost: " + undone.error().context);
+  }
   TALLYMESH_CHECK(run("release savepoint tally"));
   return done ? std::nullopt : std::optional(done.error().context);
 }

@@ -400,4 +400,9 @@ BOOST_AUTO_TEST_CASE(a_row_that_returns_to_its_key_is_not_taken_for_an_erased_on
   run(165, reached).play();
 }
 
+BOOST_AUTO_TEST_CASE(a_rejected_row_does_not_hide_a_lost_connection) {
+  situations reached;
+  run(381, reached).play();
+}
+
 } // namespace tallymesh::sync_drivers
