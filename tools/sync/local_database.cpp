@@ -141,7 +141,7 @@ local_database::attempt(const std::function<result<void>()>& work) {
     if (const auto undone = run("rollback to savepoint tally"); !undone)
       return make_error(done.error().code,
                         done.error().context
-                            + "; then the transaction was lost: " + undone.error().context);
+                            + ", and then the transaction was lost: " + undone.error().context);
   }
   TALLYMESH_CHECK(run("release savepoint tally"));
   return done ? std::nullopt : std::optional(done.error().context);
