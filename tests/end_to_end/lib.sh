@@ -47,7 +47,7 @@ clean_up() {
     "$tally" down "$each" --timeout 10 --force > /dev/null 2>&1 || true
     if [ "$code" -ne 0 ]; then tail -n 20 "$each"/*/tallyd.log >&2 || true; fi
   done
-  rm -rf -- "$scratch"
+  within "$deadline_s" rm -rf -- "$scratch" # a server that shuts down can still create files
   exit "$code"
 }
 
