@@ -373,7 +373,7 @@ BOOST_FIXTURE_TEST_CASE(repeated_rows_of_a_copy_do_not_stand_in_for_its_rest, tw
   wait_until(60'000);
   copy(3, 5000);
   wait_until(60'000);
-  BOOST_TEST(merged.find(';') == merged.size() - 1, "not one transaction: " << merged);
+  BOOST_TEST(merged == "cccc;");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_transaction_that_overlaps_the_first_is_no_repeat, two_partitions) {

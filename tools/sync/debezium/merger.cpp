@@ -37,7 +37,7 @@ void each_number(Progress& progress, const auto& visit) {
 }
 
 /// K2. PostgreSQL's connector names no last commit in its first transaction. If it resumes
-/// there, it names the LSN of its stored offset. A real commit would be behind all those
+/// there, it names the LSN of its stored offset. A real commit would come after all those
 /// changes.
 bool resumes(const source_position& position, const source_position& first) {
   return first.major == 0 && position.major <= first.minor && position.time_ms == first.time_ms;
