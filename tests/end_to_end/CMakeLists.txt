@@ -243,6 +243,8 @@ if(DEFINED ENV{TALLYMESH_FULL_TESTS})
   sync_test(debezium_postgresql applications postgresql 180 debezium_columns debezium_logins debezium_sink debezium_repairs debezium_pgbench)
   sync_test(debezium_mysql applications mariadb 180 debezium_columns debezium_sysbench)
   extended(end_to_end_sync_debezium_postgresql end_to_end_sync_debezium_mysql)
+  # Beside other tests, Kafka Connect needs a minute to start, and then writes only a few hundred events a second.
+  run_alone(end_to_end_sync_debezium_postgresql end_to_end_sync_debezium_mysql)
   sync_test(mediawiki applications postgresql 0 mediawiki)
   sync_test(fail_over applications postgresql 600 mediawiki_fails_over)
   sync_test(roundcube applications mariadb 0 roundcube)
