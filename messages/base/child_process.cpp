@@ -89,6 +89,19 @@ result<pid_t> spawn_process(const std::vector<std::string>& command,
   return make_error(errc::unavailable, command[0] + ": " + std::strerror(failed));
 }
 
+error replace_process(const std::filesystem::path& program, char* const* arguments) {
+  // close_range could mark them at once, but only since Linux 5.11.
+  std::error_code failed;
+  for (std::filesystem::directory_iterator at("/proc/self/fd", failed), end; at != end;
+       at.increment(failed))
+    if (const int file = std::stoi(at->path().filename()); file > STDERR_FILENO)
+      ::fcntl(file, F_SETFD, FD_CLOEXEC);
+  if (failed) return make_error(errc::unavailable, "/proc/self/fd: " + failed.message());
+  ::execv(program.c_str(), arguments);
+  const int why = errno;
+  return make_error(errc::unavailable, program.string() + ": " + std::strerror(why));
+}
+
 child_process::child_process(const std::vector<std::string>& command,
                              const std::vector<std::string>& environment,
                              const child_limits& limits)

@@ -1,5 +1,5 @@
-// Starts programs, without a shell. They get no files, blocked signals or ignored signals of
-// this process, but the priority of the calling thread. One thread at a time.
+// Starts programs, without a shell. Children get no files, blocked signals or ignored signals
+// of this process, but the priority of the calling thread. One thread at a time.
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"
@@ -26,6 +26,11 @@ enum class leader_of { process_group, session };
 result<pid_t> spawn_process(const std::vector<std::string>& command,
                             const std::vector<std::string>& environment, int output, int errors,
                             leader_of unit);
+
+/// Runs `program` in place of this process, with its id, signal mask and standard streams. All
+/// other files, locks and ports are released, but other threads can use them for as long as
+/// they run. `arguments`: as for execv. Returns only on failure. Errors: unavailable.
+error replace_process(const std::filesystem::path& program, char* const* arguments);
 
 struct child_limits {
   std::chrono::milliseconds time;

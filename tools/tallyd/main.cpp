@@ -203,10 +203,10 @@ bool wait_for_signals(const sigset_t& signals, const arguments& options,
 
 /// S40.5: all parts of the node begin with the new ledger. The process keeps its id.
 [[noreturn]] void start_again(const arguments& options) {
-  const auto program = program_directory() / "tallyd";
-  ::closefrom(STDERR_FILENO + 1); // locks and ports
-  ::execv(program.c_str(), options.all);
-  ::_exit(exit_software); // the next start installs the ledger
+  const auto failure = replace_process(program_directory() / "tallyd", options.all);
+  spdlog::critical("cannot start again: {}; the next start installs the checkpoint",
+                   failure.context);
+  ::_exit(exit_software);
 }
 
 /// Two threads are enough, because the busy actors are detached.

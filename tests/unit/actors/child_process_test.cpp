@@ -3,6 +3,7 @@
 
 #include <boost/test/unit_test.hpp>
 #include <csignal>
+#include <fcntl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -91,6 +92,31 @@ BOOST_AUTO_TEST_CASE(a_program_can_be_cancelled_crash_or_be_missing) {
   const auto missing = run_to_end({"/nowhere/tally"}, minutes(2));
   BOOST_TEST((missing.ending == way::not_started));
   BOOST_TEST(missing.errors == "/nowhere/tally: No such file or directory");
+}
+
+BOOST_AUTO_TEST_CASE(a_replacement_inherits_only_the_standard_streams) {
+  const file_descriptor file(::open("/dev/null", O_RDONLY));
+  std::string shell = "/bin/sh", option = "-c";
+  auto script = "test -e /proc/$$/fd/2 && test ! -e /proc/$$/fd/" + std::to_string(file.get());
+  char* const arguments[] = {shell.data(), option.data(), script.data(), nullptr};
+  const auto child = ::fork();
+  if (child == 0) {
+    replace_process(shell, arguments);
+    ::_exit(2);
+  }
+  int status = -1;
+  ::waitpid(child, &status, 0);
+  BOOST_TEST(status == 0);
+}
+
+// CAF's event loop aborts the process if its descriptors are closed under it.
+BOOST_AUTO_TEST_CASE(files_stay_open_until_the_process_is_replaced) {
+  const file_descriptor file(::open("/dev/null", O_RDONLY));
+  std::string missing = "/nowhere/tallyd";
+  char* const arguments[] = {missing.data(), nullptr};
+  BOOST_TEST(replace_process(missing, arguments).context
+             == "/nowhere/tallyd: No such file or directory");
+  BOOST_TEST(::fcntl(file.get(), F_GETFD) >= 0);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
