@@ -115,6 +115,28 @@ void read_nodes(const section& root, genesis& out) {
                           + std::to_string(limits::max_nodes));
 }
 
+void read_parties(const section& root, genesis& out) {
+  std::set<std::string> names{"admins", "anyone", "author"}; // they mean others in rights
+  for (auto& entry : root.tables("party", limits::max_members - limits::max_nodes,
+                                 {"name", "tier", "host", "key"})) {
+    genesis_party party;
+    entry.name("name", party.name);
+    entry.choice("tier", party.tier, presence::required, tiers);
+    entry.name("host", party.host);
+    if (entry.has("key")) read_key(entry, "key", party.key.emplace());
+    if (root.state().failure) return;
+    if (out.index_of(party.name) || tier_from_text(party.name)
+        || !names.insert(party.name).second)
+      return entry.fail("name",
+                        in_quotes(party.name)
+                            + " is taken, expected a name that no node, party or tier has");
+    if (!out.index_of(party.host))
+      return entry.fail("host",
+                        "is " + in_quotes(party.host) + ", expected the name of a [[node]]");
+    out.parties.push_back(std::move(party));
+  }
+}
+
 void read_accounts(const section& root, genesis& out) {
   std::set<std::string> names, administered;
   for (auto& account_section :
@@ -208,8 +230,8 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
   TALLYMESH_TRY(const auto document, parse_toml(text, file.string()));
   reading state{file.string(), {}};
   section root(state, document, "", 1,
-               {"mesh", "epoch", "created", "crypto_suite", "limits", "vm", "node", "account",
-                "contract", "recovery", "survivors"});
+               {"mesh", "epoch", "created", "crypto_suite", "limits", "vm", "node", "party",
+                "account", "contract", "recovery", "survivors"});
   genesis out;
   root.name("mesh", out.mesh);
   root.number("epoch", out.epoch, 1, INT32_MAX);
@@ -222,6 +244,7 @@ result<genesis> parse_genesis(std::string_view text, const std::filesystem::path
   read_limits(root.table("limits", {"batch_bytes", "block_batches", "block_payload_bytes"}),
               out.limits);
   read_nodes(root, out);
+  read_parties(root, out);
   read_accounts(root, out);
   read_contracts(root, out, read);
   read_recoveries(root, out);

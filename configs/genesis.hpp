@@ -39,6 +39,19 @@ struct genesis_node {
   }
 };
 
+/// A party without a node. It starts with the account `admin`.
+struct genesis_party {
+  std::string name;
+  configs::tier tier{};
+  std::string host;              ///< the name of a node
+  std::optional<public_key> key; ///< of `admin`; then the host cannot act in its name
+
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(name, closed(tier), host, key);
+  }
+};
+
 enum class account_role : std::uint8_t { user, admin };
 constexpr bool known(account_role x) { return x <= account_role::admin; }
 
@@ -79,6 +92,7 @@ struct genesis {
   genesis_limits limits;
   vm_id vm;
   std::vector<genesis_node> nodes;         ///< by node_index
+  std::vector<genesis_party> parties;      ///< numbered after the nodes
   std::vector<genesis_account> accounts;   ///< ascending by node, then name
   std::vector<genesis_contract> contracts; ///< ascending by name
   digest chain;
@@ -88,7 +102,7 @@ struct genesis {
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(mesh, epoch, created, crypto_suite, limits, vm, nodes, accounts, contracts);
+    a(mesh, epoch, created, crypto_suite, limits, vm, nodes, parties, accounts, contracts);
   }
 
   std::optional<node_index> index_of(std::string_view node) const;

@@ -67,6 +67,7 @@ add_library(tallymesh_contracts STATIC
   builtin/mesh/lifecycle.cpp
   builtin/mesh/membership.cpp
   builtin/mesh/misfits.cpp
+  builtin/mesh/parties.cpp
   builtin/mesh/retention.cpp
   builtin/reconciliation.cpp
   builtin/settlement/netting.cpp

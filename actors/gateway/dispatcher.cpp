@@ -189,7 +189,7 @@ std::optional<principal> dispatcher::certified(const request& head, const route*
 result<void> dispatcher::check_sender(const principal& sender, const route* found,
                                       bool is_bootstrapping) const {
   const auto& node = api_.node;
-  if (node.lane >= node.rules()->mesh().nodes.size()
+  if (node.lane >= node.rules()->mesh().parties.size()
       || (is_bootstrapping
           && (!found || !found->access.is_diagnostic || !sender.barred.empty())))
     return error{errc::unavailable,
@@ -203,7 +203,7 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
     return make_error(errc::forbidden,
                       sender.full_name() + " is no administrator of " + node.name);
   if (found && found->access.open_to == audience::auditors
-      && (sender.node != node.name || !sender.roles.contains(contracts::audit::auditor_role)))
+      && (sender.party != node.name || !sender.roles.contains(contracts::audit::auditor_role)))
     return make_error(
         errc::forbidden,
         sender.full_name() + " is no auditor of " + node.name

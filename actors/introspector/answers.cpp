@@ -69,7 +69,7 @@ hello_report hello(const node::context& context, const configs::node_operator& i
   out.operator_name = identity.name;
   out.role = to_string(identity.role);
   const auto rules = context.in_force.look();
-  for (const auto& each : rules->mesh().nodes)
+  for (const auto& each : rules->mesh().parties)
     out.nodes.push_back({.name = each.name,
                          .role = std::string(to_string(each.role)),
                          .address = each.address,
@@ -141,8 +141,8 @@ static std::vector<std::string> contradicting_nodes(const node::context& context
   std::vector<std::string> names;
   for (const auto& [name, link_key] : context.evidence->culprits()) {
     const auto member =
-        std::ranges::find(facts->nodes, name, &contracts::mesh_facts::node::name);
-    if (member == facts->nodes.end() || link_key == public_key()
+        std::ranges::find(facts->parties, name, &contracts::mesh_facts::party::name);
+    if (member == facts->parties.end() || link_key == public_key()
         || link_key == member->link_key)
       names.push_back(name);
   }

@@ -121,9 +121,9 @@ bool is_behind(const node::context& context) {
 }
 
 /// None if the tables do not have this node with its link key, or it has retired.
-std::optional<contracts::mesh_facts::node> own_entry(const node::context& context) {
+std::optional<contracts::mesh_facts::party> own_entry(const node::context& context) {
   const auto rules = context.in_force.look();
-  const auto& all = rules->mesh().nodes;
+  const auto& all = rules->mesh().parties;
   if (context.self() >= all.size()) return std::nullopt;
   const auto& local_member = all[context.self()];
   if (local_member.role == contracts::node_role::retired

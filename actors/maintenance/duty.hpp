@@ -25,8 +25,8 @@ struct duty {
   /// For a duty that paces itself: when `look` must be called again, by the monotonic clock.
   std::function<std::optional<std::int64_t>()> resume_at_ms = [] { return std::nullopt; };
   /// Whether a node in this role submits the operations.
-  bool (*is_for)(const contracts::mesh_facts::node&) =
-      [](const contracts::mesh_facts::node& x) { return x.is_present(); };
+  bool (*is_for)(const contracts::mesh_facts::party&) =
+      [](const contracts::mesh_facts::party& x) { return x.runs_node(); };
   /// If true, `look` is also called while the node submits nothing, with a limit of 0.
   bool has_local_work = false;
   /// For work that other nodes can cause at will. If true, `look` is not called again before it

@@ -131,7 +131,7 @@ std::optional<digest> context::sealed() const {
 
 std::string context::name_of(node_index node) const {
   const auto rules = in_force.look();
-  if (node < rules->mesh().nodes.size()) return rules->mesh().nodes[node].name;
+  if (node < rules->mesh().parties.size()) return rules->mesh().parties[node].name;
   const auto known = epoch();
   if (const auto* voter = known->newest.find(node)) return voter->name;
   return node == self() ? config.node : "node " + std::to_string(node);
@@ -139,8 +139,9 @@ std::string context::name_of(node_index node) const {
 
 std::optional<contracts::node_role> context::role_of(node_index node) const {
   const auto rules = in_force.look();
-  const auto& all = rules->mesh().nodes;
-  return node < all.size() ? std::optional(all[node].role) : std::nullopt;
+  const auto& all = rules->mesh().parties;
+  return node < all.size() && all[node].has_node() ? std::optional(all[node].role)
+                                                   : std::nullopt;
 }
 
 std::vector<configs::node_operator> member_operators(const context& context) {
@@ -256,7 +257,7 @@ node_status context::status() const {
   const auto& nodes = current->nodes;
   const auto rules = in_force.look();
   const auto* local_member =
-      self() < rules->mesh().nodes.size() ? &rules->mesh().nodes[self()] : nullptr;
+      self() < rules->mesh().parties.size() ? &rules->mesh().parties[self()] : nullptr;
   auto reported = registry.look();
   const auto at = now();
   node_status status;
@@ -298,7 +299,7 @@ node_status context::status() const {
   status.uptime_ms = at.monotonic_ms - started.monotonic_ms;
   status.ready =
       !c.halted && !c.catching_up && !is_bootstrapping && local_member
-      && local_member->is_present()
+      && local_member->runs_node()
       && nodes.has_quorum([&](node_index i) { return i == self() || reported.peers[i].first; });
   const auto actors = children.all();
   const auto count_actors = [&](bool child::*flag) {
@@ -349,9 +350,18 @@ static result<contract_executor::machine> make_executor(const configs::genesis& 
   contract_executor::genesis_facts facts;
   facts.chain = mesh.chain;
   for (const auto& each : mesh.nodes)
-    facts.mesh.nodes.push_back({.name = each.name,
-                                .at = static_cast<contracts::tier>(each.tier),
-                                .link_key = each.link_key});
+    facts.mesh.parties.push_back({.name = each.name,
+                                  .at = static_cast<contracts::tier>(each.tier),
+                                  .link_key = each.link_key});
+  for (const auto& each : mesh.parties) {
+    facts.mesh.parties.push_back({.name = each.name,
+                                  .at = static_cast<contracts::tier>(each.tier),
+                                  .role = contracts::node_role::none,
+                                  .host = mesh.index_of(each.host),
+                                  .key = each.key});
+    facts.mesh.put_account(static_cast<node_index>(facts.mesh.parties.size() - 1), "admin",
+                           {.key = each.key, .is_admin = true});
+  }
   facts.mesh.newest = mesh.first_voter_set();
   for (const auto& each : mesh.accounts) {
     contracts::account account;
@@ -374,8 +384,8 @@ void keep_evidence(const context& context, const evidence& x) {
   const auto signer = x.first.signer;
   const auto facts = context.mesh();
   context.evidence->keep(std::chrono::steady_clock::now(), context.name_of(signer), x,
-                         signer < facts->nodes.size() ? facts->nodes[signer].link_key
-                                                      : public_key());
+                         signer < facts->parties.size() ? facts->parties[signer].link_key
+                                                        : public_key());
 }
 
 result<context_ptr> open_context(configs::node_config config) {

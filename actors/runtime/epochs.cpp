@@ -151,8 +151,9 @@ std::vector<linked_node> linked_nodes(const context& node) {
       add(each.number, each, node_role::voter);
     return out;
   }
-  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
-    const auto& member = mesh.nodes[i];
+  for (node_index i = 0; i < mesh.parties.size(); ++i) {
+    const auto& member = mesh.parties[i];
+    if (!member.has_node()) continue;
     const bool votes = member.votes() || epoch->nodes.votes(i);
     if (!votes && member.role == node_role::retired
         && (member.last_epoch == 0
@@ -167,7 +168,7 @@ std::vector<linked_node> linked_nodes(const context& node) {
   return out;
 }
 
-bool may_receive(const contracts::mesh_facts::node& peer, const wire_message& x,
+bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& x,
                  const epoch_state& now) {
   const auto last = peer.last_epoch;
   if (peer.role != node_role::retired || last >= now.members.epoch) return true;

@@ -67,7 +67,7 @@ struct linked_node {
 /// S28: the peers of this node, ascending.
 std::vector<linked_node> linked_nodes(const context& node);
 /// S28: false if the peer has left the mesh, and `x` is about a later epoch than its last one.
-bool may_receive(const contracts::mesh_facts::node& peer, const wire_message& x,
+bool may_receive(const contracts::mesh_facts::party& peer, const wire_message& x,
                  const epoch_state& now);
 
 } // namespace tallymesh::node

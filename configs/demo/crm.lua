@@ -1,6 +1,6 @@
 -- Everybody can look up a customer, but only headquarters and the customer's own company can
 -- decrypt the phone number. See CONTRACTS.md.
-local own = node_in("company")
+local own = party_in("company")
 
 return {
   contract = "crm", version = 1,

@@ -1,4 +1,4 @@
-// The keys of a table for which node_in gives an account a right. With them a scan skips the
+// The keys of a table for which party_in gives an account a right. With them a scan skips the
 // rows of others instead of reading them. Value type; any thread.
 #pragma once
 
@@ -7,7 +7,7 @@
 
 namespace tallymesh::contracts {
 
-/// Each value for which a node_in entry of `list` covers `actor`, as a row with only this
+/// Each value for which a party_in entry of `list` covers `actor`, as a row with only this
 /// field.
 std::vector<value_map> own_rows_of(const table& declared, const std::vector<grantee>& list,
                                    const actor& actor);

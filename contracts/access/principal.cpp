@@ -14,35 +14,48 @@ principal principal_named(const mesh_facts& mesh, const std::string& here,
                           const std::string& full_name) {
   principal named;
   named.name = full_name.substr(0, full_name.find('@'));
-  named.node = full_name.substr(named.name.size() + 1);
-  const auto home = mesh.index_of(named.node);
+  named.party = full_name.substr(named.name.size() + 1);
+  named.standing = standing::barred;
+  const auto home = mesh.index_of(named.party);
   const auto* known = home ? mesh.find_account(*home, named.name) : nullptr;
   if (known == nullptr) {
     named.barred = "this token is of " + full_name + ", but the mesh has no such account";
     return named;
   }
   named.home = *home;
-  named.tier = mesh.nodes[*home].at;
+  named.tier = mesh.parties[*home].at;
   named.key = known->key;
   named.is_admin = known->is_admin;
   named.roles = known->roles;
   named.scopes = known->scopes();
   named.times_disabled = known->times_disabled;
+  named.party_must_sign = mesh.parties[*home].must_sign();
+  const auto& host = mesh.parties[mesh.host_of(*home)].name;
   if (!known->is_active)
     named.barred = full_name + " is disabled";
-  else if (named.node != here && !mesh.nodes[*home].is_present())
-    named.barred = named.node + " has left the mesh";
-  else if (named.node != here && !known->admitted.contains(here))
-    named.barred = full_name + " is not admitted at " + here;
+  else if (named.party == here) // also before the node has started, and after it has left
+    named.standing = standing::own;
+  else if (!mesh.parties[*home].is_member())
+    named.barred = named.party + " has left the mesh";
+  else if (!mesh.can_act(*home))
+    named.barred = named.party + " is suspended, because its host " + host
+                   + " is not in the mesh; the voters can move it with `tally party set`";
+  else if (host == here)
+    named.standing = standing::hosted;
+  else if (known->admitted.contains(here))
+    named.standing = standing::guest;
+  else
+    named.barred = full_name + " is not admitted at " + here
+                   + (host == named.party ? "" : "; its host is " + host);
   return named;
 }
 
-std::string node_name(const mesh_facts& mesh, node_index node) {
-  return node < mesh.nodes.size() ? mesh.nodes[node].name : "unknown";
+std::string party_name(const mesh_facts& mesh, node_index number) {
+  return number < mesh.parties.size() ? mesh.parties[number].name : "unknown";
 }
 
 std::string account_name(const mesh_facts& mesh, const account_id& account) {
-  return (account.name + '@').append(node_name(mesh, account.home));
+  return (account.name + '@').append(party_name(mesh, account.home));
 }
 
 } // namespace tallymesh::contracts

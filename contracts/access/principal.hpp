@@ -7,38 +7,51 @@
 
 namespace tallymesh::contracts {
 
-/// An account of this node, or a guest of another one.
+/// How a node relates to an account.
+enum class standing : std::uint8_t {
+  own,    ///< of the party that runs the node
+  hosted, ///< of a party that the node hosts; the node vouches for it, too
+  guest,  ///< the node only forwards what the account has signed
+  barred,
+};
+
+/// An account that uses this node.
 struct principal {
   std::string name;
-  std::string node; ///< its own
+  std::string party;
   node_index home = 0;
-  contracts::tier tier{}; ///< of its own node
+  contracts::tier tier{}; ///< of its party
   std::optional<public_key> key = {};
-  bool is_admin = false;   ///< of its own node
+  bool is_admin = false;   ///< of its party
   std::string barred = {}; ///< why it may not use this node; empty if it may
   std::array<std::uint8_t, 32> token_hash = {}; ///< of the token that it has shown
   role_set roles = {};
   scope_set scopes = {};
   std::uint32_t times_disabled = 0;
+  contracts::standing standing = standing::own;
+  bool party_must_sign =
+      false; ///< in `mesh` and `settlement`, and to settle in other contracts
 
-  std::string full_name() const { return name + "@" + node; }
-  contracts::actor actor() const { return {name, node, tier, {}, &roles, is_admin, &scopes}; }
+  std::string full_name() const { return name + "@" + party; }
+  contracts::actor actor() const { return {name, party, tier, {}, &roles, is_admin, &scopes}; }
   account_id id() const { return {name, home}; }
   bool may_decrypt(const table& declared) const {
     return scopes.allows(permission::decrypt, declared.contract_name());
   }
   /// Errors: forbidden, with the reason missing_scope. `contract`: empty for any.
   result<void> require(permission kind, std::string_view contract = {}) const;
-  bool administers(std::string_view node_name) const { return is_admin && node == node_name; }
+  bool administers(std::string_view party_name) const {
+    return is_admin && party == party_name;
+  }
 };
 
 /// What an account such as "li-na@hq" may do at the node `here`.
 principal principal_named(const mesh_facts& mesh, const std::string& here,
                           const std::string& full_name);
 
-/// "unknown" for a node that the tables do not have yet.
-std::string node_name(const mesh_facts& mesh, node_index node);
-/// Returns account@node.
+/// Also the name of its node. "unknown" for a party that the tables do not have yet.
+std::string party_name(const mesh_facts& mesh, node_index number);
+/// Returns account@party.
 std::string account_name(const mesh_facts& mesh, const account_id& account);
 
 } // namespace tallymesh::contracts

@@ -42,7 +42,7 @@ bool read_rights::may_read_as_node(const table& declared) const {
     return covered(list, account) || std::ranges::all_of(list, [&](grantee each) {
              if (each.type == grantee::kind::author) return false;
              if (each.type == grantee::kind::account)
-               return !each.name.ends_with("@" + reader.node);
+               return !each.name.ends_with("@" + reader.party);
              each.role.clear();
              return !covers(each, account)
                     && std::ranges::all_of(
@@ -79,7 +79,7 @@ bool read_rights::may_know(const table& declared, field_number field,
   return may_read_all(declared, row) && may_select_by(declared, field, row)
          && (column == nullptr
              || (reader.may_decrypt(declared)
-                 && column->has_reader(reader.node, reader.tier, row)));
+                 && column->has_reader(reader.party, reader.tier, row)));
 }
 
 bool read_rights::may_follow(const table& declared, field_number field) const {
@@ -162,7 +162,7 @@ bool read_rights::may_try(const table& declared, const value_map& row, bool row_
 bool read_rights::is_author(change_place change, const actor& account) const {
   const auto author = origins.author_of(change);
   return author && author->name == account.account
-         && node_name(rules.mesh(), author->home) == account.node;
+         && party_name(rules.mesh(), author->home) == account.party;
 }
 
 void withhold_from(const principal& reader, receipt& executed) {
@@ -221,7 +221,7 @@ bool visible_rows::is_own(change_place created) {
 bool visible_rows::concerns_reader(const value_map& row) const {
   const auto& name = table_.full_name;
   if (name == reconciliation::discrepancies_table)
-    return text_in(row, "from") == reader_.node || text_in(row, "to") == reader_.node;
+    return text_in(row, "from") == reader_.party || text_in(row, "to") == reader_.party;
   if (name == reconciliation::signatures_table) {
     const auto& orders = *rights_.rules.find_table(reconciliation::certificates_table);
     const auto key = key_of(orders, {text_in(row, "id")});
@@ -234,10 +234,10 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   const bool is_erasure = name == "erasure.erasures";
   if (!is_delivery && !is_entry && !is_erasure && name != misfits_table) return false;
   if (is_entry
-      && (text_in(row, "payer") == reader_.node || text_in(row, "payee") == reader_.node))
+      && (text_in(row, "payer") == reader_.party || text_in(row, "payee") == reader_.party))
     return true;
   const auto& recipient = text_in(row, "account");
-  if (is_delivery && text_in(row, "node") == reader_.node
+  if (is_delivery && text_in(row, "party") == reader_.party
       && (recipient.empty() || recipient == reader_.account)) {
     const std::string_view delivered = text_in(row, "table");
     return reader_.scopes->allows(permission::read, delivered.substr(0, delivered.find('.')));
@@ -317,7 +317,7 @@ std::optional<value_map> visible_rows::fields(row_identity row, bytes_view conte
     const auto& type = table_.fields[each.number];
     if (const auto* stored = find(*visible, type.name))
       put(*visible, type.name,
-          !each.has_reader(reader_.node, reader_.at, owners_in(table_, row.key))
+          !each.has_reader(reader_.party, reader_.at, owners_in(table_, row.key))
               ? encryption::unreadable(encryption::not_a_reader)
           : !rights_.reader.may_decrypt(table_)
               ? encryption::unreadable(encryption::no_scope)

@@ -11,7 +11,7 @@ static result<void, refusal> anchor(transaction& tx, std::string_view action,
   const auto& facts = tx.facts();
   if (facts.author.account != node_account || !facts.caller.empty())
     return refuse(outcome::forbidden, action);
-  const std::string node(facts.author.node);
+  const std::string node(facts.author.party);
   const auto& file = text_in(arguments, "file");
   TALLYMESH_TRY(const auto last, tx.range(anchors_table, {node, file}, 1, true));
   const auto start =

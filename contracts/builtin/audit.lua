@@ -10,7 +10,7 @@ local party  = text{max=130, min=1}
 local kind   = one_of{"read", "search", "sql", "export", "comparison", "subscription"}
 local result = optional(one_of{"equal", "different"})
 local all    = { "level1", "level2", "level3", "service" }
-local own    = { "level1", node_in("node") }
+local own    = { "level1", party_in("node") }
 
 return {
   contract = "audit", version = 1,

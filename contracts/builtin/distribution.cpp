@@ -19,13 +19,13 @@ static result<void, refusal> add_names(const value& names, std::string_view fiel
   const auto add = [&](const value& each) -> result<void, refusal> {
     const auto* name = each.as<std::string>();
     if (name == nullptr) return refuse(outcome::wrong_type, field);
-    // The field decides what a name means, since a node could be named like a tier.
+    // The field decides what a name means, since a party could be named like a tier.
     const bool is_tier = tier_named(*name).has_value();
     if ((field == "tier" && !is_tier) || name->starts_with('@')
         || (field == "account") != (name->find('@') != name->npos))
       return refuse(outcome::not_found, *name);
     if (to.size() == max_names) return refuse(outcome::out_of_range, field);
-    to.push_back(field == "node" && is_tier ? '@' + *name : *name);
+    to.push_back(field == "party" && is_tier ? '@' + *name : *name);
     return {};
   };
   const auto* list = names.as<value_list>();
@@ -43,7 +43,7 @@ result<request, refusal> request_from(std::string_view contract_name,
     request.table.insert(0, std::string(contract_name) + ".");
   for (const auto& [name, field_value] : to) {
     if (field_value.is_null()) continue;
-    if (name == "tier" || name == "node" || name == "account") {
+    if (name == "tier" || name == "party" || name == "account") {
       TALLYMESH_CHECK(add_names(field_value, name, request.recipients));
     } else if (name == "deadline_ms" || name == "within_s") {
       const auto* number = field_value.as<std::int64_t>();
@@ -64,39 +64,39 @@ result<request, refusal> request_from(std::string_view contract_name,
 namespace {
 
 struct recipient {
-  std::string node, account; ///< no account: any account of the node
+  std::string party, account; ///< no account: any account of the party
   auto operator<=>(const recipient&) const = default;
 };
 
 } // namespace
 
-/// Sorted, so that deliveries are numbered alike on all nodes. A node that has left the mesh is
-/// left out if there are others, because a row can name it for ever.
+/// Sorted, so that deliveries are numbered alike on all nodes. A party that has left the mesh
+/// is left out if there are others, because a row can name it for ever.
 static result<std::set<recipient>, refusal> recipients_of(const request& request,
                                                           const mesh_facts& mesh) {
   std::set<recipient> all;
-  std::optional<std::string> retired;
+  std::optional<std::string> departed;
   for (const auto& name : request.recipients) {
     if (const auto level = tier_named(name)) {
-      for (const auto& node : mesh.nodes)
-        if (node.is_present() && node.at == *level) all.insert({node.name, {}});
+      for (const auto& party : mesh.parties)
+        if (party.is_member() && party.at == *level) all.insert({party.name, {}});
       continue;
     }
     const auto at = name.find('@');
     const bool is_account = at != name.npos && at > 0;
-    const auto node = at == name.npos ? name : name.substr(at + 1);
-    const auto& shown = is_account ? name : node;
-    const auto number = mesh.index_of(node);
-    if (number && mesh.nodes[*number].role == node_role::retired) {
-      retired = shown;
+    const auto party = at == name.npos ? name : name.substr(at + 1);
+    const auto& shown = is_account ? name : party;
+    const auto number = mesh.index_of(party);
+    if (number && mesh.parties[*number].has_left()) {
+      departed = shown;
       continue;
     }
     const auto* account = is_account ? mesh.find_account(name) : nullptr;
-    if (!is_present(mesh, node) || (is_account && (account == nullptr || !account->is_active)))
+    if (!is_member(mesh, party) || (is_account && (account == nullptr || !account->is_active)))
       return refuse(outcome::not_found, shown);
-    all.insert({node, is_account ? name.substr(0, at) : std::string()});
+    all.insert({party, is_account ? name.substr(0, at) : std::string()});
   }
-  if (all.empty() && retired) return refuse(outcome::not_found, *retired);
+  if (all.empty() && departed) return refuse(outcome::not_found, *departed);
   return all;
 }
 
@@ -108,20 +108,20 @@ std::string state_of(std::string stored, std::int64_t number, std::int64_t appli
   return stored != "open" ? stored : number <= applied ? "applied" : "pending";
 }
 
-static result<std::int64_t, refusal> next_number(transaction& tx, const std::string& node) {
-  TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {node}));
+static result<std::int64_t, refusal> next_number(transaction& tx, const std::string& party) {
+  TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {party}));
   const auto number = (inbox ? number_in(*inbox, "last") : 0) + 1;
-  TALLYMESH_CHECK(tx.put(inboxes_table, make_row({{"node", node}, {"last", number}})));
+  TALLYMESH_CHECK(tx.put(inboxes_table, make_row({{"party", party}, {"last", number}})));
   return number;
 }
 
 result<void, refusal> skip_numbers(transaction& tx, std::int64_t recovered_ms) {
   constexpr std::int64_t min_gap = 1'000'000; // if clocks have gone back
-  for (const auto& node : tx.rules().mesh().nodes) {
-    TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {node.name}));
+  for (const auto& party : tx.rules().mesh().parties) {
+    TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {party.name}));
     const auto last =
         std::max((inbox ? number_in(*inbox, "last") : 0) + min_gap, recovered_ms * 1000);
-    TALLYMESH_CHECK(tx.put(inboxes_table, make_row({{"node", node.name}, {"last", last}})));
+    TALLYMESH_CHECK(tx.put(inboxes_table, make_row({{"party", party.name}, {"last", last}})));
   }
   return {};
 }
@@ -140,11 +140,11 @@ struct subject {
 static result<void, refusal> supersede(transaction& tx, const subject& row, const recipient& to,
                                        std::int64_t successor) {
   TALLYMESH_TRY(const auto before, tx.find(deliveries_table, 0,
-                                           {row.table, row.record, to.node,
+                                           {row.table, row.record, to.party,
                                             to.account.empty() ? value() : value(to.account)},
                                            1, true));
   if (before.empty() || !is_open(before.front())) return {};
-  return tx.put(deliveries_table, make_row({{"node", to.node},
+  return tx.put(deliveries_table, make_row({{"party", to.party},
                                             {"number", number_in(before.front(), "number")},
                                             {"state", "superseded"},
                                             {"superseded_by", successor}}));
@@ -152,14 +152,15 @@ static result<void, refusal> supersede(transaction& tx, const subject& row, cons
 
 static result<void, refusal> deliver(transaction& tx, const subject& row, const recipient& to,
                                      std::int64_t deadline_ms) {
-  TALLYMESH_TRY(const auto number, next_number(tx, to.node));
+  TALLYMESH_TRY(const auto number, next_number(tx, to.party));
   TALLYMESH_CHECK(supersede(tx, row, to, number));
   tx.count(&effect_counts::distributed);
   constexpr std::size_t confirmation_bytes = 1024; // it can be the only one to confirm
-  TALLYMESH_CHECK(tx.charge_node_searches(1));
-  tx.expect_answer(*tx.rules().mesh().index_of(to.node), confirmation_bytes);
+  TALLYMESH_CHECK(tx.charge_party_searches(1));
+  const auto& mesh = tx.rules().mesh();
+  tx.expect_answer(mesh.host_of(*mesh.index_of(to.party)), confirmation_bytes);
   return tx.put(deliveries_table,
-                make_row({{"node", to.node},
+                make_row({{"party", to.party},
                           {"number", number},
                           {"account", to.account.empty() ? value() : value(to.account)},
                           {"table", row.table},
@@ -186,8 +187,11 @@ static result<subject, refusal> subject_of(transaction& tx, const request& reque
 
 static result<void, refusal> distribute_or_stop(transaction& tx, const request& request) {
   TALLYMESH_TRY(const auto row, subject_of(tx, request));
-  // A name can be a tier, whose nodes are all inserted into a set.
-  TALLYMESH_CHECK(tx.charge_node_searches(20 * request.recipients.size()));
+  // For a tier, all parties are visited, and can be inserted into a set.
+  for (const auto& name : request.recipients)
+    TALLYMESH_CHECK(tier_named(name)
+                        ? tx.charge(20 * prices.comparison * tx.rules().mesh().parties.size())
+                        : tx.charge_party_searches(8));
   TALLYMESH_TRY(const auto all, recipients_of(request, tx.rules().mesh()));
   for (const auto& each : all)
     TALLYMESH_CHECK(deliver(tx, row, each, request.deadline_ms));
@@ -234,14 +238,23 @@ static result<void, refusal> confirm(transaction& tx, const value_map& arguments
   const auto& author = tx.facts().author;
   if (author.account != node_account || !tx.facts().caller.empty())
     return refuse(outcome::forbidden, "confirm");
-  const std::string node(author.node);
-  TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {node}));
-  const auto last = number_in(arguments, "last");
-  if (!inbox || last > number_in(*inbox, "last")) return refuse(outcome::out_of_range, "last");
-  if (last <= number_in(*inbox, "applied")) return {};
-  return tx.put(
-      inboxes_table,
-      make_row({{"node", node}, {"applied", last}, {"applied_ms", tx.facts().time_ms}}));
+  const auto& mesh = tx.rules().mesh();
+  for (const auto& each : *find(arguments, "inboxes")->as<value_list>()) {
+    const auto& party = text_in(*each.as<value_map>(), "party");
+    const auto last = number_in(*each.as<value_map>(), "last");
+    TALLYMESH_CHECK(tx.charge_party_searches(1));
+    // It can have moved meanwhile, which must not delay the others.
+    const auto home = mesh.index_of(party);
+    if (!home || mesh.parties[mesh.host_of(*home)].name != author.party) continue;
+    TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {party}));
+    if (!inbox || last > number_in(*inbox, "last"))
+      return refuse(outcome::out_of_range, "last");
+    if (last <= number_in(*inbox, "applied")) continue;
+    TALLYMESH_CHECK(tx.put(
+        inboxes_table,
+        make_row({{"party", party}, {"applied", last}, {"applied_ms", tx.facts().time_ms}})));
+  }
+  return {};
 }
 
 /// `only` is a bitmap of deliveries counted from the first one; none: all.
@@ -259,9 +272,9 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& argumen
   const auto* only = find(arguments, "only");
   const auto first = number_in(arguments, "first"), last = number_in(arguments, "last");
   if (last < first || last - first >= max_at_once) return refuse(outcome::out_of_range, "last");
-  const std::string node(author.node);
+  const std::string party(author.party);
   for (std::int64_t i = 0; i <= last - first; ++i) { // `last` + 1 could overflow
-    TALLYMESH_TRY(const auto delivery, tx.get(deliveries_table, {node, first + i}));
+    TALLYMESH_TRY(const auto delivery, tx.get(deliveries_table, {party, first + i}));
     if (!delivery || !is_open(*delivery)) continue;
     const auto& table = text_in(*delivery, "table");
     const auto* declared = tx.rules().find_table(table);
@@ -273,7 +286,7 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& argumen
         || !is_selected(only, i))
       continue;
     TALLYMESH_CHECK(tx.require(permission::write, declared->contract_name()));
-    auto row = make_row({{"node", node},
+    auto row = make_row({{"party", party},
                          {"number", first + i},
                          {"state", "handed_over"},
                          {"handed_over_ms", tx.facts().time_ms},
@@ -287,7 +300,7 @@ static result<void, refusal> hand_over(transaction& tx, const value_map& argumen
 }
 
 bool may_take(const table* table, const value_map& delivery, const actor& actor) {
-  if (table == nullptr || actor.node != text_in(delivery, "node")) return false;
+  if (table == nullptr || actor.party != text_in(delivery, "party")) return false;
   const auto& account = text_in(delivery, "account");
   if (!account.empty() && account != actor.account) return false;
   return may_read(*table, actor)
@@ -298,7 +311,7 @@ static result<void, refusal> end_transaction(transaction& tx, const value_map& a
   const auto& facts = tx.facts();
   if (!facts.caller.empty()) return refuse(outcome::forbidden, "end_transaction");
   return tx.put("distribution.transaction_ends",
-                make_row({{"node", std::string(facts.author.node)},
+                make_row({{"party", std::string(facts.author.party)},
                           {"account", std::string(facts.author.account)},
                           {"id", *find(arguments, "id")},
                           {"operation", to_bytes(facts.operation.raw)}}));
@@ -308,14 +321,14 @@ static result<void, refusal> move_position(transaction& tx, const value_map& arg
   constexpr std::string_view table = "distribution.positions";
   const auto& facts = tx.facts();
   if (!facts.caller.empty()) return refuse(outcome::forbidden, "move_position");
-  const value node = std::string(facts.author.node),
+  const value party = std::string(facts.author.party),
               account = std::string(facts.author.account);
   const auto& stream = *find(arguments, "stream");
-  TALLYMESH_TRY(const auto present, tx.get(table, {node, account, stream}));
+  TALLYMESH_TRY(const auto present, tx.get(table, {party, account, stream}));
   const auto* from = find(arguments, "from");
   if ((present ? *find(*present, "position") : value()) != (from ? *from : value()))
     return refuse(outcome::conflict, "position");
-  return tx.put(table, make_row({{"node", node},
+  return tx.put(table, make_row({{"party", party},
                                  {"account", account},
                                  {"stream", stream},
                                  {"position", *find(arguments, "to")}}));
@@ -341,15 +354,15 @@ static constexpr char earlier_syncs[] = "*";
 
 /// Certificates must go on saying that a database of the account may have these tables.
 static result<void, refusal> merge_into_earlier_syncs(transaction& tx, value_map gone) {
-  const value node = text_in(gone, "node"), account = text_in(gone, "account");
-  TALLYMESH_TRY(const auto earlier, tx.get(syncs_table, {node, account, earlier_syncs}));
+  const value party = text_in(gone, "party"), account = text_in(gone, "account");
+  TALLYMESH_TRY(const auto earlier, tx.get(syncs_table, {party, account, earlier_syncs}));
   const auto listed = text_in(gone, "tables") + " " + text_in(gone, "kept") + " "
                       + (earlier ? text_in(*earlier, "kept") : "");
   TALLYMESH_CHECK(tx.charge(prices.comparison * 8 * listed.size())); // sorts the names twice
   std::set<std::string> names;
   for (auto& name : names_listed_in(listed))
     if (!name.empty()) names.insert(std::move(name));
-  TALLYMESH_CHECK(tx.remove(syncs_table, {node, account, text_in(gone, "name")}));
+  TALLYMESH_CHECK(tx.remove(syncs_table, {party, account, text_in(gone, "name")}));
   put(gone, "name", earlier_syncs);
   put(gone, "state", "removed");
   put(gone, "kept", tables_text(names));
@@ -362,15 +375,15 @@ static result<void, refusal> merge_into_earlier_syncs(transaction& tx, value_map
 static result<void, refusal> report_sync(transaction& tx, value_map row) {
   const auto& facts = tx.facts();
   if (!facts.caller.empty()) return refuse(outcome::forbidden, "report_sync");
-  const value node = std::string(facts.author.node),
+  const value party = std::string(facts.author.party),
               account = std::string(facts.author.account);
   const auto name = text_in(row, "name"), kept = text_in(row, "kept");
   if (!is_name(name, true)) return refuse(outcome::out_of_range, "name");
   const bool is_removed = *find(row, "state") == value("removed");
   if (is_removed && text_in(row, "tables").empty() && kept.empty()) // its target has no rows
-    return tx.remove(syncs_table, {node, account, name});
+    return tx.remove(syncs_table, {party, account, name});
   constexpr std::size_t max_syncs = 8; // of an account; every synchronisation reads them all
-  TALLYMESH_TRY(auto others, tx.range(syncs_table, {node, account}, max_syncs + 1));
+  TALLYMESH_TRY(auto others, tx.range(syncs_table, {party, account}, max_syncs + 1));
   std::erase_if(others, [&](const auto& other) {
     return text_in(other, "name") == name || text_in(other, "name") == earlier_syncs;
   });
@@ -384,22 +397,36 @@ static result<void, refusal> report_sync(transaction& tx, value_map row) {
     TALLYMESH_CHECK(merge_into_earlier_syncs(tx, std::move(*gone)));
   }
   put(row, "kept", kept);
-  put(row, "node", node);
+  put(row, "party", party);
   put(row, "account", account);
   put(row, "time_ms", facts.time_ms);
   put(row, "signed_off_by", is_removed && facts.author.is_admin ? account : value());
   return tx.put(syncs_table, row);
 }
 
+/// Erasures wait for the synchronisations of hosted parties, so those who attest must be able
+/// to end that: the host, and any voter if the party cannot act.
+static bool may_sign_off(const mesh_facts& mesh, std::string_view author,
+                         std::string_view party) {
+  const auto home = mesh.index_of(party);
+  if (!home || party == author) return home.has_value();
+  const auto host = mesh.parties[*home].host;
+  return host
+         && (mesh.can_act(*home) ? mesh.parties[*host].name == author : is_voter(mesh, author));
+}
+
 static result<void, refusal> sign_off_sync(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
-  if (!facts.caller.empty() || !facts.author.is_admin)
+  const std::string own(facts.author.party);
+  const auto& party = find(arguments, "party") ? text_in(arguments, "party") : own;
+  if (!facts.caller.empty() || !facts.author.is_admin
+      || !may_sign_off(tx.rules().mesh(), own, party))
     return refuse(outcome::forbidden, "sign_off_sync");
-  TALLYMESH_TRY(auto row, tx.get(syncs_table,
-                                 {std::string(facts.author.node), text_in(arguments, "account"),
-                                  text_in(arguments, "name")}));
+  TALLYMESH_TRY(auto row, tx.get(syncs_table, {party, text_in(arguments, "account"),
+                                               text_in(arguments, "name")}));
   if (!row) return refuse(outcome::not_found, "syncs");
-  put(*row, "signed_off_by", std::string(facts.author.account));
+  put(*row, "signed_off_by",
+      party == own ? std::string(facts.author.account) : full_name(facts.author));
   return tx.put(syncs_table, *row);
 }
 

@@ -1,4 +1,4 @@
-// The built-in contract `distribution`: sends rows to nodes or accounts, and tracks whether
+// The built-in contract `distribution`: sends rows to parties or accounts, and tracks whether
 // they arrived. distribution.lua declares its tables, CONTRACTS.md explains them. Pure; one
 // thread.
 #pragma once
@@ -12,14 +12,14 @@ namespace tallymesh::contracts::distribution {
 struct request {
   std::string table; ///< "contract.table"
   value_list key;
-  /// Tiers ("level3"), nodes ("hq") and accounts ("clerk@hq"); at most 64. A node that is named
-  /// like a tier is "@service".
+  /// Tiers ("level3"), parties ("hq") and accounts ("clerk@hq"); at most 64. A party that is
+  /// named like a tier is "@service".
   std::vector<std::string> recipients;
   std::int64_t deadline_ms = 0; ///< since 1970; 0: none
 };
 
 /// Reads the arguments of ctx.distribute(table, key, to) and of the native action. `to` has one
-/// or more of tier, node and account, each a text or a list of texts, and optionally
+/// or more of tier, party and account, each a text or a list of texts, and optionally
 /// `deadline_ms`, or `within_s` from the block's time. Refusals: malformed_arguments,
 /// wrong_type, not_found, out_of_range.
 result<request, refusal> request_from(std::string_view contract_name, std::string_view table,
@@ -27,7 +27,7 @@ result<request, refusal> request_from(std::string_view contract_name, std::strin
                                       std::int64_t block_time_ms);
 
 /// Adds a delivery to each recipient's inbox. It supersedes an open delivery of the same row.
-/// The caller checks rights. Changes nothing if it refuses. Refusals: not_found (row, node or
+/// The caller checks rights. Changes nothing if it refuses. Refusals: not_found (row, party or
 /// account), unknown_table.
 result<void, refusal> distribute(transaction& tx, const request& request);
 
@@ -50,14 +50,15 @@ bool is_open(const value_map& delivery);
 /// of its inbox, and otherwise "pending".
 std::string state_of(std::string stored, std::int64_t number, std::int64_t applied);
 /// Whether the account may fetch this delivery: it must be addressed to the account or its
-/// node, and the account must have the right to read `table`, the row's table. Null: no such
+/// party, and the account must have the right to read `table`, the row's table. Null: no such
 /// table.
 bool may_take(const table* table, const value_map& delivery, const actor& actor);
 
 inline constexpr const char* deliveries_table = "distribution.deliveries";
 inline constexpr const char* inboxes_table = "distribution.inboxes";
 
-/// Deliveries that one operation can hand over, or one page can contain.
+/// Deliveries that one operation can hand over, inboxes that it can confirm, or one page can
+/// contain.
 constexpr std::int64_t max_at_once = 1000;
 
 constexpr std::string_view syncs_table = "distribution.syncs";

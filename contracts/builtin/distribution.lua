@@ -1,8 +1,8 @@
 
--- Who must get which row, and how far each one got. A delivery stands in its node's inbox under
+-- Who must get which row, and how far each one got. A delivery stands in its party's inbox under
 -- a number that only grows, so that "everything after 17" is all that is new.
 local everyone = { "anyone" }
-local node = text{max=64, min=1}
+local party = text{max=64, min=1}
 local number = int64{min=0}
 local stream, position = text{max=64, min=1}, text{max=4096, min=1}
 local contracts, tables = text{max=4096}, text{max=8192} -- names, with spaces between them
@@ -13,15 +13,15 @@ return {
   contract = "distribution", version = 1,
   tables = {
     inboxes = {
-      key = { "node" },
-      fields = { node = node, last = number,
-                 -- The node has confirmed that it has stored all deliveries up to this one.
+      key = { "party" },
+      fields = { party = party, last = number,
+                 -- Its node or host has confirmed that it has stored all deliveries up to this one.
                  applied = optional(number), applied_ms = optional(number) },
       read = everyone,
     },
     deliveries = {
-      key = { "node", "number" },
-      fields = { node = node, number = number,
+      key = { "party", "number" },
+      fields = { party = party, number = number,
                  account = optional(text{max=64}), -- only this one may take it
                  table = text{max=129}, row = text{max=520},
                  record = bytes{max=32, min=32}, row_key = bytes{max=255},
@@ -31,7 +31,7 @@ return {
                  handed_over_ms = optional(number), handed_over_to = optional(text{max=160}),
                  superseded_by = optional(number),
                  late = optional(bool) }, -- handed over after its deadline
-      index = { {"table", "record", "node", "account"}, {"node", "state"}, {"late", "node"},
+      index = { {"table", "record", "party", "account"}, {"party", "state"}, {"late", "party"},
                 {"table"} }, -- in an order that betrays no row
       read = everyone,
       -- Also for its recipient, and for who may read that row: a gateway knows.
@@ -39,28 +39,28 @@ return {
     },
     -- For each account, the last transaction that it has sent in several operations.
     transaction_ends = {
-      key = { "node", "account" },
-      fields = { node = node, account = text{max=64}, id = bytes{max=16, min=16},
+      key = { "party", "account" },
+      fields = { party = party, account = text{max=64}, id = bytes{max=16, min=16},
                  operation = bytes{max=16, min=16} }, -- so that each call is a change
       read = everyone,
     },
     -- How far the chain has the changes of an account's source, such as the log of a database.
     positions = {
-      key = { "node", "account", "stream" },
-      fields = { node = node, account = text{max=64}, stream = stream, position = position },
-      read = { node_in("node") },
+      key = { "party", "account", "stream" },
+      fields = { party = party, account = text{max=64}, stream = stream, position = position },
+      read = { party_in("party") },
     },
     -- What the processes of `tally sync` have last said about themselves. The name "*" has what
     -- those of the account have kept that are gone, and have made room for others.
     syncs = {
-      key = { "node", "account", "name" },
-      fields = { node = node, account = text{max=64}, name = stream, state = sync_state, time_ms = number,
+      key = { "party", "account", "name" },
+      fields = { party = party, account = text{max=64}, name = stream, state = sync_state, time_ms = number,
                  contracts = contracts, -- that it writes to
                  tables = tables, -- that it reads; the name of a contract stands for all of its tables, "*" for all
                  kept = tables, -- whose rows it may have, but whose erasures it does not carry out
                  instance = instance, -- tells databases or folders with the same name apart
                  erased_through = number, -- it has carried out the erasures up to this height
-                 signed_off_by = optional(text{max=64}) }, -- the administrator who has said that it is gone
+                 signed_off_by = optional(text{max=130}) }, -- the administrator who has said that it is gone
       read = everyone,
     },
   },
@@ -68,14 +68,14 @@ return {
     report_sync = { may = everyone, params = {
       name = stream, contracts = contracts, tables = tables, state = sync_state, instance = instance, erased_through = number,
       kept = optional(tables) } },
-    -- By an administrator of its node. Until it reports again, no erasure waits for it.
-    sign_off_sync = { may = everyone, params = { account = text{max=64}, name = stream } },
+    -- By an administrator of its party or host. Until it reports again, no erasure waits for it.
+    sign_off_sync = { may = everyone, params = { party = optional(party), account = text{max=64}, name = stream } },
     -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.
     move_position = { may = everyone, params = { stream = stream, from = optional(position), to = position } },
     -- After all operations with this id in part_of have their outcome.
     end_transaction = { may = everyone, params = { id = bytes{max=16, min=16} } },
-    -- By the node itself, for all deliveries in its inbox up to the last.
-    confirm = { may = everyone, params = { last = number } },
+    -- By a node, for its own inbox and those of the parties that it hosts: all deliveries up to the last.
+    confirm = { may = everyone, params = { inboxes = list{ record{ party = party, last = number }, min=1, max=1000 } } },
     -- By the account that took them.
     hand_over = { may = everyone, params = {
       first = number, last = number, table = optional(text{max=129}),

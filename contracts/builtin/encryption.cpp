@@ -17,7 +17,7 @@ const bytes& bytes_in(const value_map& row, std::string_view field) {
   return *find(row, field)->as<bytes>();
 }
 
-bool is_current(const value_map& row, const mesh_facts::node& node) {
+bool is_current(const value_map& row, const mesh_facts::party& node) {
   return !row.empty() && raw_in<public_key>(row, "link_key") == node.link_key;
 }
 
@@ -31,7 +31,7 @@ result<value_map, refusal> published_by(transaction& tx, const std::string& node
 }
 
 /// The signature locks out a thief who can still write to the node's lane after `rekey_node`.
-result<void, refusal> publish(transaction& tx, const mesh_facts::node& self,
+result<void, refusal> publish(transaction& tx, const mesh_facts::party& self,
                               const value_map& arguments) {
   const auto& keys = bytes_in(arguments, "keys");
   if (keys.size() % sizeof(public_key) != 0) return refuse(outcome::out_of_range, "keys");
@@ -55,7 +55,7 @@ result<void, refusal> publish(transaction& tx, const mesh_facts::node& self,
 }
 
 /// A wrap cannot be checked here. Its reader checks it against the id.
-result<void, refusal> share(transaction& tx, const mesh_facts::node& self,
+result<void, refusal> share(transaction& tx, const mesh_facts::party& self,
                             const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
   const auto* table = tx.rules().find_table(text_in(arguments, "table"));
@@ -70,14 +70,15 @@ result<void, refusal> share(transaction& tx, const mesh_facts::node& self,
   for (const auto& each : *find(arguments, "wraps")->as<value_list>()) {
     const auto& wrapped = *each.as<value_map>();
     const auto& reader = text_in(wrapped, "reader");
-    TALLYMESH_CHECK(tx.charge_node_searches(1));
+    TALLYMESH_CHECK(tx.charge_party_searches(1));
     TALLYMESH_CHECK(tx.charge_rights(column->readers));
     TALLYMESH_CHECK(tx.charge(prices.comparison * column->readers.size()));
     const auto number = mesh.index_of(reader);
-    if (!number || !column->has_reader(reader, mesh.nodes[*number].at, owners))
+    if (!number || !column->has_reader(reader, mesh.parties[*number].at, owners))
       return refuse(outcome::wrong_state, "reader");
-    TALLYMESH_TRY(const auto published, published_by(tx, reader));
-    const auto keys = valid_keys(published, mesh.nodes[*number]);
+    const auto& host = mesh.parties[mesh.host_of(*number)];
+    TALLYMESH_TRY(const auto published, published_by(tx, host.name));
+    const auto keys = valid_keys(published, host);
     if (keys.empty() || keys.front() != raw_in<public_key>(wrapped, "reader_key"))
       return refuse(outcome::wrong_state, "reader_key");
     TALLYMESH_TRY(const auto earlier, tx.get(keys_table, {*find(arguments, "id"), reader,
@@ -95,17 +96,18 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
                               const value_map& arguments) {
   const auto& facts = tx.facts();
   const auto& mesh = tx.rules().mesh();
-  const auto self = mesh.index_of(facts.author.node);
+  const auto self = mesh.index_of(facts.author.party);
   const bool may =
       facts.author.account == node_account || (action == "share" && facts.author.is_admin);
-  if (!self || !may || !facts.caller.empty()) return refuse(outcome::forbidden, action);
-  return (action == "share" ? share : publish)(tx, mesh.nodes[*self], arguments);
+  if (!self || !mesh.parties[*self].runs_node() || !may || !facts.caller.empty())
+    return refuse(outcome::forbidden, action);
+  return (action == "share" ? share : publish)(tx, mesh.parties[*self], arguments);
 }
 
 } // namespace
 
-std::vector<public_key> valid_keys(const value_map& row, const mesh_facts::node& node) {
-  if (!node.is_staying() || !is_current(row, node)) return {};
+std::vector<public_key> valid_keys(const value_map& row, const mesh_facts::party& node) {
+  if (!node.keeps_node() || !is_current(row, node)) return {};
   const auto& raw = bytes_in(row, "keys");
   std::vector<public_key> keys(raw.size() / sizeof(public_key));
   for (std::size_t i = 0; i < keys.size(); ++i)
@@ -113,7 +115,7 @@ std::vector<public_key> valid_keys(const value_map& row, const mesh_facts::node&
   return keys;
 }
 
-std::int64_t may_publish_at_ms(const value_map& row, const mesh_facts::node& node) {
+std::int64_t may_publish_at_ms(const value_map& row, const mesh_facts::party& node) {
   if (!is_current(row, node) || number_in(row, "changes") < max_changes_per_hour) return 0;
   return number_in(row, "since_ms") + hour_ms;
 }

@@ -12,10 +12,10 @@ constexpr std::string_view readers_table = "encryption.readers", keys_table = "e
 
 /// The keys in a node's row of `readers_table`, the present one first. None if the row is
 /// empty, if the node has another link key now, or if it is leaving or has left.
-std::vector<public_key> valid_keys(const value_map& row, const mesh_facts::node& node);
+std::vector<public_key> valid_keys(const value_map& row, const mesh_facts::party& node);
 /// Each new key makes all authors create new data keys, so a node can publish only a few in an
 /// hour. Milliseconds since 1970.
-std::int64_t may_publish_at_ms(const value_map& row, const mesh_facts::node& node);
+std::int64_t may_publish_at_ms(const value_map& row, const mesh_facts::party& node);
 /// The arguments of `publish`.
 value_map publication(std::string_view node, const keyring& keys, const signing_key& link_key);
 

@@ -8,7 +8,7 @@ local keys   = bytes{max=2048, min=32} -- X25519: the present one, then earlier 
 local id     = bytes{max=16, min=16}
 local wrap   = bytes{max=80, min=80}
 local table_name = text{max=129, min=3}
-local scope  = bytes{max=255} -- the values of a key that node_in names, encoded
+local scope  = bytes{max=255} -- the values of a key that party_in names, encoded
 
 return {
   contract = "encryption", version = 1,
@@ -33,7 +33,7 @@ return {
       params = { keys = keys, link_proof = bytes{max=64, min=64} } },
     share = { may = anyone, doc = "Give a data key to readers; by nodes and their administrators.",
       params = { id = id, table = table_name, field = name, scope = scope,
-                 payer = optional(name), -- the account of this node whose value needs the key
+                 payer = optional(text{max=130, min=3}), -- the account@party whose value needs the key
                  wraps = list{ record{ reader = name, reader_key = key, wrap = wrap }, min=1, max=1200 } } },
   },
 }

@@ -30,7 +30,7 @@ static result<std::int64_t, refusal> next_number(transaction& tx) {
   const auto& facts = tx.facts();
   TALLYMESH_TRY(
       const auto earlier,
-      tx.range(orders_table, {raw(facts.operation), std::string(facts.author.node)}, 1, true));
+      tx.range(orders_table, {raw(facts.operation), std::string(facts.author.party)}, 1, true));
   return earlier.empty() ? 0 : number_in(earlier.front(), "number") + 1;
 }
 
@@ -152,16 +152,16 @@ struct order_writer {
                   {"created_index", std::int64_t{earlier.created.index}}}));
   }
 
-  /// For the values that nodes have attached to the row in discrepancies.
+  /// For the values that parties have attached to the row in discrepancies.
   result<void, refusal> order_attachments(const table& subject, const bytes& key) const {
     const auto& attachments = *tx.rules().find_table(reconciliation::attachments_table);
     const auto row = reconciliation::attached_row(key);
     TALLYMESH_TRY(const auto attached, tx.range(attachments.full_name, {subject.full_name, row},
-                                                tx.rules().mesh().nodes.size()));
+                                                tx.rules().mesh().parties.size()));
     const order_writer whole_rows{tx, reason, signers};
     for (const auto& each : attached)
       TALLYMESH_CHECK(
-          whole_rows.order_key(attachments, {subject.full_name, row, text_in(each, "node")}));
+          whole_rows.order_key(attachments, {subject.full_name, row, text_in(each, "party")}));
     return {};
   }
 
@@ -196,7 +196,7 @@ private:
     TALLYMESH_TRY(const auto number, next_number(tx));
     const auto& facts = tx.facts();
     auto row = make_row({{"id", raw(facts.operation)},
-                         {"node", std::string(facts.author.node)},
+                         {"node", std::string(facts.author.party)},
                          {"number", number},
                          {"author", std::string(facts.author.account)},
                          {"table", table.full_name},
@@ -211,7 +211,7 @@ private:
       put(row, name, content);
     // The last attestation also rewrites the order.
     constexpr std::size_t attestation_bytes = 1024;
-    TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::is_present,
+    TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::party::runs_node,
                                       attestation_bytes + 2 * encode(row).size()));
     return tx.put(orders_table, row);
   }
@@ -333,8 +333,8 @@ std::vector<tallymesh::erasure> orders_in(const execution& block) {
 
 /// Ends the order if all present nodes have confirmed it.
 static result<bool, refusal> finish_if_all(transaction& tx, const value_list& key) {
-  for (const auto& each : tx.rules().mesh().nodes) {
-    if (!each.is_present()) continue;
+  for (const auto& each : tx.rules().mesh().parties) {
+    if (!each.runs_node()) continue;
     TALLYMESH_TRY(const auto attested,
                   tx.get(attestations_table, {key[0], key[1], key[2], each.name}));
     if (!attested) return false;
@@ -358,7 +358,7 @@ static result<void, refusal> act(transaction& tx, std::string_view action,
   if (!ordered) return refuse(outcome::not_found, "erasures");
   if (action == "attest") {
     auto row = arguments;
-    put(row, "by", std::string(facts.author.node));
+    put(row, "by", std::string(facts.author.party));
     put(row, "attested_ms", facts.time_ms);
     TALLYMESH_CHECK(tx.put(attestations_table, row));
   }

@@ -35,11 +35,11 @@ result<void, refusal> check_subject(transaction& tx, const std::string& name) {
 
 result<void, refusal> open(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
-  const std::string from(facts.author.node),
+  const std::string from(facts.author.party),
       id = row_id(full_name(facts.author), facts.operation);
   if (text_in(arguments, "to") == from
-      || !is_present(tx.rules().mesh(), text_in(arguments, "to")))
-    return refused("unknown_node");
+      || !is_member(tx.rules().mesh(), text_in(arguments, "to")))
+    return refused("unknown_party");
   if (static_cast<block_height>(number_in(arguments, "height")) > facts.height)
     return refuse(outcome::out_of_range, "height");
   TALLYMESH_CHECK(check_subject(tx, text_in(arguments, "subject")));
@@ -62,12 +62,12 @@ result<void, refusal> open(transaction& tx, const value_map& arguments) {
   return tx.emit("opened", make_row({{"discrepancy", id}}));
 }
 
-/// The discrepancy, if the author's node is one of its two nodes and it has not ended.
+/// The discrepancy, if the author's party is one of its two parties and it has not ended.
 result<value_map, refusal> held_by(transaction& tx, const value_map& arguments) {
   TALLYMESH_TRY(const auto stored, tx.get(discrepancies_table, {text_in(arguments, "id")}));
-  const auto node = tx.facts().author.node;
+  const auto party = tx.facts().author.party;
   // To others, it does not exist.
-  if (!stored || (text_in(*stored, "from") != node && text_in(*stored, "to") != node))
+  if (!stored || (text_in(*stored, "from") != party && text_in(*stored, "to") != party))
     return refuse(outcome::not_found, "discrepancies");
   const std::string_view subject = text_in(*stored, "subject");
   TALLYMESH_CHECK(tx.require(permission::write, subject.substr(0, subject.find('.'))));
@@ -82,7 +82,7 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
                              const value_map& arguments) {
   const auto& author = tx.facts().author;
   const auto& name = text_in(arguments, "subject");
-  if (text_in(discrepancy, "from") != author.node)
+  if (text_in(discrepancy, "from") != author.party)
     return refuse(outcome::forbidden, "discrepancies");
   const auto* subject = tx.rules().find_table(name);
   if (subject == nullptr || name != text_in(discrepancy, "subject"))
@@ -111,7 +111,7 @@ result<void, refusal> attach(transaction& tx, const value_map& discrepancy,
     return refuse(outcome::wrong_state, subject->name);
   return tx.put(attachments_table, make_row({{"subject", name},
                                              {"row", attached_row(key)},
-                                             {"node", std::string(author.node)},
+                                             {"party", std::string(author.party)},
                                              {"discrepancy", text_in(arguments, "id")},
                                              {"values", text_in(arguments, "values")}}));
 }
@@ -128,10 +128,10 @@ result<void, refusal> add_corrections(value_map& row, bytes_view ids, const acto
   return {};
 }
 
-/// After each answer or correction of the asked node, the opener must agree again.
+/// After each answer or correction of the asked party, the opener must agree again.
 result<void, refusal> advance(value_map& row, std::string_view action,
                               const value_map& arguments, const actor& actor) {
-  const bool is_asked = text_in(row, "to") == actor.node;
+  const bool is_asked = text_in(row, "to") == actor.party;
   if (is_asked ? action == "withdraw" : action == "take" || action == "answer")
     return refuse(outcome::forbidden, "discrepancies");
   if ((action == "link" || action == "close") && text_in(row, "state") == "open")
@@ -169,7 +169,7 @@ result<bool, refusal> is_busy(transaction& tx) {
   const auto& mesh = tx.rules().mesh();
   TALLYMESH_TRY(auto signatures,
                 tx.range(signatures_table, {text_in(last[0], "id")}, limits::max_members));
-  TALLYMESH_CHECK(tx.charge_node_searches(signatures.size()));
+  TALLYMESH_CHECK(tx.charge_party_searches(signatures.size()));
   std::erase_if(signatures,
                 [&](const auto& each) { return !is_voter(mesh, text_in(each, "by")); });
   return signatures.size() < mesh.quorum();
@@ -227,10 +227,11 @@ result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   if (height > now) return refuse(outcome::out_of_range, "height");
   TALLYMESH_TRY(const auto busy, is_busy(tx));
   if (busy) return refused("busy");
-  const bool is_admin = is_named("admins", facts.author, tx.rules().mesh());
+  const row_quota quota(tx.rules().mesh(), facts.author);
+  const bool is_admin = !quota.is_hosted && is_named("admins", facts.author, tx.rules().mesh());
   TALLYMESH_TRY(
       const auto limited,
-      reached_hourly_limit(tx, {certificates_table, by_node, "ordered_ms", "ordered_by"},
+      reached_hourly_limit(tx, {certificates_table, by_quota, "ordered_ms", "ordered_by"},
                            max_orders_per_hour + (is_admin ? reserved_orders_per_hour : 0)));
   if (limited) return refused("too_often");
   const auto id = row_id(full_name(facts.author), facts.operation);
@@ -238,7 +239,7 @@ result<void, refusal> certify(transaction& tx, const value_map& arguments) {
   if (same) return refused("id_taken");
   TALLYMESH_TRY(const auto signers, record_signers(tx));
   TALLYMESH_CHECK(
-      tx.expect_answers(&mesh_facts::node::is_present, signature_bytes(tx.rules(), name)));
+      tx.expect_answers(&mesh_facts::party::runs_node, signature_bytes(tx.rules(), name)));
   TALLYMESH_CHECK(tx.emit("ordered", make_row({{"certificate", id}})));
   return tx.put(certificates_table,
                 make_row({{"id", id},
@@ -248,7 +249,7 @@ result<void, refusal> certify(transaction& tx, const value_map& arguments) {
                           {"key_prefix", prefix.empty() ? value() : key_prefix},
                           {"height", height},
                           {"salt", *find(arguments, "salt")},
-                          {"node", std::string(facts.author.node)},
+                          {"quota", quota.name},
                           {"ordered_by", full_name(facts.author)},
                           {"ordered_ms", facts.time_ms}}));
 }
@@ -260,7 +261,7 @@ result<void, refusal> attest(transaction& tx, value_map row) {
     return refuse(outcome::forbidden, "attest");
   TALLYMESH_TRY(const auto ordered, tx.get(certificates_table, {text_in(row, "id")}));
   if (!ordered) return refuse(outcome::not_found, "certificates");
-  put(row, "by", std::string(facts.author.node));
+  put(row, "by", std::string(facts.author.party));
   put(row, "signed_ms", facts.time_ms);
   return tx.put(signatures_table, row);
 }

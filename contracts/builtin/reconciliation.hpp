@@ -15,7 +15,7 @@ constexpr std::string_view signatures_table = "reconciliation.signatures";
 /// The subject of a certificate that covers all tables, for `tally compare`.
 constexpr std::string_view all_tables = "*.*";
 /// The indexes of `certificates_table`.
-constexpr std::uint8_t by_node = 0, by_account = 1;
+constexpr std::uint8_t by_quota = 0, by_account = 1;
 /// Nodes begin to work on an order during this time.
 constexpr std::int64_t max_order_ms = 3'600'000;
 /// Orders of one node. Its administrators have a reserve that other accounts cannot use up.

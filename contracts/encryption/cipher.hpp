@@ -19,7 +19,7 @@ struct place {
   std::string_view table, field;
   bytes_view key; ///< of the row, encoded
 };
-/// The values that share a data key. `key` has only the fields that node_in names.
+/// The values that share a data key. `key` has only the fields that party_in names.
 using scope = place;
 
 /// Differs for any two places.

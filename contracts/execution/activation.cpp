@@ -105,7 +105,7 @@ fault check_relations(const contract& before, const contract& after) {
 /// The gas for copying all contracts into a new set, which checks every grantee.
 std::uint64_t linking_gas(const contract_set& rules, const contract& next) {
   const auto declaration =
-      vm_prices.declaration + prices.comparison * rules.mesh().nodes.size();
+      vm_prices.declaration + prices.comparison * rules.mesh().parties.size();
   auto gas = declaration * count_declarations(next);
   for (const auto& [name, entry] : rules.contracts())
     gas += declaration * count_declarations(entry.declared) + prices.byte * entry.source.size();

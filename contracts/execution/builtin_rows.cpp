@@ -53,18 +53,30 @@ std::string clipped(std::string text, std::size_t max_bytes) {
   return text;
 }
 
-result<bool, refusal> reached_hourly_limit(transaction& tx, const node_time_index& rows,
+row_quota::row_quota(const mesh_facts& mesh, const actor& author)
+    : name(author.party), author_(author) {
+  const auto home = mesh.index_of(author.party);
+  is_hosted = home && mesh.parties[*home].host;
+  if (is_hosted) name = '@' + mesh.parties[mesh.host_of(*home)].name;
+}
+
+bool row_quota::is_authors(std::string_view account_at_party) const {
+  const auto at = account_at_party.find('@');
+  return account_at_party.substr(at + 1) == author_.party
+         && (is_hosted || account_at_party.substr(0, at) == author_.account);
+}
+
+result<bool, refusal> reached_hourly_limit(transaction& tx, const quota_time_index& rows,
                                            std::size_t count) {
   constexpr std::int64_t hour_ms = 3'600'000;
   const auto& facts = tx.facts();
-  TALLYMESH_TRY(const auto newest,
-                tx.find(rows.table, rows.index, {std::string(facts.author.node)}, count, true));
-  const auto self = full_name(facts.author);
+  const row_quota quota(tx.rules().mesh(), facts.author);
+  TALLYMESH_TRY(const auto newest, tx.find(rows.table, rows.index, {quota.name}, count, true));
   std::size_t of_account = 0, of_node = 0;
   for (const auto& each : newest) {
     if (number_in(each, rows.time_field) + hour_ms <= facts.time_ms) break;
     ++of_node;
-    of_account += text_in(each, rows.account_field) == self;
+    of_account += quota.is_authors(text_in(each, rows.account_field));
   }
   return has_used_share(of_account, of_node, count);
 }
@@ -93,7 +105,7 @@ std::vector<std::string_view> names_in(std::string_view list) {
 std::string full_name(const actor& actor) {
   std::string name(actor.account);
   name += '@';
-  name += actor.node;
+  name += actor.party;
   return name;
 }
 
@@ -101,29 +113,29 @@ bool is_named(std::string_view grantees, const actor& actor, bool is_admin) {
   const auto names = names_in(grantees);
   return std::any_of(names.begin(), names.end(), [&](std::string_view name) {
     if (name == "admins") return is_admin;
-    if (name == "anyone" || name == actor.node) return true;
+    if (name == "anyone" || name == actor.party) return true;
     if (const auto level = tier_named(name)) return *level == actor.at;
     const auto at = name.find('@');
     return at != name.npos && name.substr(0, at) == actor.account
-           && name.substr(at + 1) == actor.node;
+           && name.substr(at + 1) == actor.party;
   });
 }
 
 bool is_named(std::string_view grantees, const actor& actor, const mesh_facts& mesh) {
-  const auto home = mesh.index_of(actor.node);
+  const auto home = mesh.index_of(actor.party);
   const auto* known = home ? mesh.find_account(*home, actor.account) : nullptr;
   return is_named(grantees, actor, known != nullptr && known->is_admin);
 }
 
-std::optional<actor> party_named(const mesh_facts& mesh, std::string_view account_at_node) {
-  const auto at = account_at_node.find('@');
-  if (at == account_at_node.npos) return std::nullopt;
-  const auto home = mesh.index_of(account_at_node.substr(at + 1));
+std::optional<actor> actor_named(const mesh_facts& mesh, std::string_view account_at_party) {
+  const auto at = account_at_party.find('@');
+  if (at == account_at_party.npos) return std::nullopt;
+  const auto home = mesh.index_of(account_at_party.substr(at + 1));
   if (!home) return std::nullopt;
-  const auto& node = mesh.nodes[*home];
-  const auto name = account_at_node.substr(0, at);
+  const auto& party = mesh.parties[*home];
+  const auto name = account_at_party.substr(0, at);
   const auto* known = mesh.find_account(*home, name);
-  return known ? node.acting(name, *known) : actor{name, node.name, node.at};
+  return known ? party.acting(name, *known) : actor{name, party.name, party.at};
 }
 
 result<std::optional<std::string>, refusal> unknown_name(transaction& tx,
@@ -131,7 +143,7 @@ result<std::optional<std::string>, refusal> unknown_name(transaction& tx,
   const auto& mesh = tx.rules().mesh();
   TALLYMESH_CHECK(tx.charge(names_gas(grantees)));
   for (const auto& name : names_in(grantees)) {
-    TALLYMESH_CHECK(tx.charge_node_searches(1));
+    TALLYMESH_CHECK(tx.charge_party_searches(1));
     const bool has_no_token = name.substr(0, name.find('@')) == node_account;
     const bool known = name == "anyone" || name == "admins" || tier_named(name)
                        || mesh.index_of(name)

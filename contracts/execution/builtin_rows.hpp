@@ -24,15 +24,29 @@ constexpr bool has_used_share(std::size_t of_account, std::size_t of_node, std::
   return of_node + of_account >= quota;
 }
 
-/// An index of a table over the fields "node" and `time_field`.
-struct node_time_index {
+/// A node has two of each quota on rows such as proposals: one for its own accounts, and one
+/// for all the parties that it hosts. So these neither crowd it out, nor multiply its share.
+struct row_quota {
+  row_quota(const mesh_facts& mesh, const actor& author);
+  /// Whether a row of this account uses the author's share. A hosted party has one share.
+  bool is_authors(std::string_view account_at_party) const;
+
+  bool is_hosted = false;
+  std::string name; ///< for the field "quota": "hq", or "@hq" for the parties that it hosts
+
+private:
+  const actor& author_;
+};
+
+/// An index of a table over the fields "quota" and `time_field`.
+struct quota_time_index {
   std::string_view table;
   std::uint8_t index;
   std::string_view time_field, account_field;
 };
-/// Whether the author has used its share of the `count` rows that its node may add in an hour.
+/// Whether the author has used its share of the `count` rows that its quota allows in an hour.
 /// It limits operations that all nodes answer with work and operations of their own.
-result<bool, refusal> reached_hourly_limit(transaction& tx, const node_time_index& rows,
+result<bool, refusal> reached_hourly_limit(transaction& tx, const quota_time_index& rows,
                                            std::size_t count);
 
 /// The values of a key, separated by commas, as in URLs and on command lines.
@@ -53,8 +67,8 @@ result<std::optional<std::string>, refusal> unknown_name(transaction& tx,
                                                          std::string_view grantees);
 
 std::string full_name(const actor& actor);
-/// The account with its roles and its node's tier; nothing if there is no such node. The result
-/// refers to `mesh` and `account_at_node`.
-std::optional<actor> party_named(const mesh_facts& mesh, std::string_view account_at_node);
+/// The account with its roles and its party's tier; nothing if there is no such party. The
+/// result refers to `mesh` and `account_at_party`.
+std::optional<actor> actor_named(const mesh_facts& mesh, std::string_view account_at_party);
 
 } // namespace tallymesh::contracts

@@ -485,7 +485,7 @@ private:
     return {};
   }
 
-  /// node_in takes only texts and integers.
+  /// party_in takes only texts and integers.
   value_map owners_of_row() const {
     value_map owners;
     for (const auto number : std::span(table_.key).first(table_.owner_fields)) {
@@ -694,6 +694,8 @@ engine::enter(transaction& tx, std::string_view contract_name, std::string_view 
   const auto needed = scope_of_action(contract_name, action_name);
   TALLYMESH_CHECK(tx.require(needed.kind, needed.contract));
   if (tx.rules().is_frozen(contract.name)) return refuse(outcome::frozen, contract.name);
+  if (tx.facts().lacks_signature && is_signed_by_keyed_parties(contract.name))
+    return refuse(outcome::unsigned_operation, contract.name);
   if (tx.facts().caller.empty())
     author_signed_ = contract.author_signs;
   else if (contract.author_signs && !author_signed_)
@@ -731,7 +733,8 @@ result<value, refusal> engine::run_declared(transaction& tx, const contract_entr
   } const here(depth_);
   TALLYMESH_CHECK(tx.charge(prices.call));
   if (contract.native != nullptr) {
-    TALLYMESH_CHECK(tx.charge_node_searches(2)); // the author's node, and one in the arguments
+    TALLYMESH_CHECK(
+        tx.charge_party_searches(2)); // the author's party, and one in the arguments
     TALLYMESH_CHECK(contract.native->perform(tx, action.name, params));
     return value();
   }

@@ -2,23 +2,28 @@
 
 namespace tallymesh::contracts {
 
-bool is_voter(const mesh_facts& mesh, std::string_view node) {
-  const auto number = mesh.index_of(node);
-  return number && mesh.nodes[*number].votes();
+bool is_voter(const mesh_facts& mesh, std::string_view party) {
+  const auto number = mesh.index_of(party);
+  return number && mesh.parties[*number].votes();
 }
 
-bool is_present(const mesh_facts& mesh, std::string_view node) {
-  const auto number = mesh.index_of(node);
-  return number && mesh.nodes[*number].is_present();
+bool runs_node(const mesh_facts& mesh, std::string_view party) {
+  const auto number = mesh.index_of(party);
+  return number && mesh.parties[*number].runs_node();
 }
 
-bool is_staying(const mesh_facts& mesh, std::string_view node) {
-  const auto number = mesh.index_of(node);
-  return number && mesh.nodes[*number].is_staying();
+bool is_member(const mesh_facts& mesh, std::string_view party) {
+  const auto number = mesh.index_of(party);
+  return number && mesh.parties[*number].is_member();
+}
+
+bool stays_member(const mesh_facts& mesh, std::string_view party) {
+  const auto number = mesh.index_of(party);
+  return number && mesh.parties[*number].stays_member();
 }
 
 mesh_facts projected(mesh_facts mesh, bool all_start) {
-  for (auto& each : mesh.nodes) {
+  for (auto& each : mesh.parties) {
     if (each.role == node_role::leaving) each.role = node_role::retired;
     if (each.role == node_role::candidate && (all_start || each.offered))
       each.role = node_role::voter;
@@ -27,17 +32,17 @@ mesh_facts projected(mesh_facts mesh, bool all_start) {
 }
 
 /// Adds the number of visited accounts to `visited`.
-static bool has_account(const mesh_facts::node& node, std::string_view grantee,
+static bool has_account(const mesh_facts::party& party, std::string_view grantee,
                         std::size_t& visited) {
-  const auto& accounts = *node.accounts;
+  const auto& accounts = *party.accounts;
   if (const auto at = grantee.find('@'); at != grantee.npos) {
-    if (grantee.substr(at + 1) != node.name) return false;
+    if (grantee.substr(at + 1) != party.name) return false;
     const auto found = accounts.find(grantee.substr(0, at));
     return found != accounts.end() && found->second.is_active;
   }
   const bool needs_admin = grantee == "admins";
-  if (!needs_admin && grantee != "anyone" && grantee != node.name
-      && tier_named(grantee) != node.at)
+  if (!needs_admin && grantee != "anyone" && grantee != party.name
+      && tier_named(grantee) != party.at)
     return false;
   return std::ranges::any_of(accounts, [&](const auto& each) {
     ++visited;
@@ -45,17 +50,17 @@ static bool has_account(const mesh_facts::node& node, std::string_view grantee,
   });
 }
 
-result<std::vector<const mesh_facts::node*>, refusal>
-nodes_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees) {
+result<std::vector<const mesh_facts::party*>, refusal>
+parties_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees) {
   TALLYMESH_CHECK(tx.charge(names_gas(grantees)));
   const auto names = names_in(grantees);
-  std::vector<const mesh_facts::node*> found;
-  for (const auto& node : mesh.nodes) {
+  std::vector<const mesh_facts::party*> found;
+  for (const auto& party : mesh.parties) {
     std::size_t visited = 0;
     for (const auto name : names) {
       ++visited;
-      if (!has_account(node, name, visited)) continue;
-      found.push_back(&node);
+      if (!has_account(party, name, visited)) continue;
+      found.push_back(&party);
       break;
     }
     TALLYMESH_CHECK(tx.charge(4 * prices.comparison * visited));
@@ -80,10 +85,32 @@ result<mesh_version, refusal> version_in_force(transaction& tx) {
   return vm.version.empty() ? this_release().newest : vm.number();
 }
 
+// --- limits
+
+constexpr std::pair<const char*, std::optional<std::uint64_t> account_limits::*>
+    limit_fields[] = {{"bytes_per_day", &account_limits::bytes_per_day},
+                      {"gas_per_second", &account_limits::gas_per_second}};
+
+account_limits limits_in(const value_map& row, account_limits before) {
+  for (const auto& [field, limit] : limit_fields) {
+    if (find(row, field) == nullptr) continue;
+    before.*limit = number_in(row, field);
+    if (before.*limit == 0u) (before.*limit).reset();
+  }
+  return before;
+}
+
+void put_limits(value_map& row, const account_limits& limits) {
+  for (const auto& [field, limit] : limit_fields) {
+    const auto amount = limits.*limit;
+    put(row, field, amount ? value(static_cast<std::int64_t>(*amount)) : value());
+  }
+}
+
 // --- writing
 
 static result<void, refusal> store_member(transaction& tx, node_index number,
-                                          const mesh_facts::node& member) {
+                                          const mesh_facts::party& member) {
   auto row =
       make_row({{"address", member.address.empty() ? value() : value(member.address)},
                 {"last_epoch",
@@ -102,6 +129,19 @@ static result<void, refusal> store_member(transaction& tx, node_index number,
   return tx.put(members_table, row);
 }
 
+static result<void, refusal> store_party(transaction& tx, const mesh_facts& mesh,
+                                         node_index number) {
+  const auto& party = mesh.parties[number];
+  auto row = make_row({{"moved_height", static_cast<std::int64_t>(party.moved_height)},
+                       {"name", party.name},
+                       {"number", std::int64_t{number}},
+                       {"tier", std::string(to_string(party.at))}});
+  put(row, "host", party.host ? value(mesh.parties[*party.host].name) : value());
+  put(row, "key", party.key ? raw_value(*party.key) : value());
+  put_limits(row, party.limits);
+  return tx.put(parties_table, row);
+}
+
 static result<void, refusal> store_voter_set(transaction& tx, const voter_set& x,
                                              block_height sealed) {
   TALLYMESH_TRY(const auto known, tx.get(epochs_table, {std::int64_t{x.epoch}}));
@@ -118,16 +158,26 @@ static result<void, refusal> store_voter_set(transaction& tx, const voter_set& x
 
 result<void, refusal> set_mesh(transaction& tx, mesh_facts next) {
   const auto& now = tx.rules().mesh();
-  TALLYMESH_CHECK(tx.charge(prices.visited * next.nodes.size()));
+  TALLYMESH_CHECK(tx.charge(prices.visited * next.parties.size()));
   // The executor then goes through all contracts to drop unused programs.
   TALLYMESH_CHECK(
       tx.charge(copying_gas(next) + prices.visited * tx.rules().contracts().size()));
-  const auto state_of = [](const mesh_facts::node& x) {
-    return std::tie(x.role, x.address, x.link_key, x.offered, x.bytes_per_day);
+  const auto as_node = [](const mesh_facts::party& x) {
+    return std::tie(x.at, x.role, x.address, x.link_key, x.offered, x.bytes_per_day);
   };
-  for (node_index i = 0; i < next.nodes.size(); ++i)
-    if (i >= now.nodes.size() || state_of(now.nodes[i]) != state_of(next.nodes[i]))
-      TALLYMESH_CHECK(store_member(tx, i, next.nodes[i]));
+  const auto as_hosted = [](const mesh_facts::party& x) {
+    return std::tie(x.at, x.host, x.key, x.limits);
+  };
+  const mesh_facts::party nobody{.name = {}, .role = node_role::none};
+  for (node_index i = 0; i < next.parties.size(); ++i) {
+    const auto& before = i < now.parties.size() ? now.parties[i] : nobody;
+    auto& after = next.parties[i];
+    if (before.host != after.host) after.moved_height = tx.facts().height;
+    if (after.has_node() && as_node(before) != as_node(after))
+      TALLYMESH_CHECK(store_member(tx, i, after));
+    if ((after.host || after.moved_height > 0) && as_hosted(before) != as_hosted(after))
+      TALLYMESH_CHECK(store_party(tx, next, i));
+  }
   if (next.newest != now.newest) {
     if (next.newest.epoch != now.newest.epoch)
       TALLYMESH_CHECK(store_voter_set(tx, now.newest, 0));
@@ -146,12 +196,28 @@ result<void, refusal> set_mesh(transaction& tx, mesh_facts next) {
 
 // --- reading
 
-static void read_member(mesh_facts& mesh, const value_map& row) {
+/// The fields that both tables have.
+static mesh_facts::party& read_name(mesh_facts& mesh, const value_map& row) {
   const auto number = static_cast<std::size_t>(number_in(row, "number"));
-  if (number >= mesh.nodes.size()) mesh.nodes.resize(number + 1);
-  auto& x = mesh.nodes[number];
+  if (number >= mesh.parties.size())
+    mesh.parties.resize(number + 1, {.name = {}, .role = node_role::none});
+  auto& x = mesh.parties[number];
   x.name = text_in(row, "name");
   x.at = *tier_named(text_in(row, "tier"));
+  return x;
+}
+
+/// After the nodes, which its host is one of.
+static void read_party(mesh_facts& mesh, const value_map& row) {
+  auto& x = read_name(mesh, row);
+  x.host = find(row, "host") ? mesh.index_of(text_in(row, "host")) : std::nullopt;
+  if (find(row, "key")) x.key = raw_in<public_key>(row, "key");
+  x.moved_height = static_cast<block_height>(number_in(row, "moved_height"));
+  x.limits = limits_in(row);
+}
+
+static void read_member(mesh_facts& mesh, const value_map& row) {
+  auto& x = read_name(mesh, row);
   for (int i = 0; i <= static_cast<int>(node_role::retired); ++i)
     if (to_string(static_cast<node_role>(i)) == text_in(row, "role"))
       x.role = static_cast<node_role>(i);
@@ -175,6 +241,9 @@ bool read_members(mesh_facts& mesh, const table_source& tables) {
   };
   read_last(members_table, limits::max_members,
             [&](const value_map& row) { read_member(mesh, row); });
+  read_last(parties_table, limits::max_members,
+            [&](const value_map& row) { read_party(mesh, row); });
+  mesh.index_names();
   read_last(epochs_table, 1, [&](const value_map& row) { mesh.newest = voter_set_in(row); });
   read_last(next_vm_table, 1, [&](const value_map& row) {
     mesh.next_vm = vm_id{text_in(row, "version"), raw_in<digest>(row, "prices")};
@@ -196,11 +265,11 @@ signing_domain certificate_domain(const digest& chain, const digest& signers) {
 result<digest, refusal> record_signers(transaction& tx) {
   const auto& mesh = tx.rules().mesh();
   std::string nodes;
-  for (std::size_t i = 0; i < mesh.nodes.size(); ++i)
-    if (const auto& x = mesh.nodes[i]; x.is_present())
+  for (std::size_t i = 0; i < mesh.parties.size(); ++i)
+    if (const auto& x = mesh.parties[i]; x.runs_node())
       nodes += std::to_string(i) + " " + x.name + " " + x.link_key.hex() + "\n";
   TALLYMESH_CHECK(
-      tx.charge(prices.visited * mesh.nodes.size() + 3 * prices.byte * nodes.size()));
+      tx.charge(prices.visited * mesh.parties.size() + 3 * prices.byte * nodes.size()));
   const auto id = signers_digest(mesh.newest.epoch, nodes);
   TALLYMESH_CHECK(tx.put(signers_table, make_row({{"digest", raw_value(id)},
                                                   {"epoch", std::int64_t{mesh.newest.epoch}},

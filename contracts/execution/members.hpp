@@ -1,5 +1,5 @@
-// The nodes of the mesh in the tables of the contract `mesh`: writes mesh_facts there, and
-// reads the same facts back. Pure; one thread.
+// The parties and nodes of the mesh in the tables of the contract `mesh`: writes mesh_facts
+// there, and reads the same facts back. Pure; one thread.
 #pragma once
 
 #include "contracts/execution/builtin_rows.hpp"
@@ -9,8 +9,8 @@
 
 namespace tallymesh::contracts {
 
-constexpr std::string_view members_table = "mesh.members", epochs_table = "mesh.epochs",
-                           next_vm_table = "mesh.next_vm";
+constexpr std::string_view members_table = "mesh.members", parties_table = "mesh.parties",
+                           epochs_table = "mesh.epochs", next_vm_table = "mesh.next_vm";
 
 /// A key, digest or signature as the value of a field.
 template <class T>
@@ -27,26 +27,30 @@ T raw_in(const value_map& row, std::string_view field) {
   return out;
 }
 
-// False for an unknown node.
-bool is_voter(const mesh_facts& mesh, std::string_view node);
-bool is_present(const mesh_facts& mesh, std::string_view node);
-/// Present, and not leaving.
-bool is_staying(const mesh_facts& mesh, std::string_view node);
+// As the functions of mesh_facts::party. False for an unknown name.
+bool is_voter(const mesh_facts& mesh, std::string_view party);
+bool runs_node(const mesh_facts& mesh, std::string_view party);
+bool is_member(const mesh_facts& mesh, std::string_view party);
+bool stays_member(const mesh_facts& mesh, std::string_view party);
 
 /// The roles after the next sealing. `all_start`: also candidates without an offer join.
 mesh_facts projected(mesh_facts mesh, bool all_start);
 
-/// The nodes of `mesh` that have an active account among `grantees`.
-result<std::vector<const mesh_facts::node*>, refusal>
-nodes_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees);
+/// The parties of `mesh` that have an active account among `grantees`.
+result<std::vector<const mesh_facts::party*>, refusal>
+parties_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees);
 
 /// The price of copying `mesh`, and of freeing the copy.
 inline std::uint64_t copying_gas(const mesh_facts& mesh) {
-  return prices.visited * (mesh.nodes.size() + mesh.newest.voters.size());
+  return prices.visited * (mesh.parties.size() + mesh.newest.voters.size());
 }
 
 /// Of the epoch in which this operation is executed. A change of results depends on it.
 result<mesh_version, refusal> version_in_force(transaction& tx);
+
+/// `before`, changed by the fields bytes_per_day and gas_per_second. 0 removes a limit.
+account_limits limits_in(const value_map& row, account_limits before = {});
+void put_limits(value_map& row, const account_limits& limits);
 
 /// Stores all that has changed, except accounts. In force from the next operation on.
 result<void, refusal> set_mesh(transaction& tx, mesh_facts next);

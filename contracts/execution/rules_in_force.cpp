@@ -137,29 +137,28 @@ account account_of(const value_map& row) {
     x.roles.emplace(role);
   x.granted = scope_set::from_texts(names_in(text_in(row, "scopes")));
   x.times_disabled = static_cast<std::uint32_t>(number_in(row, "times_disabled"));
-  if (find(row, "bytes_per_day")) x.limits.bytes_per_day = number_in(row, "bytes_per_day");
-  if (find(row, "gas_per_second")) x.limits.gas_per_second = number_in(row, "gas_per_second");
+  x.limits = limits_in(row);
   return x;
 }
 
-/// The same contracts, with the nodes and accounts that the tables have.
+/// The same contracts, with the parties and accounts that the tables have.
 contract_set_ptr with_accounts(const contract_set_ptr& genesis, const table_source& tables) {
   auto mesh = genesis->mesh();
   bool changed = read_members(mesh, tables);
   std::vector<account_map> accounts;
-  for (const auto& each : mesh.nodes)
+  for (const auto& each : mesh.parties)
     accounts.push_back(*each.accounts);
   tables.rows("mesh.accounts", {}, [&](bytes_view, const held_row& held) {
     if (!held.row) return true;
     changed = true;
     const auto row = stored_row(*held.row);
-    const auto home = mesh.index_of(text_in(row, "node"));
-    TALLYMESH_INVARIANT(home.has_value()); // nodes keep their rows
+    const auto home = mesh.index_of(text_in(row, "party"));
+    TALLYMESH_INVARIANT(home.has_value()); // parties keep their rows
     accounts[*home].insert_or_assign(text_in(row, "name"), account_of(row));
     return true;
   });
   for (std::size_t i = 0; i < accounts.size(); ++i)
-    mesh.nodes[i].accounts = std::make_shared<const account_map>(std::move(accounts[i]));
+    mesh.parties[i].accounts = std::make_shared<const account_map>(std::move(accounts[i]));
   return changed ? genesis->with_mesh(std::move(mesh)) : genesis;
 }
 

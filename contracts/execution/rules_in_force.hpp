@@ -1,4 +1,4 @@
-// Reads the active contracts, accounts and nodes from the tables of the built-in contract
+// Reads the active contracts, accounts and parties from the tables of the built-in contract
 // `mesh`. The tables at a height thus determine them at that height. Pure; any thread.
 #pragma once
 
@@ -9,7 +9,7 @@ namespace tallymesh::contracts {
 /// The tables that `rules_in_force` reads.
 constexpr std::string_view rules_tables[] = {"mesh.accounts", "mesh.changes", "mesh.contracts",
                                              "mesh.epochs",   "mesh.layouts", "mesh.members",
-                                             "mesh.next_vm",  "mesh.sources"};
+                                             "mesh.next_vm",  "mesh.parties", "mesh.sources"};
 
 /// `genesis`: the contracts and accounts with which the mesh started. Errors: damaged (an
 /// active contract has no valid source in the tables).

@@ -28,7 +28,8 @@ public:
   }
 
   void add_node(std::string_view name, std::optional<tier> at) {
-    if (!mesh_.index_of(name)) mesh_.nodes.push_back({std::string(name), at.value_or(tier{})});
+    if (!mesh_.index_of(name))
+      mesh_.parties.push_back({std::string(name), at.value_or(tier{})});
   }
   void add_account(std::string_view full) {
     const auto cut = full.find('@');
@@ -50,20 +51,20 @@ public:
   }
 
   const mesh_facts& mesh() const { return mesh_; }
-  std::size_t count() const { return mesh_.nodes.size() + accounts_; }
+  std::size_t count() const { return mesh_.parties.size() + accounts_; }
   bool has_tier(std::string_view node) const { return tiers_.contains(node); }
   /// The first tier that the test gives to a node counts.
   void set_tier(std::string_view node, tier at) {
-    for (auto& each : mesh_.nodes)
+    for (auto& each : mesh_.parties)
       if (each.name == node && tiers_.emplace(node).second) each.at = at;
   }
 
 private:
   void add(const std::vector<grantee>& list) {
     for (const auto& each : list) {
-      if (each.type == grantee::kind::node) add_node(each.name, {});
-      if (each.nodes)
-        for (const auto& [text, node] : *each.nodes)
+      if (each.type == grantee::kind::party) add_node(each.name, {});
+      if (each.parties)
+        for (const auto& [text, node] : *each.parties)
           add_node(node, {});
       if (each.type != grantee::kind::account) continue;
       add_node(std::string_view(each.name).substr(each.name.find('@') + 1), {});
@@ -170,7 +171,7 @@ public:
     hide_fields(*table, row, reader, false, owners);
     for (const auto& each : table->encrypted)
       if (const auto& field = table->fields[each.number].name;
-          tallymesh::find(row, field) && !each.has_reader(reader.node, reader.at, owners))
+          tallymesh::find(row, field) && !each.has_reader(reader.party, reader.at, owners))
         put(row, field, encryption::unreadable(encryption::not_a_reader));
     return std::optional(std::move(row));
   }
@@ -200,7 +201,7 @@ private:
          encryption::find_arguments(find_contract, contract, action, arguments)) {
       auto clear = convert(argument.type(), *argument.content);
       if (argument.member == "expect"
-          && !argument.column->has_reader(author.node, author.at,
+          && !argument.column->has_reader(author.party, author.at,
                                           owners_in(*argument.table, argument.row_key)))
         clear = refuse(outcome::forbidden, argument.name);
       if (!clear)
@@ -285,13 +286,13 @@ private:
   }
 
   call_facts facts() {
-    const auto& nodes = rules_->mesh().nodes;
+    const auto& nodes = rules_->mesh().parties;
     const auto at = std::find_if(nodes.begin(), nodes.end(),
                                  [&](const auto& each) { return each.name == node_; });
     operation_id id;
     for (std::size_t i = 0; i < sizeof height_; ++i)
       id.raw[id.raw.size() - 1 - i] = static_cast<std::uint8_t>(height_ >> (8 * i));
-    return {.author = *party_named(rules_->mesh(), author_),
+    return {.author = *actor_named(rules_->mesh(), author_),
             .caller = {},
             .operation = id,
             .lane = static_cast<node_index>(at - nodes.begin()),

@@ -44,10 +44,10 @@ result<void, refusal> transaction::charge_validation(const std::vector<field>& f
   return charge(prices.comparison * steps);
 }
 
-/// A role or node_in takes searches in sets and maps.
+/// A role or party_in takes searches in sets and maps.
 static std::size_t search_steps(const std::vector<grantee>& list) {
   return 32 * std::ranges::count_if(list, [](const grantee& each) {
-           return !each.role.empty() || each.type == grantee::kind::node_in;
+           return !each.role.empty() || each.type == grantee::kind::party_in;
          });
 }
 
@@ -94,9 +94,9 @@ void transaction::expect_answer(node_index node, std::uint64_t size_bytes) {
   answers_[node].size_bytes += size_bytes;
 }
 
-result<void, refusal> transaction::expect_answers(bool (mesh_facts::node::*is_asked)() const,
+result<void, refusal> transaction::expect_answers(bool (mesh_facts::party::*is_asked)() const,
                                                   std::uint64_t size_bytes) {
-  const auto& nodes = rules().mesh().nodes;
+  const auto& nodes = rules().mesh().parties;
   TALLYMESH_CHECK(charge(prices.visited * nodes.size()));
   for (node_index i = 0; i < nodes.size(); ++i)
     if ((nodes[i].*is_asked)()) expect_answer(i, size_bytes);
@@ -530,9 +530,9 @@ transaction::migrating::migrating(transaction& tx, std::string contract_name,
 node_index transaction::home_of(const actor& account) const {
   const auto& mesh = rules().mesh();
   // Most operations are in the lane of their author's node.
-  if (facts_.lane < mesh.nodes.size() && mesh.nodes[facts_.lane].name == account.node)
+  if (facts_.lane < mesh.parties.size() && mesh.parties[facts_.lane].name == account.party)
     return facts_.lane;
-  return mesh.index_of(account.node).value_or(0);
+  return mesh.index_of(account.party).value_or(0);
 }
 
 result<migration_facts, refusal>
@@ -543,7 +543,7 @@ transaction::migration_of(const table& table, change_place previous, bool keeps_
     TALLYMESH_CHECK(charge(authorship_gas));
     made.values = over_.authorship_of(previous, below_);
   }
-  made.author_node = rules().mesh().nodes.at(made.values.author.home).name;
+  made.author_party = rules().mesh().parties.at(made.values.author.home).name;
   return made;
 }
 

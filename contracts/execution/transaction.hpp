@@ -26,6 +26,8 @@ struct call_facts {
   /// The block that has ordered the operation, if it was deferred (S33); otherwise 0.
   block_height deferred_since = 0;
   content_salt salt = {}; ///< of the operation
+  /// The author's party must sign (mesh_facts::party::must_sign), and has not.
+  bool lacks_signature = false;
 };
 
 class transaction;
@@ -202,7 +204,7 @@ public:
     return remove(table, std::span(key.begin(), key.size()));
   }
 
-  /// The node whose account has created the row, which must exist.
+  /// The party whose account has created the row, which must exist.
   result<node_index, refusal> creator_of(const held_row& stored);
   /// Whether that account is the author of the operation.
   result<bool, refusal> is_creator_of(const held_row& stored);
@@ -283,8 +285,8 @@ public:
 
   /// `size_bytes`: of the rows and arguments of the answer.
   void expect_answer(node_index node, std::uint64_t size_bytes);
-  /// The same for each node that passes the test, such as mesh_facts::node::votes.
-  result<void, refusal> expect_answers(bool (mesh_facts::node::*is_asked)() const,
+  /// The same for each node that passes the test, such as mesh_facts::party::votes.
+  result<void, refusal> expect_answers(bool (mesh_facts::party::*is_asked)() const,
                                        std::uint64_t size_bytes);
   struct expected_answers {
     std::uint64_t count = 0, size_bytes = 0;
@@ -296,13 +298,13 @@ public:
 
   /// Refusal: out_of_gas; then all gas is used.
   result<void, refusal> charge(std::uint64_t gas);
-  /// For searches of a node by its name.
-  result<void, refusal> charge_node_searches(std::size_t count) {
-    return charge(prices.comparison * count * rules().mesh().nodes.size());
+  /// For searches of a party by its name, in a hash table.
+  result<void, refusal> charge_party_searches(std::size_t count) {
+    return charge(8 * prices.comparison * count);
   }
   /// For checking values against their declarations.
   result<void, refusal> charge_validation(const std::vector<field>& fields);
-  /// For the entries with a role or node_in. The price of an operation includes the others.
+  /// For the entries with a role or party_in. The price of an operation includes the others.
   result<void, refusal> charge_rights(const std::vector<grantee>& list);
   /// For checking which fields of so many rows an account may see.
   result<void, refusal> charge_hiding(const table& table, std::size_t rows);

@@ -1006,11 +1006,11 @@ private:
              rules_.find_contract, out_.contract, out_.action, only_step_.arguments())) {
       const auto name = [&] { return argument.table->full_name + "." + argument.type().name; };
       if (argument.member == "expect"
-          && !argument.column->has_reader(author.node, author.tier,
+          && !argument.column->has_reader(author.party, author.tier,
                                           owners_in(*argument.table, argument.row_key)))
         return make_refusal(outcome::forbidden,
                             author.full_name() + " may not expect a value of " + name()
-                                + ", because " + author.node + " cannot decrypt it");
+                                + ", because " + author.party + " cannot decrypt it");
       if (argument.member == "expect")
         TALLYMESH_CHECK(author.require(permission::decrypt, argument.table->contract_name()));
       auto* ciphertext = argument.content->as<value_list>();

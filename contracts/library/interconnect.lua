@@ -147,9 +147,9 @@ return {
       doc = "The carrier reports a usage record, or corrects one that is not settled or is disputed.",
       may = everyone, params = usage_record,
       run = function(ctx, p)
-        ctx.require(ctx.author.node == company_of(ctx, p.to_province).node, "not_the_carrier")
+        ctx.require(ctx.author.party == company_of(ctx, p.to_province).node, "not_the_carrier")
         local before = ctx.get("usage", p.record_id)
-        ctx.require(not before or ctx.author.node == company_of(ctx, before.to_province).node,
+        ctx.require(not before or ctx.author.party == company_of(ctx, before.to_province).node,
                     "not_the_carrier")
         store_record(ctx, p)
       end },
@@ -289,7 +289,7 @@ return {
       t.equal(t.get("usage", "C good").state, "settled")
       t.equal(t.run("rate_next", { month = "2026-11", count = 10 }), 0)
       t.store("tariffs", { service = "data", from_day = "2026-01-01", unit = "MB", price = "0.01" })
-      t.call("settlement", "set_limit", { node = "hq", limit = 100000 })
+      t.call("settlement", "set_limit", { party = "hq", limit = 100000 })
       t.equal(t.run("take_up", { month = "2026-11", count = 10 }), 2)
       t.equal(t.run("rate_next", { month = "2026-11", count = 10 }), 2)
       t.equal(t.get("usage", "A no tariff").state, "settled")

@@ -2,7 +2,7 @@
 -- that serves this province processes it, the province carries it out and answers, and level 1 files
 -- the result. No other province sees the order or gets a delivery. See CONTRACTS.md.
 
-local own = node_in("province") -- the field names the province's node
+local own = party_in("province") -- the field names the province's node
 local readers = { "level1", "level2", own }
 local day_s = 24 * 3600 -- deadline for delivery
 local node = text{max=64, min=1}
@@ -37,9 +37,9 @@ local function step(ctx, order, action, changes, note)
   changes.province, changes.order_id, changes.steps = order.province, order.order_id, order.steps + 1
   ctx.store("orders", changes)
   ctx.store("steps", { province = order.province, order_id = order.order_id, step = changes.steps,
-                       action = action, state = changes.state, node = ctx.author.node,
+                       action = action, state = changes.state, node = ctx.author.party,
                        account = ctx.author.account, note = note, time = datetime(ctx.time) })
-  ctx.distribute("orders", { order.province, order.order_id }, { node = parties, within_s = day_s })
+  ctx.distribute("orders", { order.province, order.order_id }, { party = parties, within_s = day_s })
 end
 
 -- Takes a step of the order that the arguments `p` name, if its state allows the action.
@@ -50,7 +50,7 @@ local function advance(ctx, action, p, changes)
 end
 
 local function require_platform(ctx, province)
-  ctx.require(ctx.author.node == platform_of(ctx, province), "not_the_platform")
+  ctx.require(ctx.author.party == platform_of(ctx, province), "not_the_platform")
 end
 
 -- For tests: the arguments for the order A-1 of a province.
@@ -72,7 +72,7 @@ local function started(t)
   t.run("start", order_of("sd", { subject = "cards", quantity = 200 }))
 end
 
-local function deliveries_to(t, recipient) return t.find("distribution.deliveries", { node = recipient }) end
+local function deliveries_to(t, recipient) return t.find("distribution.deliveries", { party = recipient }) end
 
 return {
   contract = "orders", version = 1,
@@ -139,7 +139,7 @@ return {
         ctx.require(not ctx.get("orders", p.province, p.order_id), "order_exists")
         step(ctx, { province = p.province, order_id = p.order_id, steps = 0 }, "start",
              { subject = p.subject, quantity = p.quantity, state = "new", passed_on = false,
-               started_by = ctx.author.node, started = datetime(ctx.time) }, p.note)
+               started_by = ctx.author.party, started = datetime(ctx.time) }, p.note)
       end },
     change = {
       label = { en = "Change", zh = "变更" },

@@ -1,7 +1,7 @@
 -- The subscribers of provincial companies and their products. Each company sees and changes only its
 -- own rows, and headquarters reads all. See CONTRACTS.md.
 
-local own = node_in("company") -- the field names the company's node
+local own = party_in("company") -- the field names the company's node
 local company = text{max=64, min=1}
 local number = text{max=20, min=1}
 local product = text{max=32, min=1}

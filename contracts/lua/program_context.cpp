@@ -183,9 +183,9 @@ static void set_text(lua_State* lua, const char* name, std::string_view text) {
 static void push_author(lua_State* lua, const actor& author) {
   lua_createtable(lua, 0, 4);
   set_text(lua, "account", author.account);
-  set_text(lua, "node", author.node);
+  set_text(lua, "party", author.party);
   set_text(lua, "tier", to_string(author.at));
-  set_text(lua, "name", std::string(author.account) + "@" + std::string(author.node));
+  set_text(lua, "name", std::string(author.account) + "@" + std::string(author.party));
 }
 
 static bool push_fact(lua_State* lua, std::string_view name) {

@@ -58,16 +58,16 @@ static bool has_needed_role(const grantee& grantee, const actor& actor) {
   return grantee.role.empty() || (actor.contract.empty() && actor.has_role(grantee.role));
 }
 
-static bool names_node(const grantee& grantee, const value_map& row, std::string_view node) {
+static bool names_party(const grantee& grantee, const value_map& row, std::string_view party) {
   const auto* cell = find(row, grantee.name);
   if (cell == nullptr) return false;
-  const auto is_node = [&](std::string_view text) {
-    if (!grantee.nodes) return text == node;
-    const auto mapped = grantee.nodes->find(text);
-    return mapped != grantee.nodes->end() && mapped->second == node;
+  const auto is_party = [&](std::string_view text) {
+    if (!grantee.parties) return text == party;
+    const auto mapped = grantee.parties->find(text);
+    return mapped != grantee.parties->end() && mapped->second == party;
   };
-  if (const auto* text = cell->as<std::string>()) return is_node(*text);
-  return cell->as<std::int64_t>() != nullptr && is_node(cell->to_text());
+  if (const auto* text = cell->as<std::string>()) return is_party(*text);
+  return cell->as<std::int64_t>() != nullptr && is_party(cell->to_text());
 }
 
 bool covers(const grantee& grantee, const actor& actor, const value_map& row) {
@@ -84,15 +84,15 @@ bool covers(const grantee& grantee, const actor& actor, const value_map& row) {
     return grantee.name == actor.contract;
   case grantee::kind::tier:
     return grantee.at == actor.at;
-  case grantee::kind::node:
-    return grantee.name == actor.node;
-  case grantee::kind::node_in:
-    return names_node(grantee, row, actor.node);
+  case grantee::kind::party:
+    return grantee.name == actor.party;
+  case grantee::kind::party_in:
+    return names_party(grantee, row, actor.party);
   case grantee::kind::account: {
     const std::string_view name = grantee.name;
-    return name.size() == actor.account.size() + 1 + actor.node.size()
+    return name.size() == actor.account.size() + 1 + actor.party.size()
            && name.starts_with(actor.account) && name[actor.account.size()] == '@'
-           && name.ends_with(actor.node);
+           && name.ends_with(actor.party);
   }
   }
   return false;
@@ -102,18 +102,18 @@ bool covered(const std::vector<grantee>& list, const actor& actor, const value_m
   return std::ranges::any_of(list, [&](const grantee& x) { return covers(x, actor, row); });
 }
 
-bool encrypted_field::has_reader(std::string_view node, tier at, const value_map& row) const {
-  return covered(readers, {.account = {}, .node = node, .at = at}, row);
+bool encrypted_field::has_reader(std::string_view party, tier at, const value_map& row) const {
+  return covered(readers, {.account = {}, .party = party, .at = at}, row);
 }
 
 std::vector<std::string> own_values(const grantee& grantee, const actor& actor) {
-  if (grantee.type != grantee::kind::node_in || !actor.contract.empty()
+  if (grantee.type != grantee::kind::party_in || !actor.contract.empty()
       || !has_needed_role(grantee, actor))
     return {};
-  if (!grantee.nodes) return {std::string(actor.node)};
+  if (!grantee.parties) return {std::string(actor.party)};
   std::vector<std::string> texts;
-  for (const auto& [text, node] : *grantee.nodes)
-    if (node == actor.node) texts.push_back(text);
+  for (const auto& [text, party] : *grantee.parties)
+    if (party == actor.party) texts.push_back(text);
   return texts;
 }
 

@@ -97,19 +97,20 @@ std::string_view to_string(tier x);
 /// Nothing unless `name` is one of level1, level2, level3, service.
 std::optional<tier> tier_named(std::string_view name);
 
-/// The name of a node for each value of a field, as value::to_text writes it.
-using node_map = std::map<std::string, std::string, std::less<>>;
+/// The name of a party for each value of a field, as value::to_text writes it.
+using party_map = std::map<std::string, std::string, std::less<>>;
 
 /// An entry in a list of rights.
 struct grantee {
-  enum class kind : std::uint8_t { anyone, tier, node, account, author, contract, node_in };
+  enum class kind : std::uint8_t { anyone, tier, party, account, author, contract, party_in };
 
   kind type{};          ///< author: the account that created the row; only in `read` and `hide`
   contracts::tier at{}; ///< for kind tier
-  /// "hq" for a node, "importer@hq" for an account, a contract's name, or the field of node_in.
+  /// "hq" for a party, "importer@hq" for an account, a contract's name, or the field of
+  /// party_in.
   std::string name;
-  std::shared_ptr<const node_map> nodes =
-      {};                  ///< of node_in; null: the value is the node's name
+  /// Of party_in. Null: the value is the party's name.
+  std::shared_ptr<const party_map> parties = {};
   std::string role = {};   ///< empty: accounts need none
   std::uint16_t place = 0; ///< in its list in the contract file, from 0
 };
@@ -121,8 +122,8 @@ constexpr std::string_view admin_role = "admin";
 /// Whose rights are checked: an account's, or a contract's that acts on behalf of the account.
 /// A contract has only the rights given to itself or to anyone.
 struct actor {
-  std::string_view account; ///< without the node: "importer"
-  std::string_view node;
+  std::string_view account; ///< without the party: "importer"
+  std::string_view party;
   contracts::tier at{};
   std::string_view contract = {}; ///< empty: the account acts directly
   const role_set* roles = nullptr;
@@ -135,7 +136,7 @@ struct actor {
 };
 
 /// Has only the rights given to anyone. What it may read is public.
-inline const actor the_public{.account = {}, .node = {}, .at = {}, .contract = "?"};
+inline const actor the_public{.account = {}, .party = {}, .at = {}, .contract = "?"};
 
 using field_number = std::uint16_t; ///< index into table::fields
 using field_numbers = std::vector<field_number>;
@@ -150,10 +151,10 @@ struct reference {
 /// encryption.md
 struct encrypted_field {
   field_number number = 0;
-  std::vector<grantee> readers; ///< the nodes that get the keys: tiers, nodes and node_in
+  std::vector<grantee> readers; ///< who gets the keys: tiers, parties and party_in
 
   /// `row`: as for `covers`.
-  bool has_reader(std::string_view node, tier at, const value_map& row = {}) const;
+  bool has_reader(std::string_view party, tier at, const value_map& row = {}) const;
 };
 
 /// Rows that were last changed before a version came into force can still have the form of the
@@ -206,7 +207,7 @@ struct table {
   std::vector<grantee> readers, storers, deleters, erasers, distributors; ///< empty: no one
   /// Fields that only some of the readers may see; ascending by field.
   std::vector<std::pair<field_number, std::vector<grantee>>> hidden;
-  std::uint8_t owner_fields = 0; ///< the key begins with so many fields that node_in names
+  std::uint8_t owner_fields = 0; ///< the key begins with so many fields that party_in names
   label_map labels = {};
   std::vector<encrypted_field> encrypted = {}; ///< ascending
   /// Equal for checks that are known to do the same. Comparable only within one process.
@@ -282,12 +283,12 @@ struct contract {
 };
 
 // `row`: values by the name of their field, or the arguments of an action. Only those that
-// node_in names matter. Without them, a right is given only if it is given for all rows.
+// party_in names matter. Without them, a right is given only if it is given for all rows.
 
 /// Whether the entry or the list gives the right to `actor`. The grantee "author" is ignored.
 bool covers(const grantee& grantee, const actor& actor, const value_map& row = {});
 bool covered(const std::vector<grantee>& list, const actor& actor, const value_map& row = {});
-/// The values of the field of a node_in entry for which it covers `actor`, as texts.
+/// The values of the field of a party_in entry for which it covers `actor`, as texts.
 std::vector<std::string> own_values(const grantee& grantee, const actor& actor);
 /// Whether the list gives the right for at least some values.
 bool covered_in_part(const std::vector<grantee>& list, const actor& actor);
@@ -351,7 +352,7 @@ constexpr std::size_t max_choices_in_all = 16 * 1024;
 constexpr std::size_t max_type_depth = 4; ///< lists and records within each other
 constexpr std::size_t max_list_elements = 10'000;
 constexpr std::size_t max_owner_fields = 2;
-/// Entries of the maps of node_in, each time that they are used, and labels.
+/// Entries of the maps of party_in, each time that they are used, and labels.
 constexpr std::size_t max_mapped_texts = 64 * 1024;
 constexpr std::size_t max_label_bytes = 128;
 constexpr std::size_t max_grantees = 256;

@@ -8,11 +8,11 @@ namespace tallymesh::contracts {
 
 /// A node or an account that the entry names and the mesh does not have; otherwise null.
 static const std::string* unknown_party(const mesh_facts& mesh, const grantee& grantee) {
-  if (grantee.nodes)
-    for (const auto& [text, node] : *grantee.nodes)
+  if (grantee.parties)
+    for (const auto& [text, node] : *grantee.parties)
       if (!mesh.index_of(node)) return &node;
   const bool is_unknown =
-      (grantee.type == grantee::kind::node && !mesh.index_of(grantee.name))
+      (grantee.type == grantee::kind::party && !mesh.index_of(grantee.name))
       || (grantee.type == grantee::kind::account && mesh.find_account(grantee.name) == nullptr);
   return is_unknown ? &grantee.name : nullptr;
 }
@@ -81,6 +81,7 @@ result<contract_set_ptr> contract_set::make(mesh_facts mesh, std::vector<contrac
     }
   std::shared_ptr<contract_set> set(new contract_set);
   set->mesh_ = std::move(mesh);
+  set->mesh_.index_names();
   set->linked_ = linked;
   return contract_set_ptr(std::move(set));
 }
@@ -114,6 +115,7 @@ contract_set_ptr contract_set::with_frozen(std::string_view name, bool frozen) c
 contract_set_ptr contract_set::with_mesh(mesh_facts mesh) const {
   std::shared_ptr<contract_set> copy(new contract_set(*this));
   copy->mesh_ = std::move(mesh);
+  copy->mesh_.index_names();
   return copy;
 }
 
@@ -144,7 +146,7 @@ const table* contract_set::find_table(std::string_view full_name) const {
 static std::optional<std::string> beyond_rights(const contract_set& rules,
                                                 std::string_view running, bool runs,
                                                 const actor& account) {
-  const actor code{.account = {}, .node = {}, .at = {}, .contract = running};
+  const actor code{.account = {}, .party = {}, .at = {}, .contract = running};
   for (const auto& [name, entry] : rules.contracts()) {
     const bool is_running =
         name == running; // a contract can read and write all of its own tables
@@ -179,7 +181,7 @@ static std::vector<std::string_view> callable_from(const contract_set& rules,
                                                    std::string_view name) {
   std::vector<std::string_view> found{name};
   for (std::size_t i = 0; i < found.size(); ++i) {
-    const actor code{.account = {}, .node = {}, .at = {}, .contract = found[i]};
+    const actor code{.account = {}, .party = {}, .at = {}, .contract = found[i]};
     for (const auto& [other, entry] : rules.contracts()) {
       const auto& actions = entry.declared.actions;
       if (entry.native == nullptr && std::find(found.begin(), found.end(), other) == found.end()

@@ -5,15 +5,20 @@
 namespace tallymesh::contracts {
 
 std::string_view to_string(node_role x) {
-  static constexpr std::string_view names[] = {"voter",   "leaving",  "candidate",
-                                               "invited", "observer", "retired"};
+  static constexpr std::string_view names[] = {"voter",    "leaving", "candidate", "invited",
+                                               "observer", "retired", "none"};
   return names[static_cast<std::size_t>(x)];
 }
 
-std::size_t mesh_facts::voters() const { return std::ranges::count_if(nodes, &node::votes); }
+bool is_party_name(std::string_view name) {
+  return is_name(name) && !tier_named(name) && name != "anyone" && name != "admins"
+         && name != "author";
+}
+
+std::size_t mesh_facts::voters() const { return std::ranges::count_if(parties, &party::votes); }
 
 bool mesh_facts::needs_epoch() const {
-  return next_vm || std::ranges::any_of(nodes, [](const node& x) {
+  return next_vm || std::ranges::any_of(parties, [](const party& x) {
            return x.offered || x.role == node_role::leaving;
          });
 }
@@ -21,8 +26,8 @@ bool mesh_facts::needs_epoch() const {
 bool mesh_facts::seal_if_ready() {
   voter_set next{newest.epoch + 1, next_vm.value_or(newest.vm), newest.lanes, {}};
   std::size_t absent = 0;
-  for (node_index i = 0; i < nodes.size(); ++i) {
-    const auto& member = nodes[i];
+  for (node_index i = 0; i < parties.size(); ++i) {
+    const auto& member = parties[i];
     const bool joins = member.role == node_role::candidate && member.offered; // S21.2
     if (member.role != node_role::voter && !joins) continue;
     if (!member.offered) ++absent;
@@ -35,13 +40,16 @@ bool mesh_facts::seal_if_ready() {
   const bool may_be_few = voters() == 1 ? size == 1 : size >= voters();
   if ((size < 4 && !may_be_few) || size > limits::max_nodes) return false;
   if (absent > std::min(faulty(), (size - 1) / 3)) return false; // S21.3
-  for (node_index i = 0; i < nodes.size(); ++i) {
-    auto& member = nodes[i];
+  for (node_index i = 0; i < parties.size(); ++i) {
+    auto& member = parties[i];
     if (member.role == node_role::leaving) {
       member.role = node_role::retired;
       member.last_epoch = newest.epoch;
     }
-    if (next.find(i)) member.role = node_role::voter;
+    if (next.find(i)) {
+      member.role = node_role::voter;
+      member.host.reset();
+    }
     member.offered.reset();
   }
   newest = std::move(next);
@@ -50,8 +58,8 @@ bool mesh_facts::seal_if_ready() {
 }
 
 void mesh_facts::recover(const voter_set& next) {
-  for (node_index i = 0; i < nodes.size(); ++i) {
-    auto& member = nodes[i];
+  for (node_index i = 0; i < parties.size(); ++i) {
+    auto& member = parties[i];
     const auto* voter = next.find(i);
     member.offered.reset();
     if (voter && !voter->address.empty()) member.address = voter->address;
@@ -69,33 +77,43 @@ void mesh_facts::recover(const voter_set& next) {
   newest = next;
 }
 
-std::optional<node_index> mesh_facts::index_of(std::string_view node_name) const {
-  const auto at = std::find_if(nodes.begin(), nodes.end(),
-                               [&](const auto& each) { return each.name == node_name; });
-  if (at == nodes.end()) return std::nullopt;
-  return static_cast<node_index>(at - nodes.begin());
+std::optional<node_index> mesh_facts::index_of(std::string_view party_name) const {
+  if (names)
+    if (const auto at = names->numbers.find(party_name); at != names->numbers.end())
+      return at->second;
+  for (auto i = names ? names->parties : 0; i < parties.size(); ++i)
+    if (parties[i].name == party_name) return static_cast<node_index>(i);
+  return std::nullopt;
+}
+
+void mesh_facts::index_names() {
+  if (names && names->parties == parties.size()) return;
+  name_index index{.numbers = {}, .parties = parties.size()};
+  for (node_index i = 0; i < parties.size(); ++i)
+    index.numbers.emplace(parties[i].name, i);
+  names = std::make_shared<const name_index>(std::move(index));
 }
 
 const account* mesh_facts::find_account(node_index home, std::string_view name) const {
   static const account of_software{.granted = scope_set::all()};
-  if (home >= nodes.size()) return nullptr;
-  if (name == node_account) return &of_software;
-  const auto& accounts = *nodes[home].accounts;
+  if (home >= parties.size()) return nullptr;
+  if (name == node_account) return parties[home].has_node() ? &of_software : nullptr;
+  const auto& accounts = *parties[home].accounts;
   const auto found = accounts.find(name);
   return found == accounts.end() ? nullptr : &found->second;
 }
 
-const account* mesh_facts::find_account(std::string_view account_at_node) const {
-  const auto at = account_at_node.find('@');
-  if (at == account_at_node.npos) return nullptr;
-  const auto home = index_of(account_at_node.substr(at + 1));
-  return home ? find_account(*home, account_at_node.substr(0, at)) : nullptr;
+const account* mesh_facts::find_account(std::string_view account_at_party) const {
+  const auto at = account_at_party.find('@');
+  if (at == account_at_party.npos) return nullptr;
+  const auto home = index_of(account_at_party.substr(at + 1));
+  return home ? find_account(*home, account_at_party.substr(0, at)) : nullptr;
 }
 
 void mesh_facts::put_account(node_index home, std::string name, account x) {
-  auto next = std::make_shared<account_map>(*nodes.at(home).accounts);
+  auto next = std::make_shared<account_map>(*parties.at(home).accounts);
   next->insert_or_assign(std::move(name), std::move(x));
-  nodes[home].accounts = std::move(next);
+  parties[home].accounts = std::move(next);
 }
 
 } // namespace tallymesh::contracts

@@ -101,7 +101,7 @@ BOOST_DESCRIBE_STRUCT(key_survey, (), (fields, nodes))
 struct share_page {
   struct data_key {
     std::string field;      ///< contract.table.field
-    row_fields scope;       ///< The fields that node_in names; empty for all rows
+    row_fields scope;       ///< The fields that party_in names; empty for all rows
     bool can_share = false; ///< False: this node lacks the key, too
   };
 

@@ -109,7 +109,7 @@ struct access_report {
   struct explained_right {
     std::string right; ///< read, store, delete, erase, distribute, see FIELD or call ACTION
     bool given = false;
-    std::optional<std::string> only_where; ///< If node_in limits it: province is 37
+    std::optional<std::string> only_where; ///< If party_in limits it: province is 37
     /// The same by field or parameter. At least one of them must have one of its values
     std::optional<named<std::vector<std::string>>> only_values;
     std::optional<std::string> needs_role; ///< A role that would give it

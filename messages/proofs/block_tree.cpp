@@ -32,7 +32,7 @@ public:
   template <class Facts>
   digest receipt(const Facts& x, std::uint32_t changes, const digest& request,
                  const digest& details, const digest& changes_root) {
-    return leaf(x.id, x.position, x.author, x.author_node, x.author_key,
+    return leaf(x.id, x.position, x.author, x.author_party, x.author_key,
                 static_cast<std::uint8_t>(x.result), changes, request, details, changes_root);
   }
 
@@ -194,7 +194,7 @@ operation_proof block_tree::prove_operation(disclosure disclosed) const {
   const auto& x = executed_.receipts.at(index);
   const auto [first, end] = changes_of(index);
   operation_proof proof{
-      index, {x.id, x.position, x.author, x.author_node, x.author_key, x.result, end - first}};
+      index, {x.id, x.position, x.author, x.author_party, x.author_key, x.result, end - first}};
   part_hasher hasher;
   if (const auto salt = salt_of(salt_use::request, index); disclosed.request) {
     disclosed.request->salt = salt;

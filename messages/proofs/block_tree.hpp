@@ -31,14 +31,14 @@ struct operation_facts {
   operation_id id;
   std::uint32_t position = 0;
   account_id author;
-  std::string author_node;
+  std::string author_party;
   std::optional<public_key> author_key;
   outcome result{};
   std::uint32_t changes = 0;
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, position, author, author_node, author_key, closed(result), changes);
+    a(id, position, author, author_party, author_key, closed(result), changes);
   }
 };
 

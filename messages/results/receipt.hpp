@@ -96,8 +96,8 @@ struct receipt {
   effect_counts effects;
   std::vector<event> events;
   std::optional<digest> events_erased; ///< digest of the events, if they were erased
-  std::uint16_t step = 0;       ///< the first refused step or row of a set, from 1; 0: none
-  std::string author_node = {}; ///< the name of author.home; empty if there is no such node
+  std::uint16_t step = 0;        ///< the first refused step or row of a set, from 1; 0: none
+  std::string author_party = {}; ///< the name of author.home; empty if there is no such node
   /// The key of the author's account, if the operation had a valid signature by it.
   std::optional<public_key> author_key = {};
 
@@ -105,7 +105,7 @@ struct receipt {
   template <class Archive>
   void serialize(Archive& a) {
     a(id, height, position, lane, seq, author, request, closed(result), detail, step, changes,
-      gas, effects, author_node, author_key,
+      gas, effects, author_party, author_key,
       erasable<std::vector<event>, digest>{events, events_erased});
   }
 };
@@ -143,10 +143,10 @@ struct migration_facts {
   /// That of the row before the change. The proposer's, with this change, if the migration
   /// creates or deletes the row, or writes to another contract.
   authorship values = {};
-  std::string author_node = {}; ///< the name of values.author.home
+  std::string author_party = {}; ///< the name of values.author.home
   template <class Archive>
   void serialize(Archive& a) {
-    a(contract, version, proposal, values, author_node);
+    a(contract, version, proposal, values, author_party);
   }
 };
 using migration_ptr = std::shared_ptr<const migration_facts>;

@@ -41,7 +41,7 @@ contract_executor::machine make_machine(const char* library) {
     std::exit(1);
   }
   contract_executor::genesis_facts facts;
-  facts.mesh.nodes = {{"hq", contracts::tier::level1}};
+  facts.mesh.parties = {{"hq", contracts::tier::level1}};
   facts.mesh.put_account(0, "importer", {.granted = contracts::scope_set::all()});
   facts.contracts = {{std::move(*divisions), source.str(), nullptr}};
   return *contract_executor::machine::make(std::move(facts));
@@ -165,7 +165,7 @@ private:
   static contract_executor::machine make() {
     auto trade = contracts::parse(trade_source, "trade.lua");
     contract_executor::genesis_facts facts;
-    facts.mesh.nodes = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
+    facts.mesh.parties = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
     facts.mesh.put_account(0, "clerk", {.granted = contracts::scope_set::all()});
     facts.contracts = {{std::move(*trade), trade_source, nullptr}};
     return *contract_executor::machine::make(std::move(facts));

@@ -25,7 +25,7 @@ constexpr char source[] = R"(return { contract = "orders", version = 1,
       local province = ctx.require(ctx.get("provinces", o.province), "no_such_province")
       ctx.require(province.open and o.state ~= "done", "closed")
       ctx.store("orders", { order_id = o.order_id, state = "accepted" })
-      ctx.settle{ from = ctx.author.node, to = "hq", amount = o.amount, reference = o.order_id }
+      ctx.settle{ from = ctx.author.party, to = "hq", amount = o.amount, reference = o.order_id }
     end } } })";
 
 /// Processor time, which does not depend on other processes.

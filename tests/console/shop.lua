@@ -2,7 +2,7 @@
 local all = { "anyone" }
 local id = text{max=40}
 local script = "<img src=x onerror=alert(1)>"
-local own = node_in("region", { ["37"] = "hq", ["38 or 39"] = "hq", ["32"] = "coop" })
+local own = party_in("region", { ["37"] = "hq", ["38 or 39"] = "hq", ["32"] = "coop" })
 local wide = { id = id }
 for i = 1, 255 do wide["f" .. i] = int64 end
 
@@ -21,7 +21,7 @@ return {
                fields = { region = id, code = id, size = int64, note = optional(id) }, defaults = { size = 5, note = "new" },
                read = all, store = { own } },
     routes = { key = { "from", "to" }, fields = { from = id, to = one_of{"hq", "coop"} },
-               read = all, store = { node_in("from"), node_in("to") } },
+               read = all, store = { party_in("from"), party_in("to") } },
     orders = {
       label = { en = "Orders", zh = "订单" },
       key = { "number" }, index = { { "placed" }, { "due" }, { "state", "paid" }, { "phone" } }, unique = { { "phone" } },

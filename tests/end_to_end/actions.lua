@@ -37,11 +37,11 @@ return {
       key    = { "sender", "receiver", "id" }, index = { {"sender", "day"} }, label = { en = "Legs" },
       fields = { sender = text{max=8}, receiver = text{max=8}, id = int64, day = int64 },
       labels = { id = { en = "Leg" }, day = { en = "Day" } },
-      read   = { "hq", node_in("sender"), node_in("receiver") }, store = { "hq" }, delete = { "hq" },
+      read   = { "hq", party_in("sender"), party_in("receiver") }, store = { "hq" }, delete = { "hq" },
     },
     stops = {
       key    = { "place", "id" }, fields = { place = text{max=8}, id = int64 },
-      read   = { "hq", node_in("place", { b = "coop", d = "coop" }) }, store = { "hq" },
+      read   = { "hq", party_in("place", { b = "coop", d = "coop" }) }, store = { "hq" },
     },
   },
   actions = {

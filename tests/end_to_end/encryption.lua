@@ -1,6 +1,6 @@
 -- For the tests of encrypted fields. platform and service are no readers, and coop reads only one province.
 local all = { "anyone" }
-local own = node_in("province", { ["37"] = "coop", ["32"] = "hq" })
+local own = party_in("province", { ["37"] = "coop", ["32"] = "hq" })
 local province, id = one_of{"37", "32"}, text{max=16}
 
 return {

@@ -1,5 +1,5 @@
 -- For members_test.py, which adds `unique` to `cards` and `references` to `charges` in version 2.
-local anyone, own = { "anyone" }, { node_in("node") }
+local anyone, own = { "anyone" }, { party_in("node") }
 
 return {
   contract = "bank", version = 1,

@@ -24,7 +24,7 @@ return {
         local depot = ctx.require(ctx.get("depots", p.depot), "no_such_depot")
         ctx.require(not ctx.get("parcels", p.id), "booked_before")
         ctx.store("parcels", { id = p.id, depot = depot.code, worth = p.worth })
-        ctx.settle{ from = ctx.author.node, to = "hq", amount = p.worth, currency = "CNY",
+        ctx.settle{ from = ctx.author.party, to = "hq", amount = p.worth, currency = "CNY",
                     reference = depot.place, table = "parcels", key = p.id }
       end,
     },

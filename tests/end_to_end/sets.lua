@@ -1,6 +1,6 @@
 -- Contract of the test `sets`.
 local all, id = { "anyone" }, text{max=16}
-local own = { node_in("company", { [11] = "hq", [37] = "coop" }) }
+local own = { party_in("company", { [11] = "hq", [37] = "coop" }) }
 
 return {
   contract = "shop", version = 1,

@@ -2,7 +2,7 @@
 local all = { "anyone" }
 local id = text{max=16}
 local province = text{max=2}
-local own = node_in("province", { ["37"] = "coop", ["32"] = "platform" })
+local own = party_in("province", { ["37"] = "coop", ["32"] = "platform" })
 local sale = { province = province, id = id, customer = text{max=40}, amount = decimal{scale=2} }
 
 return {

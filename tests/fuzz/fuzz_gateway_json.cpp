@@ -17,7 +17,7 @@ return { contract = "c", version = 1, tables = {
   t = { key = {"k", "n"},
         fields = { k = text{max=20}, n = int64{}, o = optional(one_of{"x", "y"}), d = optional(decimal{scale=3}),
                    b = optional(bytes{max=8}), f = optional(bool{}), t = optional(date), u = optional(datetime), m = optional(int64{min=-5, max=5}) },
-        index = { {"n"} }, read = all, store = all, delete = { node_in("k") } } },
+        index = { {"n"} }, read = all, store = all, delete = { party_in("k") } } },
   actions = { a = { may = all, run = function() end,
                     params = { l = list{ record{ n = int64, m = optional(list{ date, max=2 }) }, max=3 } } } } })";
 

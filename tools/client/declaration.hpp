@@ -11,7 +11,7 @@ namespace tallymesh::client {
 /// The account of a session, for checking its rights.
 inline contracts::principal principal_of(const session& self) {
   return {.name = self.name,
-          .node = self.home,
+          .party = self.home,
           .home = self.home_index,
           .tier = contracts::tier_named(self.tier).value_or(contracts::tier::service),
           .is_admin = self.admin,

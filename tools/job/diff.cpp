@@ -9,16 +9,16 @@ namespace {
 
 json::object grantee_json(const contracts::grantee& grantee) {
   using kind = contracts::grantee::kind;
-  static constexpr const char* kinds[] = {"anyone", "tier",     "node",   "account",
-                                          "author", "contract", "node_in"};
+  static constexpr const char* kinds[] = {"anyone", "tier",     "party",   "account",
+                                          "author", "contract", "party_in"};
   json::object out{
       {"kind", kinds[static_cast<std::size_t>(grantee.type)]},
       {"name", grantee.type == kind::tier ? std::string(to_string(grantee.at)) : grantee.name},
       {"role", grantee.role}};
-  if (!grantee.nodes) return out;
-  auto& nodes = out["nodes"].emplace_object();
-  for (const auto& [owned, node] : *grantee.nodes)
-    nodes[owned] = node;
+  if (!grantee.parties) return out;
+  auto& parties = out["parties"].emplace_object();
+  for (const auto& [owned, party] : *grantee.parties)
+    parties[owned] = party;
   return out;
 }
 

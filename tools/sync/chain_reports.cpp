@@ -53,8 +53,8 @@ bool could_write(const contracts::table& declared, const std::string& node,
                  const std::string& account) {
   using kind = contracts::grantee::kind;
   return std::ranges::any_of(declared.storers, [&](const contracts::grantee& writer) {
-    return writer.type == kind::node ? writer.name == node
-                                     : writer.type != kind::account || writer.name == account;
+    return writer.type == kind::party ? writer.name == node
+                                      : writer.type != kind::account || writer.name == account;
   });
 }
 
@@ -189,7 +189,7 @@ result<std::map<std::string, std::string>> idle_writers(const plan& planned,
   std::size_t rows = 0;
   if (planned.receivers.empty()) return found;
   TALLYMESH_CHECK(chain.node.each_row(syncs_table, {}, [&](const client::row& writer) {
-    const auto node = writer.text("node"), account = writer.text("account") + "@" + node;
+    const auto node = writer.text("party"), account = writer.text("account") + "@" + node;
     const auto contracts = words_in(writer.text("contracts"));
     const bool is_ours = std::ranges::any_of(planned.tables, [&](const table_binding& binding) {
       return binding.receives && contracts.contains(binding.contract->name)

@@ -99,21 +99,21 @@ void node_api::share_keys(const requester& author, std::vector<operation> sharin
   }
   const auto left =
       std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
-  submit_encrypted(
-      author.with_rights(
-          {.name = std::string(contracts::node_account), .node = node.name, .home = node.lane}),
-      std::move(encrypted_sharings), {wait_for::finalized, left},
-      done.after<submission_result>([this](const submission_result& shared) {
-        result<void> all;
-        for (const auto& each : shared.operations)
-          if (each.receipt)
-            author_keys_.shared(*each.id, each.receipt->ok());
-          else if (each.state == operation_state::refused)
-            all = each.refusal;
-          else
-            all = unshared_key("the mesh makes no progress");
-        return all;
-      }));
+  submit_encrypted(author.with_rights({.name = std::string(contracts::node_account),
+                                       .party = node.name,
+                                       .home = node.lane}),
+                   std::move(encrypted_sharings), {wait_for::finalized, left},
+                   done.after<submission_result>([this](const submission_result& shared) {
+                     result<void> all;
+                     for (const auto& each : shared.operations)
+                       if (each.receipt)
+                         author_keys_.shared(*each.id, each.receipt->ok());
+                       else if (each.state == operation_state::refused)
+                         all = each.refusal;
+                       else
+                         all = unshared_key("the mesh makes no progress");
+                     return all;
+                   }));
 }
 
 void node_api::check_repeated(const requester& author, submission_result& result) const {

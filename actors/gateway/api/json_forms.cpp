@@ -31,7 +31,7 @@ api::receipt published(const receipt& executed, std::string_view lane,
                    .events_left_out = if_set(events_left_out)};
   if (executed.result == outcome::missing_scope)
     out.description = contracts::missing_scope_text(
-        executed.author.name + "@" + executed.author_node, out.detail);
+        executed.author.name + "@" + executed.author_party, out.detail);
   if (out.ok && out.step) { // a client that checks only `ok` must not miss this
     out.ok = false;
     out.result = "rows_refused";

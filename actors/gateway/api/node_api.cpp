@@ -16,7 +16,7 @@ namespace {
 result<void> check_role(const backend& node,
                         const std::vector<contracts::checked_operation>& operations) {
   using contracts::node_role;
-  const auto role = node.rules()->mesh().nodes.at(node.lane).role;
+  const auto role = node.rules()->mesh().parties.at(node.lane).role;
   if (role != node_role::retired && node.is_replaying())
     return make_error(errc::unavailable,
                       "this node is catching up; try again later, or use another node");

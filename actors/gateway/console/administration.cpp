@@ -47,9 +47,9 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
                              const value_map& arguments) {
   using namespace contracts;
   const auto subject = name_in(arguments);
-  if (action == "move_node" && subject == context.reader.node) // it would decide alone
+  if (action == "move_node" && subject == context.reader.party) // it would decide alone
     return refused("move its own node");
-  if (action == "remove_node" && subject == context.reader.node)
+  if (action == "remove_node" && subject == context.reader.party)
     return refused("remove its own node");
   TALLYMESH_TRY(const auto votes,
                 list_rows(context, {.table = "mesh.node_votes",
@@ -59,7 +59,7 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
   const auto arguments_digest = membership::arguments_digest_of(arguments);
   for (const auto& vote : votes.rows)
     if (raw_in<digest>(vote.fields, "arguments_digest") == arguments_digest
-        && text_in(vote.fields, "node") != context.reader.node
+        && text_in(vote.fields, "node") != context.reader.party
         && number_in(vote.fields, "time_ms") + membership::vote_lifetime_ms > wall_clock_ms())
       return {};
   return make_error(errc::conflict, "a session cannot vote for what no other node proposes");

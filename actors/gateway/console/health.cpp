@@ -32,7 +32,7 @@ public:
   examination(const backend& node, const introspection::node_report& report)
       : node_(node), report_(report), tree_(report.tree), now_ms_(tree_.now_ms),
         rules_(node.rules()), mesh_(&rules_->mesh()), status_(node.status()),
-        partners_(mesh_->nodes.size()) {
+        partners_(mesh_->parties.size()) {
     read_links();
     read_consensus();
     if (is_listening()) measure_lag();
@@ -98,7 +98,7 @@ public:
 
 private:
   api::mesh_member member_at(node_index number) const {
-    const auto& node = mesh_->nodes[number];
+    const auto& node = mesh_->parties[number];
     const auto& seen = partners_[number];
     const auto& first = node_.first_addresses;
     const auto state = state_of(seen);
@@ -138,7 +138,7 @@ private:
 
   void read_links() {
     for (std::size_t i = 0; i < partners_.size(); ++i) {
-      const auto& member = mesh_->nodes[i];
+      const auto& member = mesh_->parties[i];
       const auto peer = std::ranges::find(status_.peers, member.name, &node::peer_status::node);
       auto& x = partners_[i];
       x.link.node = member.name;
@@ -146,7 +146,7 @@ private:
       if (i == node_.lane) x.link = {member.name, true, tree_.started_ms};
       x.link.is_voter = member.votes();
       x.is_expected = i == node_.lane || member.votes()
-                      || (member.is_present() && peer != status_.peers.end());
+                      || (member.runs_node() && peer != status_.peers.end());
     }
     for (const auto& [number, runs] : node_.links->releases())
       if (number < partners_.size()) partners_[number].runs = runs;

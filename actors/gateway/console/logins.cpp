@@ -13,7 +13,8 @@ std::optional<principal> local_account(const backend& node, const std::string& n
   const auto rules = node.rules();
   if (rules->mesh().find_account(full_name) == nullptr) return std::nullopt;
   auto account = principal_named(rules->mesh(), node.name, full_name);
-  if (account.node != node.name || account.name == contracts::node_account) return std::nullopt;
+  if (account.party != node.name || account.name == contracts::node_account)
+    return std::nullopt;
   return account;
 }
 

@@ -41,7 +41,7 @@ result<scope_readers> readers_of(const query_context& context, node::key_directo
   scope_readers readers;
   for (const auto reader_node :
        directory.named_readers(*value.table, *value.column, scope_key)) {
-    const auto& member = context.mesh().nodes[reader_node];
+    const auto& member = context.mesh().parties[reader_node];
     TALLYMESH_TRY(const auto* published, directory.published_by(reader_node));
     TALLYMESH_TRY(const auto membership,
                   last_change(context, contracts::members_table, member.name));
@@ -50,7 +50,7 @@ result<scope_readers> readers_of(const query_context& context, node::key_directo
     state += published->valid.empty() ? "-" : "+";
     if (!published->valid.empty())
       readers.with_key.push_back({member.name, published->valid.front()});
-    else if (member.is_staying())
+    else if (member.keeps_node())
       readers.without_key.push_back(reader_node);
   }
   readers.state = hash(digest_kind::record, as_bytes(state));
@@ -102,7 +102,7 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
   auto arguments = encryption::sharing(key, values, readers.with_key);
   if (!arguments) return unreadable_scope(values, readers);
   TALLYMESH_CHECK(count_new_key(context.reader.full_name()));
-  if (context.reader.home == context.node.lane) put(*arguments, "payer", context.reader.name);
+  put(*arguments, "payer", context.reader.full_name());
   if (std::max(by_scope_.size(), unshared_.size()) >= max_scopes) {
     by_scope_.clear();
     unshared_.clear();
@@ -124,7 +124,7 @@ result<void> author_keys::count_new_key(const std::string& account) {
   if (++new_keys_[account] <= max_new_keys_per_hour) return {};
   return make_error(errc::overloaded,
                     "this account has caused 10,000 new data keys within an hour, one for each "
-                    "encrypted field and value of node_in; try again later");
+                    "encrypted field and value of party_in; try again later");
 }
 
 void author_keys::shared(const operation_id& sharing, bool is_done) {

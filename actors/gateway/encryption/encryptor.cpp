@@ -99,14 +99,14 @@ result<void> encryptor::add_values(decoded_request& decoded) {
 
 /// The executor compares only bytes. So an equal value gets the same bytes again.
 result<void> encryptor::add_value(const operation& request, encryption::argument argument) {
-  const auto& self = context_.mesh().nodes.at(context_.node.lane);
+  const auto& self = context_.mesh().parties.at(context_.node.lane);
   if (context_.reader.home != context_.node.lane
       && !argument.column->has_reader(self.name, self.at,
                                       contracts::owners_in(*argument.table, argument.row_key)))
     return make_error(errc::forbidden,
                       self.name + " is no reader of " + argument.table->full_name + "."
                           + argument.type().name + ", so it must not see this value; use "
-                          + context_.reader.node);
+                          + context_.reader.party);
   // The contract may have changed since the value was checked.
   if (!contracts::convert(argument.type(), *argument.content))
     return contracts::make_refusal(outcome::wrong_type, "field '" + argument.type().name

@@ -58,7 +58,7 @@ result<stored_value> read_stored(const query_context& context, const disclosure&
 result<share_page> plan_sharing(const query_context& context, const share_query& query) {
   const auto& node = context.node;
   const auto reader = context.mesh().index_of(query.reader);
-  if (!reader || !context.mesh().nodes[*reader].is_staying())
+  if (!reader || !context.mesh().parties[*reader].keeps_node())
     return make_error(errc::not_found, "there is no voter or observer '"
                                            + valid_utf8(query.reader.substr(0, 64)) + "'");
   node::key_directory directory(node.ledger, *context.rules);

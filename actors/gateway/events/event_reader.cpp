@@ -310,7 +310,7 @@ void event_reader::read_receipt(const receipt& executed) {
   for (const auto& each : executed.events)
     event_bytes += text::json_size(each.fields);
   if (result_among(executed.events)) context_.reader.trail->add_action_result();
-  add(receipt_event{executed, node_name(context_.mesh(), executed.lane)}, event_bytes);
+  add(receipt_event{executed, party_name(context_.mesh(), executed.lane)}, event_bytes);
 }
 
 } // namespace tallymesh::gateway

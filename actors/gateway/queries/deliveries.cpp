@@ -45,7 +45,7 @@ result<std::int64_t> inbox_number(const query_context& context, const std::strin
 /// Replaces the stored state by the one that users see.
 result<void> derive_state(const query_context& context, value_map& delivery) {
   TALLYMESH_TRY(const auto applied,
-                inbox_number(context, text_in(delivery, "node"), "applied"));
+                inbox_number(context, text_in(delivery, "party"), "applied"));
   put(delivery, "state",
       contracts::distribution::state_of(text_in(delivery, "state"),
                                         number_in(delivery, "number"), applied));
@@ -63,9 +63,9 @@ result<void> append_visible_delivery(const query_context& context,
 /// The number before the first open delivery, or the last number if none is open.
 result<std::int64_t> oldest_open(const query_context& context, const contracts::table& table) {
   // First, or a delivery that is added between the two reads would be skipped.
-  TALLYMESH_TRY(const auto last, inbox_number(context, context.reader.node, "last"));
+  TALLYMESH_TRY(const auto last, inbox_number(context, context.reader.party, "last"));
   TALLYMESH_TRY(const auto first,
-                scan_deliveries(context, table, by_state, {context.reader.node, "open"}, 1));
+                scan_deliveries(context, table, by_state, {context.reader.party, "open"}, 1));
   if (first.entries.empty()) return last;
   return number_in(contracts::stored_row(first.entries.front().row), "number") - 1;
 }
@@ -117,7 +117,7 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
   TALLYMESH_TRY(const auto after, query.after ? result<std::int64_t>(*query.after)
                                               : oldest_open(context, *table));
   const auto start =
-      contracts::encode_key(*table, table->key, value_list{context.reader.node, after});
+      contracts::encode_key(*table, table->key, value_list{context.reader.party, after});
   TALLYMESH_TRY(const auto rows,
                 context.node.ledger.tables.rows(deliveries_table, start, max_at_once));
   inbox_page page{{}, after};
@@ -126,7 +126,7 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
   std::optional<std::int64_t> first;
   for (const auto& stored_delivery : rows) {
     auto delivery = contracts::stored_row(stored_delivery.row);
-    if (text_in(delivery, "node") != context.reader.node
+    if (text_in(delivery, "party") != context.reader.party
         || page.deliveries.size() == query.limit || page_bytes > context.page_bytes)
       break;
     const auto number = number_in(delivery, "number");
@@ -152,8 +152,8 @@ result<lateness_report> measure_lateness(const query_context& context,
                                          const std::optional<std::string>& only_node) {
   TALLYMESH_TRY(const auto* table, context.readable_table(deliveries_table));
   std::vector<std::string> names;
-  for (const auto& each : context.mesh().nodes)
-    if (each.is_present() && each.name == only_node.value_or(each.name))
+  for (const auto& each : context.mesh().parties)
+    if (each.runs_node() && each.name == only_node.value_or(each.name))
       names.push_back(each.name);
   if (names.empty()) return make_error(errc::not_found, "there is no such node");
   lateness_report report;

@@ -35,7 +35,7 @@ result<bytes> collect_discrepancies(std::vector<value_map>& out, const query_con
     }
     const std::uint8_t side = list % 2;
     const auto prefix = contracts::encode_key(
-        table, table.indexes[side], value_list{context.reader.node, states[list / 2]});
+        table, table.indexes[side], value_list{context.reader.party, states[list / 2]});
     TALLYMESH_TRY(auto page,
                   context.node.ledger.tables.index_scan(table.full_name, side, prefix, after,
                                                         limit, context.page_bytes));

@@ -10,7 +10,7 @@ result<api::session> get_session(const call& handled) {
   const auto& node = handled.api.node;
   api::session session{.account = caller.full_name(),
                        .name = caller.name,
-                       .home = caller.node,
+                       .home = caller.party,
                        .home_index = caller.home,
                        .tier = std::string(to_string(caller.tier)),
                        .admin = caller.is_admin,
@@ -18,8 +18,8 @@ result<api::session> get_session(const call& handled) {
                        .scopes = caller.scopes.texts(),
                        .node = node.name,
                        .chain = node.chain.hex()};
-  if (const auto rules = node.rules(); node.lane < rules->mesh().nodes.size())
-    session.node_tier = to_string(rules->mesh().nodes[node.lane].at);
+  if (const auto rules = node.rules(); node.lane < rules->mesh().parties.size())
+    session.node_tier = to_string(rules->mesh().parties[node.lane].at);
   for (const auto& recovery : node.recoveries)
     session.recoveries.push_back(
         {recovery.base_height(), recovery.fingerprint(), recovery.terms.is_lossless});
@@ -35,7 +35,7 @@ result<api::account_list> get_accounts(const call& handled) {
     return make_error(errc::not_found,
                       "there is no node '" + node.substr(0, limits::max_name_bytes) + "'");
   api::account_list accounts;
-  for (const auto& [name, account] : *rules->mesh().nodes[*home].accounts)
+  for (const auto& [name, account] : *rules->mesh().parties[*home].accounts)
     accounts.push_back({.account = name + "@" + node,
                         .admin = account.is_admin,
                         .active = account.is_active,

@@ -23,7 +23,7 @@ result<api::block> block_at(const backend& node, block_height height) {
                  .view = block.view,
                  .digest = stored.block->id.hex(),
                  .parent = block.parent.hex(),
-                 .leader = node_name(mesh, stored.block->leader),
+                 .leader = party_name(mesh, stored.block->leader),
                  .time_ms = block.time_ms,
                  .executed = {block.executed.height, block.executed.execution.hex()},
                  .execution = stored.execution.hex(),
@@ -36,9 +36,9 @@ result<api::block> block_at(const backend& node, block_height height) {
     return item.kind == item_kind::batch ? salted(item.subject) : item.subject.hex();
   };
   for (const auto& tip : block.cut)
-    out.cut.push_back({node_name(mesh, tip.lane), tip.seq, salted(tip.batch)});
+    out.cut.push_back({party_name(mesh, tip.lane), tip.seq, salted(tip.batch)});
   for (const auto& pair : block.contradictions) { // S18
-    out.evidence.push_back({.node = node_name(mesh, pair.first.signer),
+    out.evidence.push_back({.node = party_name(mesh, pair.first.signer),
                             .first = std::string(to_string(pair.first.kind)),
                             .first_digest = subject_of(pair.first),
                             .second = std::string(to_string(pair.second.kind)),
@@ -117,13 +117,13 @@ result<api::trace> get_trace(const call& handled) {
   TALLYMESH_TRY(const auto name, operation_in(handled));
   const auto context = handled.context();
   TALLYMESH_TRY(auto trace, trace_operation(context, name, handled.find("calls") == "true"));
-  const auto lane = node_name(context.mesh(), trace.receipt.lane);
+  const auto lane = party_name(context.mesh(), trace.receipt.lane);
   api::trace out{.receipt = published(trace.receipt, lane),
                  .block = {.height = trace.receipt.height,
                            .view = trace.block->content.view,
                            .digest = trace.block->id.hex(),
                            .time_ms = trace.block->content.time_ms,
-                           .leader = node_name(context.mesh(), trace.block->leader)},
+                           .leader = party_name(context.mesh(), trace.block->leader)},
                  .batch = {lane, trace.receipt.seq},
                  .author = account_name(context.mesh(), trace.receipt.author),
                  .call = if_set(trace.call),

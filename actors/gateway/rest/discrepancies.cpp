@@ -33,9 +33,9 @@ result<api::discrepancy_details> get_one_discrepancy(const call& handled) {
 result<api::nothing> post_comparison(const call& handled, api::comparison_report report) {
   using std::chrono::milliseconds;
   const auto& node = handled.api.node;
-  if (handled.caller.node != node.name)
+  if (handled.caller.party != node.name)
     return make_error(errc::forbidden,
-                      "record it at the account's own node, " + handled.caller.node);
+                      "record it at the account's own node, " + handled.caller.party);
   if (!is_name(handled.path[0], true))
     return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
   const auto is_long = [](const std::string& text) {

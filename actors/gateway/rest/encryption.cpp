@@ -67,11 +67,11 @@ result<api::key_survey> get_encryption(const call& handled) {
           {.node = node.node, .held = node.held, .alone = node.alone, .missing = node.missing});
   }
   node::key_directory directory(context.node.ledger, *context.rules);
-  for (node_index i = 0; i < context.mesh().nodes.size(); ++i) {
-    if (!context.mesh().nodes[i].is_staying()) continue;
+  for (node_index i = 0; i < context.mesh().parties.size(); ++i) {
+    if (!context.mesh().parties[i].keeps_node()) continue;
     TALLYMESH_TRY(const auto* published, directory.published_by(i));
     out.nodes.push_back(
-        {context.mesh().nodes[i].name,
+        {context.mesh().parties[i].name,
          if_set(published->valid.empty() ? "" : published->valid.front().hex())});
   }
   return out;

@@ -101,7 +101,7 @@ api::named<std::string> types_of(const std::vector<contracts::field>& fields) {
 api::operation_status published_status(const contracts::mesh_facts& mesh,
                                        const operation_status& status) {
   if (status.receipt)
-    return published(*status.receipt, node_name(mesh, status.receipt->lane),
+    return published(*status.receipt, party_name(mesh, status.receipt->lane),
                      status.events_left_out);
   return api::operation_state{
       status.id->hex(), status.state == operation_state::accepted ? "accepted" : "pending"};

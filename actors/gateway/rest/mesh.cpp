@@ -11,11 +11,11 @@ static std::vector<node_index> nodes_of_matrix(const backend& local,
                                                const contracts::mesh_facts& mesh) {
   const auto peers = local.status().peers;
   std::vector<node_index> shown, observers;
-  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
-    const auto& member = mesh.nodes[i];
+  for (node_index i = 0; i < mesh.parties.size(); ++i) {
+    const auto& member = mesh.parties[i];
     if (i == local.lane || member.votes())
       shown.push_back(i);
-    else if (member.is_present()
+    else if (member.runs_node()
              && std::ranges::count(peers, member.name, &node::peer_status::node) > 0)
       observers.push_back(i);
   }
@@ -31,7 +31,7 @@ result<api::link_matrix> get_links(const call& handled) {
   const auto now = std::chrono::steady_clock::now();
   api::link_matrix matrix{.node = local.name};
   for (const auto from : shown) {
-    const auto& member = rules->mesh().nodes[from];
+    const auto& member = rules->mesh().parties[from];
     const auto row = local.links->row_of(from, now);
     matrix.nodes.push_back({.node = member.name, .voter = member.votes()});
     for (const auto to : shown) {

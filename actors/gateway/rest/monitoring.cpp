@@ -34,7 +34,7 @@ result<api::status> get_status(const call& handled) {
                   .finalized_view = status.finalized_view,
                   .leader = status.leader,
                   .peers_total = status.peers.size(),
-                  .role = to_string(rules->mesh().nodes.at(node.lane).role),
+                  .role = to_string(rules->mesh().parties.at(node.lane).role),
                   .epoch = status.epoch,
                   .voters = rules->mesh().voters(),
                   .pending_operations = status.pending_operations,

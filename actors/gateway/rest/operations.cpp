@@ -265,7 +265,7 @@ result<void> get_receipt(const call_ptr& handled, const responder& respond) {
     const auto context = handled->context();
     TALLYMESH_TRY(const auto executed, receipt_named(context, {name.id, author, name.height}));
     if (result_among(executed.events)) context.reader.trail->add_action_result();
-    respond(json_response(published(executed, node_name(context.mesh(), executed.lane))));
+    respond(json_response(published(executed, party_name(context.mesh(), executed.lane))));
     return {};
   });
   return {};

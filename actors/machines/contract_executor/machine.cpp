@@ -117,8 +117,8 @@ public:
                    .request = block.id,
                    .detail = "recovery"};
     std::copy_n(block.id.raw.begin(), answer.id.raw.size(), answer.id.raw.begin());
-    const auto& node = in_force_->mesh().nodes.at(source);
-    answer.author_node = node.name;
+    const auto& node = in_force_->mesh().parties.at(source);
+    answer.author_party = node.name;
     contracts::transaction work(*in_force_, tables_.newer, tables_.below,
                                 {.author = {contracts::node_account, node.name, node.at},
                                  .caller = {},
@@ -158,8 +158,8 @@ private:
 
   receipt empty_receipt(const operation& operation, account_id author, std::uint32_t position,
                         const lane_tip& batch, const digest& request) const {
-    const auto& nodes = in_force_->mesh().nodes;
-    auto node = author.home < nodes.size() ? nodes[author.home].name : std::string();
+    const auto& parties = in_force_->mesh().parties;
+    auto party = author.home < parties.size() ? parties[author.home].name : std::string();
     return {.id = operation.id,
             .height = execution_.height,
             .position = position,
@@ -167,7 +167,7 @@ private:
             .seq = batch.seq,
             .author = std::move(author),
             .request = request,
-            .author_node = std::move(node)};
+            .author_party = std::move(party)};
   }
 
   void keep(receipt answer) {
@@ -178,20 +178,24 @@ private:
   /// S33.2. False if the operation is deferred.
   bool run_or_defer(const quotas::ordered_operation& ordered, receipt& answer,
                     std::uint64_t size_bytes) {
-    const auto granted = tables_.scheduler->grant_for(answer.author, ordered.get_operation());
+    const auto payer = payer_for(answer.author);
+    const auto granted = tables_.scheduler->grant_for(payer, ordered.get_operation());
     const bool has_run =
         granted.gas > 0
         && run_metered(ordered.get_operation(), answer, granted, ordered.size_bytes());
     // Afterwards, so that its rows are paid from the budget that has allowed it to run.
     charge_bytes(ordered.get_operation(), answer.author, size_bytes);
-    if (!has_run) tables_.scheduler->defer(answer.author, ordered, granted.is_reserved);
+    if (!has_run) tables_.scheduler->defer(payer, ordered, granted.is_reserved);
     return has_run;
   }
 
+  account_id payer_for(const account_id& author) const {
+    return quotas::quota_account(author, in_force_->mesh());
+  }
+
   void charge_bytes(const operation& operation, const account_id& author, std::uint64_t bytes) {
-    const auto payer = quotas::payer_of(operation, author.home, in_force_->mesh());
-    tables_.scheduler->charge_bytes({std::string(payer), author.home}, bytes,
-                                    quotas::is_answer(operation));
+    tables_.scheduler->charge_bytes(quotas::payer_of(operation, author, in_force_->mesh()),
+                                    bytes, quotas::is_answer(operation));
   }
 
   /// S34.5. Returns the price of the answers that the last operation has asked for.
@@ -220,7 +224,7 @@ private:
     // it. Steps pace themselves (S33.7, S42.3).
     if (operation.contract == "mesh" && answer.changes > 0
         && (operation.action == "advance" || operation.action == "retire")) {
-      tables_.scheduler->charge_gas(answer.author, quotas::base_gas, granted);
+      tables_.scheduler->charge_gas(payer_for(answer.author), quotas::base_gas, granted);
       return true;
     }
     // Rows of a set that have not run are still looked up and noted, for erasures.
@@ -230,7 +234,7 @@ private:
         std::min(answer.gas + unwritten_rows * contracts::prices.operation
                      + quotas::storing_gas(written(), size_bytes, granted.rows),
                  operation.contract == "mesh" ? contracts::default_operation_gas : UINT64_MAX);
-    tables_.scheduler->charge_gas(answer.author, paced_gas, granted);
+    tables_.scheduler->charge_gas(payer_for(answer.author), paced_gas, granted);
     if ((answer.result == outcome::out_of_gas && is_limited)
         || (answer.result == outcome::block_full
             && bytes_before > limits::max_block_change_bytes / 8))
@@ -268,6 +272,7 @@ private:
     expected_answers_.clear();
     const auto admitted = admit(operation, answer);
     if (!admitted) return refused(admitted.error(), nullptr);
+    const auto& party = in_force_->mesh().parties[answer.author.home];
     // A migration writes no values of its operation.
     if (operation.contract == "mesh" && operation.action != "set_display_name")
       deferred_since = 0;
@@ -281,7 +286,8 @@ private:
                                  .time_ms = execution_.time_ms,
                                  .epoch = epoch_,
                                  .deferred_since = deferred_since,
-                                 .salt = operation.salt},
+                                 .salt = operation.salt,
+                                 .lacks_signature = !answer.author_key && party.must_sign()},
                                 gas_limit);
     if (tables_.purse != nullptr) work.limit_activation(*tables_.purse);
     work.set_code_runner(&tables_.runs);
@@ -391,7 +397,7 @@ private:
     const auto home = answer.author.home;
     const auto& mesh = in_force_->mesh();
     const auto* author = mesh.find_account(home, operation.author);
-    if (author == nullptr || !author->is_active || !may_act(mesh.nodes[home], operation))
+    if (author == nullptr || !author->is_active || !may_act(mesh, home, operation))
       return refuse(outcome::unknown_account, operation.author);
     if (signed_by(*author, home, operation)) answer.author_key = author->key;
     const auto* contract = in_force_->find_contract(operation.contract);
@@ -399,7 +405,7 @@ private:
       return refuse(outcome::unknown_contract, operation.contract);
     if ((contract ? contract->author_signs : has_signed_step(operation)) && !answer.author_key)
       return refuse(outcome::unsigned_operation, operation.author);
-    return mesh.nodes[home].acting(operation.author, *author);
+    return mesh.parties[home].acting(operation.author, *author);
   }
 
   bool has_signed_step(const operation& operation) const {
@@ -410,20 +416,25 @@ private:
   }
 
   /// S19.2: a node that is not present can only report that it has caught up.
-  static bool may_act(const contracts::mesh_facts::node& home, const operation& operation) {
-    return home.is_present()
-           || (home.role != contracts::node_role::retired
-               && operation.author == contracts::node_account && operation.contract == "mesh"
+  static bool may_act(const contracts::mesh_facts& mesh, node_index home,
+                      const operation& operation) {
+    if (operation.author != contracts::node_account) return mesh.can_act(home);
+    const auto& node = mesh.parties[home];
+    return node.runs_node()
+           || (node.has_valid_keys() && operation.contract == "mesh"
                && (operation.action == "ready" || operation.action == "started"));
   }
 
-  /// If not, a receipt would let any node use up the ids of another node's accounts.
+  /// A node vouches for its own accounts, and for those of the parties that it hosts now.
+  /// Others get no receipt, or any node could use up their ids.
   bool is_authentic(const operation& operation, node_index home, node_index lane,
                     const public_key* origin_key) const {
     const auto origin = origin_of(operation, lane);
     if (operation.carried && !(origin_key && is_link_key(origin, *origin_key)))
       return false; // S31.3
-    return home == origin || may_forward(origin, home, operation);
+    const bool is_of_node = operation.author == contracts::node_account;
+    return (is_of_node ? home : in_force_->mesh().host_of(home)) == origin
+           || may_forward(origin, home, operation);
   }
 
   /// S33.6: a thief must not leave operations behind that run after the keys are replaced.
@@ -432,13 +443,12 @@ private:
     const auto lane = deferred.batch.lane;
     return is_authentic(operation, deferred.author.home, lane, &deferred.origin_key)
            && (operation.carried
-               || deferred.epoch > in_force_->mesh().nodes.at(lane).rekeyed_epoch);
+               || deferred.epoch > in_force_->mesh().parties.at(lane).rekeyed_epoch);
   }
 
   bool is_link_key(node_index node, const public_key& key) const {
-    const auto& nodes = in_force_->mesh().nodes;
-    return node < nodes.size() && nodes[node].role != contracts::node_role::retired
-           && nodes[node].link_key == key;
+    const auto& nodes = in_force_->mesh().parties;
+    return node < nodes.size() && nodes[node].has_valid_keys() && nodes[node].link_key == key;
   }
 
   /// The key that has signed the forwarded batch which begins at `index`. Null if there is no
@@ -459,7 +469,7 @@ private:
   bool may_forward(node_index origin, node_index home, const operation& operation) const {
     const auto& mesh = in_force_->mesh();
     const auto* author = mesh.find_account(home, operation.author);
-    return author != nullptr && author->admitted.contains(mesh.nodes.at(origin).name)
+    return author != nullptr && author->admitted.contains(mesh.parties.at(origin).name)
            && signed_by(*author, home, operation);
   }
 

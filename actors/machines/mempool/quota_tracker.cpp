@@ -87,8 +87,11 @@ account_usage quota_tracker::usage_of(const account_id& account) const {
 }
 
 contracts::account_limits quota_tracker::limits_of(const account_id& account) const {
-  const auto* found = mesh_->find_account(account.home, account.name);
-  return found ? found->limits : contracts::account_limits();
+  return quotas::limits_of(account, *mesh_);
+}
+
+account_id quota_tracker::quota_account(const operation& operation) const {
+  return quotas::quota_account(author_of(operation, self_), *mesh_);
 }
 
 quota_tracker::room quota_tracker::room_in(node_index lane) const {
@@ -108,9 +111,10 @@ bool quota_tracker::is_reserved(const operation& operation) const {
 }
 
 admission quota_tracker::admit_payer(const operation& operation) {
-  const auto payer = quotas::payer_of(operation, self_, *mesh_);
-  if (payer == operation.author) return admission::accepted;
-  return admit({{std::string(payer), self_}}, 0, {});
+  if (operation.author != contracts::node_account) return admission::accepted;
+  const auto author = author_of(operation, self_);
+  const auto payer = quotas::payer_of(operation, author, *mesh_);
+  return payer == author ? admission::accepted : admit({payer}, 0, {});
 }
 
 /// None of the checks depends on the size, so a small operation cannot pass a large one.

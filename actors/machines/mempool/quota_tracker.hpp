@@ -39,6 +39,8 @@ public:
   };
   room room_in(node_index lane) const;
 
+  /// In which the operations of this author share turns and limits.
+  account_id quota_account(const operation& operation) const;
   /// Whether an operation of an own account may use the reserve.
   bool is_reserved(const operation& operation) const;
   /// Operations of a sender that are not final.

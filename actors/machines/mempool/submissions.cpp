@@ -90,12 +90,11 @@ admission submissions::admit(operation& operation, unanswered& request, const am
   if (operation.erased) return admission::erased;
   const auto size = encoded_size(operation);
   if (size > max_bytes_) return admission::too_large;
-  auto* author = &account_of({author_of(operation, self_)});
+  auto* author = &account_of({limits.quota_account(operation)});
   for (auto [at, end] = pending_.equal_range(operation.id); at != end; ++at) {
     auto& before = at->second;
-    if (before.author->id.account != author->id.account) continue;
     const auto& first = *before.op;
-    if (first.carried) continue;
+    if (first.carried || author_of(first, self_) != author_of(operation, self_)) continue;
     if (first.contract != operation.contract || first.action != operation.action
         || first.arguments != operation.arguments)
       return admission::conflict;

@@ -1,6 +1,7 @@
 #include "actors/machines/quotas/budget.hpp"
 
 #include <algorithm>
+#include <charconv>
 
 namespace tallymesh::quotas {
 
@@ -19,14 +20,44 @@ bool is_answer(const operation& operation) {
              || is_one_of(operation, "distribution", {"confirm"}));
 }
 
-std::string_view payer_of(const operation& operation, node_index home,
-                          const contracts::mesh_facts& mesh) {
+account_id quota_account(const account_id& author, const contracts::mesh_facts& mesh) {
+  return author.name == contracts::node_account
+             ? author
+             : quota_account(author, mesh.host_of(author.home));
+}
+
+account_id quota_account(const account_id& author, node_index payer) {
+  return author.home == payer ? author : account_id{'@' + std::to_string(author.home), payer};
+}
+
+std::optional<node_index> hosted_party_of(std::string_view quota_name) {
+  if (!quota_name.starts_with('@')) return std::nullopt;
+  node_index number = 0;
+  std::from_chars(quota_name.data() + 1, quota_name.data() + quota_name.size(), number);
+  return number;
+}
+
+contracts::account_limits limits_of(const account_id& payer,
+                                    const contracts::mesh_facts& mesh) {
+  if (const auto party = hosted_party_of(payer.name))
+    return *party < mesh.parties.size() ? mesh.parties[*party].limits
+                                        : contracts::account_limits();
+  const auto* found = mesh.find_account(payer.home, payer.name);
+  return found ? found->limits : contracts::account_limits();
+}
+
+account_id payer_of(const operation& operation, const account_id& author,
+                    const contracts::mesh_facts& mesh) {
   if (operation.author != contracts::node_account
       || !is_one_of(operation, "encryption", {"share"}))
-    return operation.author;
-  const auto payer = map_view(operation.arguments).find("payer");
-  const auto name = holds<std::string>(payer) ? as_text(content_of(payer)) : "";
-  return mesh.find_account(home, name) != nullptr ? name : std::string_view(operation.author);
+    return quota_account(author, mesh);
+  const auto named = map_view(operation.arguments).find("payer");
+  const auto full_name = holds<std::string>(named) ? as_text(content_of(named)) : "";
+  if (mesh.find_account(full_name) == nullptr) return author;
+  const auto at = full_name.find('@');
+  const auto payer = quota_account(
+      {std::string(full_name.substr(0, at)), *mesh.index_of(full_name.substr(at + 1))}, mesh);
+  return payer.home == author.home ? payer : author;
 }
 
 balance::balance(const node_usage& usage, const contracts::mesh_facts& mesh,
@@ -62,8 +93,8 @@ bool balance::is_reserved(const operation& operation) const {
   return author != nullptr && author->is_admin && author->is_active
          && is_one_of(operation, "mesh",
                       {"add_node", "remove_node", "keep_node", "rekey_node", "move_node",
-                       "set_budget", "upgrade_vm", "give_up_history", "approve", "reject",
-                       "change_account"});
+                       "set_budget", "set_parties", "limit_party", "upgrade_vm",
+                       "give_up_history", "approve", "reject", "change_account"});
 }
 
 std::uint64_t balance::room() const {
@@ -82,8 +113,7 @@ std::uint64_t balance::refill(std::uint64_t bytes_per_day) const {
 }
 
 std::optional<std::uint64_t> balance::limit_of(const account_usage& account) const {
-  const auto* found = mesh_.find_account(node_, account.name);
-  return found ? found->limits.bytes_per_day : std::nullopt;
+  return limits_of({account.name, node_}, mesh_).bytes_per_day;
 }
 
 std::uint64_t balance::used_by(const account_usage& account) const {

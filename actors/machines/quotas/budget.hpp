@@ -24,10 +24,20 @@ constexpr std::uint64_t entry_overhead_bytes = 16, entry_factor = 2;
 
 /// S34.5: what a node sends by itself because another operation has asked for it.
 bool is_answer(const operation& operation);
-/// The account of `home` that pays for an operation: its author, or the account for which the
-/// node shares a data key.
-std::string_view payer_of(const operation& operation, node_index home,
-                          const contracts::mesh_facts& mesh);
+
+/// The account of a node in which the author's use is counted. A hosted party is one account of
+/// its host, named "@" and the party's number, so more accounts gain it no turns.
+account_id quota_account(const account_id& author, const contracts::mesh_facts& mesh);
+/// The same when the node is known: `payer` is the author's own node, or its host.
+account_id quota_account(const account_id& author, node_index payer);
+/// The party for which such a name stands; nothing for an account of the node itself.
+std::optional<node_index> hosted_party_of(std::string_view quota_name);
+/// Of the result of `quota_account`.
+contracts::account_limits limits_of(const account_id& payer, const contracts::mesh_facts& mesh);
+/// Who pays the bytes of an operation: the quota account of its author, or the one for which
+/// the node shares a data key.
+account_id payer_of(const operation& operation, const account_id& author,
+                    const contracts::mesh_facts& mesh);
 
 /// What a node and its accounts have used of its budget, at one time.
 class balance {
@@ -41,6 +51,7 @@ public:
   }
   bool allows_reserved() const { return budget_left() > 0 || reserve_left() > 0; }
   /// S34.4: votes always are; duties only while they take nothing from the room for votes.
+  /// Only for operations of the node's own accounts.
   bool is_reserved(const operation& operation) const;
   /// What the node can still add to the chain, by any operations.
   std::uint64_t room() const;

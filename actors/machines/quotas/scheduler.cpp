@@ -44,8 +44,8 @@ scheduler::scheduler(std::vector<node_usage> stored,
         const auto& operation = batch->content.operations[i];
         if (operation.has_origin_signature()) origin_key = &operation.carried->origin->link_key;
         if (!deferred.contains(i)) continue;
-        enqueue(node, author_of(operation, deferred.tip.lane), {*batch, i, origin_key},
-                deferred.is_reserved, deferred.height);
+        enqueue(node, quota_account(author_of(operation, deferred.tip.lane), usage.node),
+                {*batch, i, origin_key}, deferred.is_reserved, deferred.height);
         has_erased_ = has_erased_ || operation.erased;
       }
     }
@@ -70,7 +70,7 @@ void scheduler::begin_block(block_height height, std::int64_t time_ms,
   asked_.clear();
   // Enough for a day of the richest node, and for the operation with which it exceeds that.
   max_prepaid_bytes_ = 0;
-  for (const auto& node : mesh.nodes)
+  for (const auto& node : mesh.parties)
     max_prepaid_bytes_ = std::max<std::uint64_t>(
         max_prepaid_bytes_, node.bytes_per_day + 4 * limits::max_block_change_bytes);
   for (const auto& [number, node] : nodes_) {
@@ -108,14 +108,14 @@ account_usage& scheduler::account_of(node_state& node, const std::string& name) 
 
 // --- operations that the block orders
 
-grant scheduler::grant_for(const account_id& author, const operation& operation) { // S33.2
-  auto& node = active(author.home);
-  const auto& account = account_of(node, author.name);
+grant scheduler::grant_for(const account_id& payer, const operation& operation) { // S33.2
+  auto& node = active(payer.home);
+  const auto& account = account_of(node, payer.name);
   const balance bytes(node.usage, *mesh_, time_ms_);
   const bool has_bytes = bytes.allows(account);
   // S33.1: it passes other operations of its account only if these wait for bytes.
-  const bool reserved =
-      bytes.is_reserved(operation) && (!has_bytes || !node.queues.contains(author.name));
+  const bool reserved = !hosted_party_of(payer.name) && bytes.is_reserved(operation)
+                        && (!has_bytes || !node.queues.contains(payer.name));
   if (reserved ? !bytes.allows_reserved() : !has_bytes) return {0, reserved};
   const auto rows = rows_in(operation);
   if (node.usage.backlog.empty() && node.usage.busy_until_us <= clock_us_
@@ -124,26 +124,27 @@ grant scheduler::grant_for(const account_id& author, const operation& operation)
   return {account.deferred > 0 ? 0 : base_gas * rows, reserved, rows};
 }
 
-void scheduler::enqueue(node_state& node, const account_id& author,
+void scheduler::enqueue(node_state& node, const account_id& payer,
                         const ordered_operation& ordered, bool is_reserved,
                         block_height height) {
   const auto& operation = ordered.get_operation();
-  (is_reserved ? node.reserved : node.queues[author.name])
-      .push_back({encode(operation), operation.id, author, ordered.batch.tip(),
+  const auto author = author_of(operation, ordered.batch.content.lane);
+  (is_reserved ? node.reserved : node.queues[payer.name])
+      .push_back({encode(operation), operation.id, author, payer, ordered.batch.tip(),
                   ordered.batch.content.epoch, ordered.index, ordered.size_bytes(),
                   static_cast<std::uint32_t>(operation.signatures()),
                   ordered.batch.request_of(ordered.index), operation.valid_until_ms,
                   ++arrivals_, is_reserved,
                   operation.carried ? *ordered.origin_key : public_key(), height});
   ids_.emplace(operation.id, author);
-  waiting_.insert(author.home);
+  waiting_.insert(payer.home);
 }
 
-void scheduler::defer(const account_id& author, const ordered_operation& ordered,
+void scheduler::defer(const account_id& payer, const ordered_operation& ordered,
                       bool is_reserved) {
-  auto& node = active(author.home);
-  enqueue(node, author, ordered, is_reserved, height_);
-  auto& account = account_of(node, author.name);
+  auto& node = active(payer.home);
+  enqueue(node, payer, ordered, is_reserved, height_);
+  auto& account = account_of(node, payer.name);
   ++account.deferred;
   account.deferred_bytes += ordered.size_bytes();
 
@@ -169,13 +170,14 @@ std::int64_t scheduler::bytes_wait_ms(const node_state& node, const balance& byt
   const auto* author = mesh_->find_account(home, name); // null if this block has added it
   const bool is_disabled =
       author
-      && (!author->is_active || mesh_->nodes[home].role == contracts::node_role::retired);
+      && (!author->is_active
+          || mesh_->parties[first.payer.home].role == contracts::node_role::retired);
   if (is_disabled || first.valid_until_ms < time_ms_
       || first.valid_until_ms > time_ms_ + limits::max_validity_ms)
     return 0;
   return std::min(first.valid_until_ms + 1 - time_ms_,
                   first.is_reserved ? bytes.reserved_wait_ms()
-                                    : bytes.wait_ms(node.accounts.at(name)));
+                                    : bytes.wait_ms(node.accounts.at(first.payer.name)));
 }
 
 const deferred_operation* scheduler::next_of(const node_state& node) const { // S33.4
@@ -212,7 +214,7 @@ std::size_t scheduler::max_resumed() const {
 }
 
 void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
-  const auto [name, home] = done.author;
+  const auto [name, home] = done.payer;
   auto& node = active(home);
   // Otherwise cheap operations would keep their node first, and use the gas of each block.
   use_credit(node, std::min(gas, base_gas) + handling_gas + queue_gas * node.queues.size()
@@ -242,6 +244,19 @@ void scheduler::remove(const deferred_operation& done, std::uint64_t gas) {
   if (own.empty()) node.queues.erase(name);
 }
 
+/// A party that has moved sends its operations again through the new host. They would be
+/// skipped as known while they wait here, and the old host no longer vouches for them anyway.
+void scheduler::drop_moved() {
+  std::vector<account_id> moved;
+  for (const auto number : waiting_)
+    for (const auto& [name, each] : nodes_.at(number).queues)
+      if (const auto party = hosted_party_of(name); party && mesh_->host_of(*party) != number)
+        moved.push_back({name, number});
+  for (const auto& [name, number] : moved)
+    for (const auto& queues = nodes_.at(number).queues; queues.contains(name);)
+      remove(queues.at(name).front(), 0);
+}
+
 // --- charges
 
 void scheduler::use_credit(node_state& node, std::uint64_t gas) { // S33.3
@@ -255,17 +270,17 @@ void scheduler::use_credit(node_state& node, std::uint64_t gas) { // S33.3
                         + static_cast<std::int64_t>(gas * 1'000'000 / rate);
 }
 
-void scheduler::charge_gas(const account_id& author, std::uint64_t gas, const grant& granted) {
-  auto& node = active(author.home);
-  account_of(node, author.name).gas += gas;
+void scheduler::charge_gas(const account_id& payer, std::uint64_t gas, const grant& granted) {
+  auto& node = active(payer.home);
+  account_of(node, payer.name).gas += gas;
   if (!granted.is_reserved) {
     auto& usage = node.usage;
-    if (usage.last_author != author.name) {
-      usage.last_author = author.name;
+    if (usage.last_author != payer.name) {
+      usage.last_author = payer.name;
       usage.author_changed_ms = usage.active_ms;
     }
     usage.active_ms = time_ms_;
-    recent_.insert(author.home);
+    recent_.insert(payer.home);
   }
   if (const auto base = base_gas * granted.rows; gas > base) use_credit(node, gas - base);
 }
@@ -320,10 +335,9 @@ void scheduler::close_record(node_state& node) {
 
   std::vector<account_usage*> metered;
   for (auto& [name, account] : node.accounts)
-    if (account.used_bytes > 0 && account.deferred == 0) {
-      const auto* found = mesh_->find_account(usage.node, name);
-      if (!found->limits.bytes_per_day) metered.push_back(&account);
-    }
+    if (account.used_bytes > 0 && account.deferred == 0
+        && !limits_of({name, usage.node}, *mesh_).bytes_per_day)
+      metered.push_back(&account);
   std::ranges::stable_sort(metered, std::greater(), &account_usage::used_bytes);
   for (std::size_t i = max_metered_accounts; i < metered.size(); ++i)
     metered[i]->used_bytes = 0;
@@ -342,6 +356,7 @@ void scheduler::close_record(node_state& node) {
 
 void scheduler::end_block(execution& result, const contracts::mesh_facts& mesh) {
   mesh_ = &mesh;
+  drop_moved();
   for (const auto number : active_) {
     auto& node = nodes_.at(number);
     close_record(node);

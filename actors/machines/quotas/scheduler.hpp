@@ -41,7 +41,7 @@ struct ordered_operation {
 struct deferred_operation {
   bytes encoded; ///< decoded values can be 40 times as large
   operation_id id;
-  account_id author;
+  account_id author, payer;
   lane_tip batch;
   std::uint32_t epoch = 0, index = 0, size_bytes = 0, signatures = 0;
   digest request;
@@ -74,14 +74,14 @@ public:
   /// Sets `usage` and `resume_after_ms`. `mesh`: after the block.
   void end_block(execution& result, const contracts::mesh_facts& mesh);
 
-  // `author` is authenticated, and its account exists.
+  // `author` is authenticated, and its account exists. `payer` is its quota_account.
 
   bool is_deferred(const account_id& author, const operation_id& id) const {
     return !ids_.empty() && ids_.contains({id, author});
   }
   /// For an operation that this block orders.
-  grant grant_for(const account_id& author, const operation& operation);
-  void defer(const account_id& author, const ordered_operation& ordered, bool is_reserved);
+  grant grant_for(const account_id& payer, const operation& operation);
+  void defer(const account_id& payer, const ordered_operation& ordered, bool is_reserved);
   /// The deferred operation that runs next with all its gas; null if none may run now.
   const deferred_operation* next();
   /// How many operations of earlier blocks can run in one block.
@@ -89,7 +89,7 @@ public:
   /// Removes what `next` has returned.
   void remove(const deferred_operation& done, std::uint64_t gas);
 
-  void charge_gas(const account_id& author, std::uint64_t gas, const grant& granted);
+  void charge_gas(const account_id& payer, std::uint64_t gas, const grant& granted);
   /// An empty name stands for the node itself. An answer is paid from prepaid bytes first.
   void charge_bytes(const account_id& payer, std::uint64_t bytes, bool is_answer = false);
   /// S34.5: lets a node send `count` answers, whose rows and arguments have `size_bytes` in
@@ -107,11 +107,12 @@ private:
 
   node_state& active(node_index number);
   static account_usage& account_of(node_state& node, const std::string& name);
-  void enqueue(node_state& node, const account_id& author, const ordered_operation& ordered,
+  void enqueue(node_state& node, const account_id& payer, const ordered_operation& ordered,
                bool is_reserved, block_height height);
   std::int64_t bytes_wait_ms(const node_state& node, const balance& bytes,
                              const deferred_operation& first) const;
   const deferred_operation* next_of(const node_state& node) const;
+  void drop_moved();
   void use_credit(node_state& node, std::uint64_t gas);
   static std::uint64_t record_bytes(const node_state& node);
   void close_record(node_state& node);

@@ -112,16 +112,19 @@ public:
     });
     std::vector<order> open;
     for (const auto& [id, begun] : begun_)
-      open.push_back({.id = id, .node = begun.node});
+      open.push_back({.id = id, .quota = begun.quota});
     const auto rules = context.in_force.look();
-    for (const auto& node : rules->mesh().nodes)
-      TALLYMESH_CHECK(add_unsigned_orders(context, *rules, node.name, open));
+    for (const auto& node : rules->mesh().parties) {
+      if (!node.has_node()) continue;
+      for (const auto& quota : {node.name, '@' + node.name})
+        TALLYMESH_CHECK(add_unsigned_orders(context, *rules, quota, open));
+    }
     TALLYMESH_CHECK(forget_statements(context, *rules));
     std::erase_if(open, [&](const order& each) {
       return statements_.contains(each.id) || postponed_.contains(each.id);
     });
     if (!open.empty()) {
-      const auto& next = turns_.next(open, [](const order& each) { return each.node; });
+      const auto& next = turns_.next(open, [](const order& each) { return each.quota; });
       const auto done = continue_with(context, begun_.try_emplace(next.id, next).first->second);
       if (!done && !storage::is_archived(done.error())) return done.error();
       if (!done) { // It must not hold up other orders.
@@ -144,7 +147,7 @@ public:
 
 private:
   struct order {
-    std::string id, node, table;
+    std::string id, quota, table;
     block_height height = 0, order_height = 0;
     bytes salt;
     credentials signer;
@@ -183,23 +186,23 @@ private:
     return {};
   }
 
-  /// Adds orders of this node, the oldest first.
+  /// Adds the orders of this quota (contracts::row_quota), the oldest first.
   result<void> add_unsigned_orders(const node::context& context,
                                    const contracts::contract_set& rules,
-                                   const std::string& node, std::vector<order>& into) {
+                                   const std::string& quota, std::vector<order>& into) {
     const auto* orders = rules.find_table(reconciliation::certificates_table);
     TALLYMESH_INVARIANT(orders != nullptr);
     const auto& ledger = *context.ledger;
     TALLYMESH_TRY(const auto head, ledger.head());
-    auto& from_ms = from_ms_[node];
+    auto& from_ms = from_ms_[quota];
     from_ms = std::max(from_ms, head.time_ms - reconciliation::max_order_ms);
     const auto index_key = [&](std::int64_t ordered_ms) {
-      return contracts::encode_key(*orders, orders->indexes[reconciliation::by_node],
-                                   value_list{node, ordered_ms});
+      return contracts::encode_key(*orders, orders->indexes[reconciliation::by_quota],
+                                   value_list{quota, ordered_ms});
     };
     std::vector<bytes> keys; // the contract limits the orders of an hour
     TALLYMESH_CHECK(ledger.tables.walk_entries(
-        orders->full_name, reconciliation::by_node,
+        orders->full_name, reconciliation::by_quota,
         {index_key(from_ms), index_key(INT64_MAX), false}, [&](bytes_view, bytes_view key) {
           keys.push_back(raw(key));
           return true;
@@ -216,7 +219,7 @@ private:
       if (is_signed) continue;
       const auto* key_prefix = find(row, "key_prefix");
       into.push_back({id,
-                      node,
+                      quota,
                       contracts::text_in(row, "subject"),
                       static_cast<block_height>(contracts::number_in(row, "height")),
                       stored_order.created.height,

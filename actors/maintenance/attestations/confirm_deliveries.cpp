@@ -1,7 +1,7 @@
 #include "actors/maintenance/attestations/confirm_deliveries.hpp"
 
 #include "contracts/builtin/distribution.hpp"
-#include "contracts/execution/builtin_rows.hpp"
+#include "contracts/execution/members.hpp"
 
 namespace tallymesh::maintenance {
 
@@ -10,48 +10,86 @@ namespace {
 class delivery_confirmer {
 public:
   result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
-    TALLYMESH_TRY(const auto applied, applied_number(context));
-    if (last_ <= applied) last_ = 0;
-    if (last_ == 0) {
-      TALLYMESH_TRY(const auto newest, newest_open(context));
-      const auto now = node::now();
-      if (newest <= applied) {
-        due_ms_.reset();
-      } else if (!due_ms_) {
+    TALLYMESH_CHECK(forget_confirmed(context));
+    const auto now = node::now();
+    if (sent_.empty() && (!due_ms_ || *due_ms_ <= now.monotonic_ms)) {
+      TALLYMESH_TRY(auto open, unconfirmed(context));
+      if (!open.empty() && !due_ms_) {
         due_ms_ = now.monotonic_ms + interval_ms - now.wall_ms % interval_ms;
-      } else if (*due_ms_ <= now.monotonic_ms) {
+      } else {
         due_ms_.reset();
-        last_ = newest;
+        sent_ = std::move(open);
       }
     }
-    if (last_ == 0 || limit == 0) return std::vector<owed>();
-    return std::vector<owed>{{"distribution", "confirm", contracts::make_row({{"last", last_}}),
-                              "deliveries up to " + std::to_string(last_)}};
+    if (sent_.empty() || limit == 0) return std::vector<owed>();
+    value_list inboxes;
+    for (const auto& [party, last] : sent_)
+      inboxes.emplace_back(contracts::make_row({{"last", last}, {"party", party}}));
+    const auto& [party, last] = *sent_.begin();
+    return std::vector<owed>{{"distribution", "confirm",
+                              contracts::make_row({{"inboxes", std::move(inboxes)}}),
+                              "deliveries up to " + std::to_string(last) + " for " + party}};
   }
   std::optional<std::int64_t> resume_at_ms() const { return due_ms_; }
 
 private:
   /// All nodes confirm at its multiples, so that they share a block.
   static constexpr std::int64_t interval_ms = 10'000;
-  static constexpr std::uint8_t by_state = 1; ///< the index over node, state
+  static constexpr std::uint8_t by_state = 1; ///< the index over party, state
 
-  static result<std::int64_t> applied_number(const node::context& context) {
+  /// By party, the number of a delivery.
+  using inbox_map = std::map<std::string, std::int64_t>;
+
+  static bool serves(const node::context& context, const contracts::mesh_facts& mesh,
+                     node_index party) {
+    return mesh.host_of(party) == context.self();
+  }
+
+  /// Those of this node and of the parties that it hosts.
+  static result<inbox_map> unconfirmed(const node::context& context) {
+    const auto rules = context.in_force.look();
+    const auto& mesh = rules->mesh();
+    inbox_map open;
+    for (node_index i = 0; i < mesh.parties.size(); ++i) {
+      if (!serves(context, mesh, i)) continue;
+      const auto& party = mesh.parties[i].name;
+      TALLYMESH_TRY(const auto newest, newest_open(context, party));
+      if (newest == 0) continue;
+      TALLYMESH_TRY(const auto applied, applied_number(context, party));
+      if (newest > applied) open.emplace(party, newest);
+      if (std::ssize(open) == contracts::distribution::max_at_once) break;
+    }
+    return open;
+  }
+
+  /// Also the inboxes of parties that have moved away.
+  result<void> forget_confirmed(const node::context& context) {
+    const auto rules = context.in_force.look();
+    for (auto at = sent_.begin(); at != sent_.end(); at = sent_.erase(at)) {
+      TALLYMESH_TRY(const auto applied, applied_number(context, at->first));
+      if (applied < at->second
+          && serves(context, rules->mesh(), *rules->mesh().index_of(at->first)))
+        break;
+    }
+    return {};
+  }
+
+  static result<std::int64_t> applied_number(const node::context& context,
+                                             const std::string& party) {
     const auto rules = context.in_force.look();
     const auto& table = *rules->find_table(contracts::distribution::inboxes_table);
-    TALLYMESH_TRY(const auto inbox,
-                  context.ledger->tables.row(table.full_name,
-                                             *contracts::key_of(table, {context.config.node})));
+    TALLYMESH_TRY(const auto inbox, context.ledger->tables.row(
+                                        table.full_name, *contracts::key_of(table, {party})));
     return inbox.row ? contracts::number_in(contracts::stored_row(*inbox.row), "applied") : 0;
   }
 
   /// 0 if there is none. What a subscriber has taken needs no confirmation.
-  static result<std::int64_t> newest_open(const node::context& context) {
+  static result<std::int64_t> newest_open(const node::context& context,
+                                          const std::string& party) {
     const auto rules = context.in_force.look();
     const auto& table = *rules->find_table(contracts::distribution::deliveries_table);
-    const auto open =
-        contracts::keys_with(contracts::encode_key(table, table.indexes[by_state],
-                                                   value_list{context.config.node, "open"}),
-                             true);
+    const auto open = contracts::keys_with(
+        contracts::encode_key(table, table.indexes[by_state], value_list{party, "open"}), true);
     bytes key;
     TALLYMESH_CHECK(context.ledger->tables.walk_entries(table.full_name, by_state,
                                                         {open.from, open.to, open.descending},
@@ -64,7 +102,7 @@ private:
     return *values.back().as<std::int64_t>();
   }
 
-  std::int64_t last_ = 0;              ///< of the confirmation that is on its way
+  inbox_map sent_;                     ///< the confirmation that is on its way
   std::optional<std::int64_t> due_ms_; ///< of the next one; monotonic
 };
 
@@ -72,11 +110,12 @@ private:
 
 duty confirm_deliveries() {
   const auto state = std::make_shared<delivery_confirmer>();
-  return {.name = "confirming deliveries",
-          .tables = {contracts::distribution::inboxes_table},
-          .look = std::bind_front(&delivery_confirmer::look, state),
-          .resume_at_ms = std::bind_front(&delivery_confirmer::resume_at_ms, state),
-          .has_local_work = true}; // so that a node that submits nothing stops waking up
+  return {
+      .name = "confirming deliveries",
+      .tables = {contracts::distribution::inboxes_table, std::string(contracts::parties_table)},
+      .look = std::bind_front(&delivery_confirmer::look, state),
+      .resume_at_ms = std::bind_front(&delivery_confirmer::resume_at_ms, state),
+      .has_local_work = true}; // so that a node that submits nothing stops waking up
 }
 
 } // namespace tallymesh::maintenance

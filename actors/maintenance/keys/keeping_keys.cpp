@@ -55,7 +55,7 @@ result<std::vector<owed>> publication_due(const node::context& context, key_dema
   const auto rules = context.in_force.look();
   TALLYMESH_TRY(const bool is_needed, demand.exists(context, *rules));
   if (!is_needed || context.keyring.empty()) return std::vector<owed>();
-  const auto& self = rules->mesh().nodes[context.self()];
+  const auto& self = rules->mesh().parties[context.self()];
   node::key_directory directory(*context.ledger, *rules);
   TALLYMESH_TRY(const auto* published, directory.published_by(context.self()));
   auto arguments = encryption::publication(self.name, context.keyring, context.link_key);
@@ -104,7 +104,7 @@ duty publishing_keys() {
               [demand = key_demand()](const node::context& context, std::size_t) mutable {
                 return publication_due(context, demand);
               },
-          .is_for = [](const contracts::mesh_facts::node& self) { return self.is_staying(); },
+          .is_for = [](const contracts::mesh_facts::party& self) { return self.keeps_node(); },
           .rests = true};
 }
 

@@ -15,7 +15,7 @@ public:
   result<std::vector<owed>> look() {
     const auto epoch = context_.epoch();
     const auto rules = context_.in_force.look();
-    const auto& self = rules->mesh().nodes[context_.self()];
+    const auto& self = rules->mesh().parties[context_.self()];
     std::vector<owed> all;
     if (self.role == role::invited) all.push_back({"mesh", "started", {}, self.link_key.hex()});
     if (rules->mesh().newest.epoch != epoch->members.epoch) return all; // S21.5
@@ -39,7 +39,7 @@ private:
   result<void> add_offer(std::vector<owed>& all, const contracts::contract_set& rules,
                          bool has_key) {
     const auto& mesh = rules.mesh();
-    const auto& self = mesh.nodes[context_.self()];
+    const auto& self = mesh.parties[context_.self()];
     const auto& members = *rules.find_table(contracts::members_table);
     TALLYMESH_TRY(const auto stored_member,
                   context_.ledger->tables.row(
@@ -77,7 +77,7 @@ duty taking_part(node::context& context) {
       .tables = {std::string(contracts::members_table), std::string(contracts::next_vm_table)},
       .look = [state = participant(context)](const node::context&,
                                              std::size_t) mutable { return state.look(); },
-      .is_for = [](const contracts::mesh_facts::node&) { return true; }};
+      .is_for = [](const contracts::mesh_facts::party&) { return true; }};
 }
 
 } // namespace tallymesh::maintenance

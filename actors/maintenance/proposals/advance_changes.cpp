@@ -67,7 +67,7 @@ duty advance_changes() {
                 return next_steps(context, limit, *resume_at_ms);
               },
           .resume_at_ms = [resume_at_ms] { return *resume_at_ms; },
-          .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },
+          .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
           .has_local_work = true}; // so that a former voter stops checking
 }
 

@@ -508,10 +508,10 @@ findings verify(const std::string& source, const std::string& proposer, const su
     const auto head = sure(seen.head(), at);
     now = read_rules(below);
     const auto& mesh = now->mesh();
-    const auto& first = mesh.nodes.front();
+    const auto& first = mesh.parties.front();
     const candidate candidate{
         source,
-        contracts::party_named(mesh, proposer)
+        contracts::actor_named(mesh, proposer)
             .value_or(contracts::actor{contracts::node_account, first.name, first.at}),
         !contracts::beyond_rights(*now, *declared, contracts::the_public), declared->name};
     // Nobody has approved this code yet. Whether rows fit would reveal something about them to

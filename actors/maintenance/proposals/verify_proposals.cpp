@@ -65,7 +65,7 @@ duty verify_proposals() {
         TALLYMESH_TRY(const auto open, waiting(context, std::min(limit, candidates_at_once)));
         return (*mine)->verdicts_on(open);
       },
-      .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },
+      .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
       .rests = true};
 }
 

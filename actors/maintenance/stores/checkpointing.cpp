@@ -177,7 +177,7 @@ duty checkpointing(node::context& context) {
                      std::string(contracts::changes_table)},
           .look = std::bind_front(&checkpointer::look, state),
           .is_unfinished = std::bind_front(&checkpointer::is_unfinished, state),
-          .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },
+          .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
           .has_local_work = true,
           .rests = true,
           .has_work_in = std::bind_front(&checkpointer::has_work_in, state)};

@@ -105,8 +105,8 @@ struct order {
 /// If not 0, this node finishes the orders that wait only for these nodes.
 std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh, const std::string& self) {
   if (!contracts::is_voter(mesh, self)) return 0;
-  return std::ranges::count(mesh.nodes, contracts::node_role::retired,
-                            &contracts::mesh_facts::node::role);
+  return std::ranges::count(mesh.parties, contracts::node_role::retired,
+                            &contracts::mesh_facts::party::role);
 }
 
 std::vector<local_sync> local_syncs(const node::context& context) {
@@ -275,9 +275,9 @@ private:
   }
 
   result<bool> have_all_attested(const order& x) {
-    const auto& nodes = rules_->mesh().nodes;
+    const auto& nodes = rules_->mesh().parties;
     for (std::size_t i = 0; i < nodes.size(); ++i, awaited_ = (awaited_ + 1) % nodes.size()) {
-      if (!nodes[awaited_].is_present()) continue;
+      if (!nodes[awaited_].runs_node()) continue;
       TALLYMESH_TRY(const auto attested, has_attested(x, nodes[awaited_].name));
       if (!attested) return false;
     }

@@ -71,7 +71,7 @@ duty retiring() {
                      std::string(contracts::horizon_table), "mesh.contracts", "mesh.changes"},
           .look = std::bind_front(&retirer::look, state),
           .resume_at_ms = std::bind_front(&retirer::resume_at_ms, state),
-          .is_for = [](const contracts::mesh_facts::node& x) { return x.votes(); },
+          .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
           .has_local_work = true, // so that a former voter stops waking up
           .has_work_in = std::bind_front(&retirer::has_work_in, state)};
 }

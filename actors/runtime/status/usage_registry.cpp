@@ -35,14 +35,14 @@ std::vector<usage_report> usage_registry::report(const contracts::mesh_facts& me
   static const node_state unused;
   const std::lock_guard guard(lock_);
   std::vector<usage_report> all;
-  for (node_index number = 0; number < mesh.nodes.size(); ++number) {
-    if (mesh.nodes[number].role == contracts::node_role::retired) continue;
+  for (node_index number = 0; number < mesh.parties.size(); ++number) {
+    if (!mesh.parties[number].has_valid_keys()) continue;
     const auto found = nodes_.find(number);
     const auto& node = found == nodes_.end() ? unused : found->second;
     const quotas::balance bytes(
         found == nodes_.end() ? node_usage{.node = number} : node.newest, mesh, now_ms);
     auto& out = all.emplace_back();
-    out.node = mesh.nodes[number].name;
+    out.node = mesh.parties[number].name;
     out.budget_bytes = bytes.budget;
     out.budget_left_bytes = bytes.budget_left();
     out.reserve_left_bytes = bytes.reserve_left();
@@ -50,8 +50,9 @@ std::vector<usage_report> usage_registry::report(const contracts::mesh_facts& me
       const auto now = sum.at(now_ms);
       const auto& listed = node.newest.accounts;
       const auto newest = std::ranges::lower_bound(listed, name, {}, &account_usage::name);
+      const auto hosted = quotas::hosted_party_of(name);
       const usage_report::account account{
-          name,
+          hosted && *hosted < mesh.parties.size() ? '@' + mesh.parties[*hosted].name : name,
           {static_cast<std::uint64_t>(now.gas / usage_window_seconds),
            static_cast<std::uint64_t>(now.bytes / usage_window_seconds)},
           newest == listed.end() || newest->name != name ? 0 : newest->deferred};

@@ -18,7 +18,7 @@ static contracts::key_range rows_with(const contracts::contract_set& rules,
 result<const published_keys*> key_directory::published_by(node_index node) {
   if (const auto known = published_.find(node); known != published_.end())
     return &known->second;
-  const auto& member = rules_.mesh().nodes.at(node);
+  const auto& member = rules_.mesh().parties.at(node);
   const auto& table = *rules_.find_table(encryption::readers_table);
   TALLYMESH_TRY(const auto stored,
                 ledger_.tables.row(table.full_name, *contracts::key_of(table, {member.name})));
@@ -33,7 +33,7 @@ std::vector<node_index> key_directory::named_readers(const contracts::table& tab
                                                      const contracts::encrypted_field& column,
                                                      bytes_view scope_key) const {
   const auto owners = encryption::owners_of_scope(table, scope_key);
-  const auto& nodes = rules_.mesh().nodes;
+  const auto& nodes = rules_.mesh().parties;
   std::vector<node_index> named;
   for (node_index i = 0; i < nodes.size(); ++i)
     if (column.has_reader(nodes[i].name, nodes[i].at, owners)) named.push_back(i);
@@ -106,7 +106,7 @@ result<void> key_directory::add_known(std::vector<encryption::wrapped_key> wraps
   auto& key = out.emplace_back();
   const auto& mesh = rules_.mesh();
   key.readers = named_readers(*table, *column, wraps.front().scope_key);
-  std::erase_if(key.readers, [&](node_index each) { return !mesh.nodes[each].is_staying(); });
+  std::erase_if(key.readers, [&](node_index each) { return !mesh.parties[each].keeps_node(); });
   for (const auto& each : wraps) {
     const auto node = mesh.index_of(each.to.node);
     if (!node || std::ranges::count(key.holders, *node) > 0) continue;
@@ -147,7 +147,7 @@ std::vector<introspection::encrypted_field_report> key_survey::reports() const {
   for (const auto& [name, field] : fields_) {
     all.push_back({name, field.keys, field.lost, {}});
     for (const auto& [node, holder] : field.nodes)
-      all.back().nodes.emplace_back(holder).node = rules_->mesh().nodes[node].name;
+      all.back().nodes.emplace_back(holder).node = rules_->mesh().parties[node].name;
   }
   return all;
 }

@@ -9,17 +9,13 @@ namespace tallymesh::contracts::accounts {
 
 namespace {
 
-constexpr std::pair<const char*, std::optional<std::uint64_t> account_limits::*>
-    limit_fields[] = {{"bytes_per_day", &account_limits::bytes_per_day},
-                      {"gas_per_second", &account_limits::gas_per_second}};
-
 refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
 
-/// The node whose accounts the author may change.
-result<node_index, refusal> own_node(const transaction& tx) {
+/// The party whose accounts the author may change.
+result<node_index, refusal> own_party(const transaction& tx) {
   const auto& mesh = tx.rules().mesh();
   const auto& actor = tx.facts().author;
-  const auto home = mesh.index_of(actor.node);
+  const auto home = mesh.index_of(actor.party);
   const auto* author = home ? mesh.find_account(*home, actor.account) : nullptr;
   if (author == nullptr || !author->is_admin) return refuse(outcome::forbidden, "accounts");
   return *home;
@@ -85,9 +81,10 @@ value names_value(const auto& names) {
   return text.empty() ? value() : value(std::move(text));
 }
 
-bool has_administrator(const account_map& accounts) {
-  return std::any_of(accounts.begin(), accounts.end(), [](const auto& each) {
-    return each.second.is_admin && each.second.is_active;
+bool has_administrator(const mesh_facts::party& party) {
+  return std::ranges::any_of(*party.accounts, [&](const auto& each) {
+    return each.second.is_admin && each.second.is_active
+           && (each.second.key || !party.must_sign());
   });
 }
 
@@ -103,50 +100,81 @@ bool is_display_name(std::string_view text) {
   return true;
 }
 
-/// In force from the next operation on.
-result<void, refusal> store(transaction& tx, node_index home, const std::string& name,
-                            account account) {
-  auto mesh = tx.rules().mesh();
-  auto copied = mesh.nodes[home].accounts->size();
-  for (const auto& [other, each] : *mesh.nodes[home].accounts)
-    copied += each.admitted.size() + each.roles.size() + each.granted.named_contracts();
-  TALLYMESH_CHECK(tx.charge(copying_gas(mesh) + prices.visited * copied));
+result<void, refusal> store_row(transaction& tx, const std::string& party,
+                                const std::string& name, const account& account) {
   auto row = make_row({{"active", account.is_active},
                        {"admin", account.is_admin},
                        {"name", name},
-                       {"node", mesh.nodes[home].name}});
+                       {"party", party}});
   put(row, "admitted", names_value(account.admitted));
   put(row, "roles", names_value(account.roles));
   put(row, "scopes", names_value(account.granted.texts()));
   if (account.times_disabled > 0)
     put(row, "times_disabled", std::int64_t{account.times_disabled});
-  put(row, "key",
-      account.key ? value(bytes(account.key->raw.begin(), account.key->raw.end())) : value());
-  for (const auto& [field, limit] : limit_fields) {
-    const auto amount = account.limits.*limit;
-    put(row, field, amount ? value(static_cast<std::int64_t>(*amount)) : value());
-  }
-  TALLYMESH_CHECK(tx.put("mesh.accounts", row));
-  mesh.put_account(home, name, std::move(account));
-  if (!has_administrator(*mesh.nodes[home].accounts)) return refused("last_administrator");
+  put(row, "key", account.key ? raw_value(*account.key) : value());
+  put_limits(row, account.limits);
+  return tx.put("mesh.accounts", row);
+}
+
+/// Applies `change` to a copy of the party's accounts, and stores those that it has changed.
+result<void, refusal> change_all(transaction& tx, mesh_facts::party& party,
+                                 const auto& change) {
+  const auto& before = *party.accounts;
+  auto copied = before.size();
+  for (const auto& [name, each] : before)
+    copied += each.admitted.size() + each.roles.size() + each.granted.named_contracts();
+  TALLYMESH_CHECK(tx.charge(2 * prices.visited * copied));
+  auto after = std::make_shared<account_map>(before);
+  change(*after);
+  for (const auto& [name, each] : *after)
+    if (const auto old = before.find(name); old == before.end() || old->second != each)
+      TALLYMESH_CHECK(store_row(tx, party.name, name, each));
+  party.accounts = std::move(after);
+  return {};
+}
+
+/// In force from the next operation on.
+result<void, refusal> store(transaction& tx, node_index home, const std::string& name,
+                            account account) {
+  auto mesh = tx.rules().mesh();
+  TALLYMESH_CHECK(tx.charge(copying_gas(mesh)));
+  auto& party = mesh.parties[home];
+  TALLYMESH_CHECK(change_all(
+      tx, party, [&](account_map& all) { all.insert_or_assign(name, std::move(account)); }));
+  if (!has_administrator(party)) return refused("last_administrator");
   return set_mesh(tx, std::move(mesh));
 }
 
 } // namespace
 
-result<void, refusal> add_first(transaction& tx, node_index home) {
-  account first;
-  first.is_admin = true;
-  return store(tx, home, "admin", std::move(first));
+result<void, refusal> appoint_admin(transaction& tx, mesh_facts::party& party) {
+  return change_all(tx, party, [&](account_map& all) {
+    for (auto& [name, each] : all) {
+      each.key.reset();
+      each.admitted.clear();
+    }
+    auto& admin = all["admin"];
+    admin.is_admin = admin.is_active = true;
+    admin.key = party.key;
+  });
+}
+
+result<void, refusal> dismiss_all(transaction& tx, mesh_facts::party& party) {
+  return change_all(tx, party, [](account_map& all) {
+    for (auto& [name, each] : all)
+      each.admitted.clear();
+  });
 }
 
 result<void, refusal> add(transaction& tx, const value_map& arguments) {
-  TALLYMESH_TRY(const auto home, own_node(tx));
+  TALLYMESH_TRY(const auto home, own_party(tx));
   const auto& mesh = tx.rules().mesh();
   const auto& name = text_in(arguments, "name");
   if (!is_name(name)) return refused("bad_name");
   if (mesh.find_account(home, name) != nullptr) return refused("name_taken");
-  if (mesh.nodes[home].accounts->size() >= max_per_node) return refused("too_many_accounts");
+  const auto& party = mesh.parties[home];
+  if (party.accounts->size() >= (party.host ? max_of_hosted_party : max_per_node))
+    return refused("too_many_accounts");
   account account;
   account.key = key_in(arguments);
   account.is_admin = flag_in(arguments, "admin").value_or(false);
@@ -157,11 +185,12 @@ result<void, refusal> add(transaction& tx, const value_map& arguments) {
 }
 
 result<void, refusal> change(transaction& tx, const value_map& arguments) {
-  TALLYMESH_TRY(const auto home, own_node(tx));
+  TALLYMESH_TRY(const auto home, own_party(tx));
   const auto& mesh = tx.rules().mesh();
   const auto& name = text_in(arguments, "name");
-  const auto at = mesh.nodes[home].accounts->find(name);
-  if (at == mesh.nodes[home].accounts->end()) return refuse(outcome::not_found, name);
+  const auto& party = mesh.parties[home];
+  const auto at = party.accounts->find(name);
+  if (at == party.accounts->end()) return refuse(outcome::not_found, name);
   auto next = at->second;
   next.is_admin = flag_in(arguments, "admin").value_or(next.is_admin);
   next.is_active = flag_in(arguments, "active").value_or(next.is_active);
@@ -169,7 +198,8 @@ result<void, refusal> change(transaction& tx, const value_map& arguments) {
   if (const auto key = key_in(arguments)) next.key = key;
   if (const auto& node = text_in(arguments, "admit"); !node.empty()) {
     const auto other = mesh.index_of(node);
-    if (!is_present(mesh, node) || other == home) return refused("unknown_node");
+    if (!runs_node(mesh, node) || other == mesh.host_of(home)) return refused("unknown_node");
+    if (party.host && party.has_valid_keys()) return refused("moving"); // see `dismiss_all`
     if (!next.key) return refused("no_key");
     next.admitted.insert(node);
   }
@@ -180,11 +210,8 @@ result<void, refusal> change(transaction& tx, const value_map& arguments) {
   TALLYMESH_CHECK(tx.charge(prices.visited * scope_set::max_scopes
                             * list_in(arguments, "revoke_scopes").size()));
   TALLYMESH_CHECK(change_scopes(next, arguments));
-  for (const auto& [field, limit] : limit_fields) {
-    if (find(arguments, field) == nullptr) continue;
-    next.limits.*limit = number_in(arguments, field);
-    if (next.limits.*limit == 0u) (next.limits.*limit).reset();
-  }
+  next.limits = limits_in(arguments, next.limits);
+  if (party.host && next.limits != at->second.limits) return refused("hosted");
   return store(tx, home, name, std::move(next));
 }
 
@@ -192,24 +219,25 @@ result<void, refusal> void_token(transaction& tx, const value_map& arguments) {
   const auto& author = tx.facts().author;
   if (author.account != node_account) return refuse(outcome::forbidden, "void_token");
   auto row = arguments;
-  put(row, "node", std::string(author.node));
+  put(row, "node", std::string(author.party));
   return tx.put(void_tokens_table, row);
 }
 
 result<void, refusal> set_display_name(transaction& tx, const value_map& arguments) {
   constexpr std::string_view names_table = "mesh.display_names";
-  TALLYMESH_TRY(const auto home, own_node(tx));
+  TALLYMESH_TRY(const auto home, own_party(tx));
   const auto& mesh = tx.rules().mesh();
-  const auto& node = mesh.nodes[home].name;
+  const auto& party = mesh.parties[home].name;
   auto name = text_in(arguments, "name");
   if (name.empty()) name = node_account;
-  if (mesh.find_account(home, name) == nullptr) return refuse(outcome::not_found, name);
+  if (name != node_account && mesh.find_account(home, name) == nullptr)
+    return refuse(outcome::not_found, name);
   const auto& text = text_in(arguments, "display_name");
   if (!is_display_name(text)) return refused("bad_display_name");
   if (!text.empty())
     return tx.put(names_table,
-                  make_row({{"account", name}, {"display_name", text}, {"node", node}}));
-  const value_list key{node, name};
+                  make_row({{"account", name}, {"display_name", text}, {"party", party}}));
+  const value_list key{party, name};
   TALLYMESH_TRY(const auto present, tx.get(names_table, key));
   if (!present) return refuse(outcome::no_change, "");
   return tx.remove(names_table, key);

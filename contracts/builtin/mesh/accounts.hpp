@@ -1,4 +1,4 @@
-// The accounts of a node, changed by its administrators without anyone else's consent: part of
+// The accounts of a party, changed by its administrators without anyone else's consent: part of
 // the built-in contract `mesh`, whose file is lifecycle.lua. Pure; one thread.
 #pragma once
 
@@ -6,8 +6,8 @@
 
 namespace tallymesh::contracts::accounts {
 
-/// Of one node, including disabled ones.
-constexpr std::size_t max_per_node = 4096;
+/// Of one party, including disabled ones. Every node keeps them all in memory.
+constexpr std::size_t max_per_node = 4096, max_of_hosted_party = 256;
 constexpr std::size_t max_roles = 32; ///< of one account
 
 /// The actions refuse with forbidden (the author is no administrator), not_found (no such
@@ -16,21 +16,28 @@ constexpr std::size_t max_roles = 32; ///< of one account
 /// | code               | cause                                                            |
 /// |--------------------|------------------------------------------------------------------|
 /// | bad_name           | a name is a lower-case letter, then letters, digits and -        |
-/// | name_taken         | the node has this account, perhaps disabled; names are not reused |
-/// | too_many_accounts  | the node has max_per_node accounts                               |
+/// | name_taken         | the party has this account, perhaps disabled; none is reused     |
+/// | too_many_accounts  | the party has as many as it may                                  |
 /// | bad_role           | a role has the form of a name, and is not `admin`                |
 /// | too_many_roles     | the account would have more than max_roles                       |
 /// | no_such_role       | the account does not have a role that is revoked                 |
-/// | last_administrator | the node would have no active administrator                      |
-/// | unknown_node       | there is no such node, or it is the account's own                |
+/// | last_administrator | the party would have no active one, with a key if it must sign   |
+/// | unknown_node       | there is no such node, or it serves the account anyway           |
+/// | moving             | the party's own node is starting, so no other can admit it       |
+/// | hosted             | only the host can set limits, and only for the whole party       |
 /// | no_key             | another node accepts only operations that the account has signed |
 /// | bad_display_name   | it has an at sign, an invisible character, or a space at an end  |
 result<void, refusal> add(transaction& tx, const value_map& arguments);
 result<void, refusal> change(transaction& tx, const value_map& arguments);
 result<void, refusal> set_display_name(transaction& tx, const value_map& arguments);
 
-/// Gives a new node its administrator, `admin`.
-result<void, refusal> add_first(transaction& tx, node_index home);
+// For decisions of the voters. They change `party`, and store rows; the caller calls set_mesh.
+
+/// Makes `admin` an administrator with the party's key. All other keys become void, because the
+/// host can have chosen them.
+result<void, refusal> appoint_admin(transaction& tx, mesh_facts::party& party);
+/// Before a party leaves its host, which could otherwise return as a guest that it has planted.
+result<void, refusal> dismiss_all(transaction& tx, mesh_facts::party& party);
 
 /// The access tokens that nodes have replaced. A restored node gets them back with the chain.
 constexpr std::string_view void_tokens_table = "mesh.void_tokens";

@@ -8,7 +8,8 @@ namespace tallymesh::contracts::checkpoints {
 
 bool is_by_voter(const transaction& tx) {
   const auto& facts = tx.facts();
-  return facts.author.account == node_account && is_voter(tx.rules().mesh(), facts.author.node);
+  return facts.author.account == node_account
+         && is_voter(tx.rules().mesh(), facts.author.party);
 }
 
 /// Those that began after `since_ms`, and the one before them; the newest first.
@@ -27,7 +28,7 @@ static result<std::vector<value_map>, refusal> begun_since(transaction& tx,
 result<void, refusal> begin(transaction& tx) {
   const auto& facts = tx.facts();
   const bool is_ordered =
-      facts.author.is_admin && is_voter(tx.rules().mesh(), facts.author.node);
+      facts.author.is_admin && is_voter(tx.rules().mesh(), facts.author.party);
   if (!is_ordered && !is_by_voter(tx)) return refuse(outcome::forbidden, "checkpoint");
   const auto forgotten_ms = facts.time_ms - id_days * day_ms;
   TALLYMESH_TRY(const auto earlier, begun_since(tx, forgotten_ms));
@@ -35,7 +36,7 @@ result<void, refusal> begin(transaction& tx) {
   for (const auto& each : earlier) { // S39.1
     if (number_in(each, "time_ms") <= facts.time_ms - interval_ms) break;
     if (!is_ordered || number_in(each, "height") == height) return {};
-    if (text_in(each, "ordered_by") == facts.author.node)
+    if (text_in(each, "ordered_by") == facts.author.party)
       return refuse(outcome::refused_by_contract, "too_often");
   }
   TALLYMESH_TRY(const auto changes, tx.range(changes_table, {}, SIZE_MAX));
@@ -45,17 +46,17 @@ result<void, refusal> begin(transaction& tx) {
     TALLYMESH_CHECK(
         tx.put(horizon_table,
                make_row({{"name", "ids"}, {"height", number_in(earlier.back(), "height")}})));
-  return tx.put(
-      checkpoints_table,
-      make_row({{"height", height},
-                {"time_ms", facts.time_ms},
-                {"ordered_by", is_ordered ? value(std::string(facts.author.node)) : value()}}));
+  return tx.put(checkpoints_table,
+                make_row({{"height", height},
+                          {"time_ms", facts.time_ms},
+                          {"ordered_by",
+                           is_ordered ? value(std::string(facts.author.party)) : value()}}));
 }
 
 result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
   if (!is_by_voter(tx)) return refuse(outcome::forbidden, "confirm_checkpoint");
   const auto &height = *find(arguments, "height"), &state = *find(arguments, "digest");
-  const value node(std::string(tx.facts().author.node));
+  const value node(std::string(tx.facts().author.party));
   TALLYMESH_TRY(const auto checkpoint, tx.get(checkpoints_table, {height}));
   if (!checkpoint) return refuse(outcome::not_found, "checkpoints");
   TALLYMESH_TRY(const auto own, tx.get(votes_table, {height, node}));
@@ -63,7 +64,7 @@ result<void, refusal> confirm(transaction& tx, const value_map& arguments) {
   TALLYMESH_CHECK(
       tx.put(votes_table, make_row({{"height", height}, {"node", node}, {"digest", state}})));
   TALLYMESH_TRY(const auto votes, tx.range(votes_table, {height}, limits::max_members));
-  TALLYMESH_CHECK(tx.charge_node_searches(votes.size() + 1));
+  TALLYMESH_CHECK(tx.charge_party_searches(votes.size() + 1));
   const auto& mesh = tx.rules().mesh();
   const auto equal = std::ranges::count_if(votes, [&](const value_map& vote) {
     return *find(vote, "digest") == state && is_voter(mesh, text_in(vote, "node"));

@@ -4,6 +4,7 @@
 #include "contracts/builtin/mesh/checkpoints.hpp"
 #include "contracts/builtin/mesh/membership.hpp"
 #include "contracts/builtin/mesh/misfits.hpp"
+#include "contracts/builtin/mesh/parties.hpp"
 #include "contracts/builtin/mesh/retention.hpp"
 #include "contracts/builtin/row_id.hpp"
 #include "contracts/builtin/sources.hpp"
@@ -114,11 +115,10 @@ result<void, refusal> close(transaction& tx, const value_map& proposal, decision
 /// that is accepted makes the others outdated.
 result<void, refusal> refuse_if_too_many(transaction& tx, std::string_view kind,
                                          std::string_view contract) {
-  const auto self = full_name(tx.facts().author);
+  const row_quota quota(tx.rules().mesh(), tx.facts().author);
   std::size_t of_node = 0, of_account = 0;
   for (const std::string state : {"verifying", "voting"}) {
-    TALLYMESH_TRY(auto all, tx.find("mesh.proposals", 2,
-                                    value_list{std::string(tx.facts().author.node), state},
+    TALLYMESH_TRY(auto all, tx.find("mesh.proposals", 2, value_list{quota.name, state},
                                     max_open_of_node + 1));
     for (const auto& earlier : all) {
       if (has_expired(tx, earlier)) {
@@ -126,7 +126,7 @@ result<void, refusal> refuse_if_too_many(transaction& tx, std::string_view kind,
         continue;
       }
       ++of_node;
-      if (text_in(earlier, "proposer") != self) continue;
+      if (!quota.is_authors(text_in(earlier, "proposer"))) continue;
       ++of_account;
       if (text_in(earlier, "kind") == kind && text_in(earlier, "contract") == contract)
         return refused("already_open");
@@ -190,9 +190,10 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   put(row, "height", signed_height(tx));
   put(row, "id", id);
   put(row, "kind", std::string(kind));
-  put(row, "node", std::string(facts.author.node));
+  put(row, "party", std::string(facts.author.party));
   put(row, "position", std::int64_t{facts.position});
   put(row, "proposer", full_name(facts.author));
+  put(row, "quota", row_quota(tx.rules().mesh(), facts.author).name);
   if (auto why = or_null(arguments, "reason"); !why.is_null())
     put(row, "reason", std::move(why));
   put(row, "state", verified ? "verifying" : "voting");
@@ -201,7 +202,7 @@ result<void, refusal> open_proposal(transaction& tx, std::string_view kind,
   TALLYMESH_CHECK(tx.put("mesh.proposals", row));
   constexpr std::uint64_t verdict_bytes =
       16'000; // with the longest findings, in a batch of its own
-  if (verified) TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::votes, verdict_bytes));
+  if (verified) TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::party::votes, verdict_bytes));
   return tx.emit("proposed", make_row({{"contract", std::string(contract)},
                                        {"kind", std::string(kind)},
                                        {"proposal", id}}));
@@ -257,14 +258,14 @@ result<void, refusal> propose_state(transaction& tx, std::string_view kind,
   return open_proposal(tx, kind, name, {}, arguments);
 }
 
-/// Whether these nodes can propose and decide under the rule. The account `node` does not
+/// Whether these parties can propose and decide under the rule. The account `node` does not
 /// count, as it has no token.
 result<bool, refusal> can_meet(transaction& tx, const value_map& rule, const mesh_facts& mesh) {
-  using node = mesh_facts::node;
-  TALLYMESH_TRY(const auto proposers, nodes_with_account(tx, mesh, text_in(rule, "propose")));
-  TALLYMESH_TRY(const auto approvers, nodes_with_account(tx, mesh, text_in(rule, "approve")));
-  const std::size_t voters = std::ranges::count_if(approvers, &node::votes);
-  return std::ranges::any_of(proposers, &node::is_present)
+  using party = mesh_facts::party;
+  TALLYMESH_TRY(const auto proposers, parties_with_account(tx, mesh, text_in(rule, "propose")));
+  TALLYMESH_TRY(const auto approvers, parties_with_account(tx, mesh, text_in(rule, "approve")));
+  const std::size_t voters = std::ranges::count_if(approvers, &party::votes);
+  return std::ranges::any_of(proposers, &party::is_member)
          && voters >= threshold(mesh, number_in(rule, "approvals"))
          && mesh.voters() >= threshold(mesh, number_in(rule, "verdicts"));
 }
@@ -320,7 +321,7 @@ struct count {
 result<count, refusal> count_verdicts(transaction& tx, std::string_view proposal) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.verdicts", value_list{std::string(proposal)},
                                     limits::max_members));
-  TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
+  TALLYMESH_CHECK(tx.charge_party_searches(rows.size()));
   count counted;
   for (const auto& each : rows)
     if (is_voter(tx.rules().mesh(), text_in(each, "node")))
@@ -334,7 +335,7 @@ result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
                                    const approval_rules& rules, std::string_view creator = {}) {
   TALLYMESH_TRY(auto rows, tx.range("mesh.approvals", value_list{std::string(proposal)},
                                     limits::max_members));
-  TALLYMESH_CHECK(tx.charge_node_searches(rows.size()));
+  TALLYMESH_CHECK(tx.charge_party_searches(rows.size()));
   TALLYMESH_CHECK(tx.charge(names_gas(rules.approve) * rows.size()));
   count counted;
   for (const auto& each : rows) {
@@ -342,7 +343,7 @@ result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
     const auto& name = text_in(each, "account");
     const auto* known = mesh.find_account(name);
     if (known != nullptr && known->is_active && is_voter(mesh, text_in(each, "node"))
-        && is_named(rules.approve, *party_named(mesh, name), known->is_admin))
+        && is_named(rules.approve, *actor_named(mesh, name), known->is_admin))
       ++(flag_in(each, "approve")
                  && (creator.empty() || text_in(each, "delete_misfits") == creator)
              ? counted.yes
@@ -395,7 +396,7 @@ result<std::string, refusal> why_outdated(transaction& tx, const value_map& prop
   const auto& contract = text_in(proposal, "contract");
   if (is_about_state(kind) && tx.rules().is_frozen(contract) == (kind == "freeze"))
     return std::string("same_state");
-  if (!is_present(tx.rules().mesh(), text_in(proposal, "node"))) return std::string("outdated");
+  if (!is_member(tx.rules().mesh(), text_in(proposal, "party"))) return std::string("outdated");
   if (kind == "rules") {
     TALLYMESH_TRY(const auto met, will_meet(tx, proposal));
     if (!met) return std::string("outdated");
@@ -427,8 +428,8 @@ result<void, refusal> decide(transaction& tx, value_map proposal);
 
 /// The migration runs on behalf of the proposer, not of the account that voted last.
 actor proposer_of(const transaction& tx, const value_map& proposal) {
-  auto proposer = party_named(tx.rules().mesh(), text_in(proposal, "proposer"));
-  TALLYMESH_INVARIANT(proposer.has_value()); // a retired node keeps its name
+  auto proposer = actor_named(tx.rules().mesh(), text_in(proposal, "proposer"));
+  TALLYMESH_INVARIANT(proposer.has_value()); // a party that has left keeps its name
   proposer->scopes = &scope_set::all();      // the voters have approved what it does
   return *proposer;
 }
@@ -574,7 +575,7 @@ private:
     TALLYMESH_TRY(const auto rules, rules_for(tx_, contract_));
     TALLYMESH_TRY(const auto open,
                   tx_.find("mesh.proposals", 0, value_list{"voting"},
-                           max_open_of_node * tx_.rules().mesh().nodes.size()));
+                           max_open_of_node * tx_.rules().mesh().parties.size()));
     for (const auto& each : open) {
       if (left == 0 || text_in(each, "contract") != contract_ || has_expired(tx_, each))
         continue;
@@ -691,7 +692,7 @@ result<void, refusal> verdict(transaction& tx, const value_map& arguments) {
   const auto& facts = tx.facts();
   if (facts.author.account != node_account) return refuse(outcome::forbidden, "verdict");
   const auto& id = text_in(arguments, "proposal");
-  const std::string node(facts.author.node);
+  const std::string node(facts.author.party);
   TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
   if (!proposal) return refuse(outcome::not_found, "proposal");
   if (has_expired(tx, *proposal)) return refused("not_open");
@@ -727,12 +728,12 @@ result<void, refusal> vote(transaction& tx, bool approve, const value_map& argum
   TALLYMESH_TRY(const auto rules, rules_for(tx, text_in(proposal, "contract")));
   TALLYMESH_CHECK(check_party(tx, rules.approve));
   const auto& facts = tx.facts();
-  if (!is_voter(tx.rules().mesh(), facts.author.node))
+  if (!is_voter(tx.rules().mesh(), facts.author.party))
     return refuse(outcome::forbidden, "mesh");
   // Null removes the reason of an earlier vote.
   auto row = make_row({{"account", full_name(facts.author)},
                        {"approve", approve},
-                       {"node", std::string(facts.author.node)},
+                       {"node", std::string(facts.author.party)},
                        {"proposal", text_in(arguments, "proposal")},
                        {"time_ms", facts.time_ms}});
   put(row, "reason", or_null(arguments, "reason"));
@@ -756,7 +757,7 @@ result<void, refusal> withdraw(transaction& tx, const value_map& arguments) {
 result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   const auto& author = tx.facts().author;
   const auto& mesh = tx.rules().mesh();
-  if (author.account != node_account || !is_voter(mesh, author.node))
+  if (author.account != node_account || !is_voter(mesh, author.party))
     return refuse(outcome::forbidden, "advance");
   const auto& id = text_in(arguments, "proposal");
   TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, id));
@@ -769,8 +770,8 @@ result<void, refusal> advance(transaction& tx, const value_map& arguments) {
       || number_in(*progress, "height") == signed_height(tx))
     return refuse(outcome::wrong_state, "step");
   const auto names = names_in(text_in(*progress, "ready"));
-  TALLYMESH_CHECK(tx.charge_node_searches(names.size()));
-  std::set<std::string_view> ready{author.node};
+  TALLYMESH_CHECK(tx.charge_party_searches(names.size()));
+  std::set<std::string_view> ready{author.party};
   std::ranges::copy_if(names, std::inserter(ready, ready.end()),
                        [&](std::string_view each) { return is_voter(mesh, each); });
   if (ready.size() < mesh.quorum()) {
@@ -781,7 +782,8 @@ result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   }
   TALLYMESH_CHECK(tx.allow_long_work());
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
-  TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::votes, 0)); // they ask for the next step
+  TALLYMESH_CHECK(
+      tx.expect_answers(&mesh_facts::party::votes, 0)); // they ask for the next step
   TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
   return stepwise_change(tx, *proposal).step(*progress);
 }
@@ -794,6 +796,7 @@ result<void, refusal> perform(transaction& tx, std::string_view action,
   if (action == "change_account") return accounts::change(tx, arguments);
   if (action == "void_token") return accounts::void_token(tx, arguments);
   if (action == "set_display_name") return accounts::set_display_name(tx, arguments);
+  if (action == "limit_party") return parties::limit(tx, arguments);
   if (action == "propose") return propose(tx, arguments);
   if (action == "roll_back") return roll_back(tx, arguments);
   if (action == "propose_freeze") return propose_state(tx, "freeze", arguments);
@@ -849,7 +852,7 @@ static result<void, refusal> add_waiting(transaction& tx, const std::string& sta
                                          std::vector<value_map>& into) {
   // All open proposals are read, the oldest first; of the refused ones, only the latest.
   const bool open = state != "refused";
-  const auto looked_at = open ? max_open_of_node * tx.rules().mesh().nodes.size() : 64;
+  const auto looked_at = open ? max_open_of_node * tx.rules().mesh().parties.size() : 64;
   TALLYMESH_TRY(auto found, tx.find("mesh.proposals", 0, value_list{state}, looked_at, !open));
   for (auto& each : found) {
     if (find(each, "digest") == nullptr || now_ms > number_in(each, "until_ms")) continue;
@@ -866,10 +869,10 @@ unverified(transaction& tx, std::string_view node, std::int64_t now_ms, std::siz
   std::vector<value_map> all;
   for (const std::string state : {"verifying", "voting", "refused"})
     TALLYMESH_CHECK(add_waiting(tx, state, node, now_ms, all));
-  std::set<std::string> proposing_nodes;
+  std::set<std::string> quotas;
   std::vector<const value_map*> ordered, later;
   for (const auto& each : all)
-    (proposing_nodes.insert(text_in(each, "node")).second ? ordered : later).push_back(&each);
+    (quotas.insert(text_in(each, "quota")).second ? ordered : later).push_back(&each);
   ordered.insert(ordered.end(), later.begin(), later.end());
   ordered.resize(std::min(ordered.size(), max_count));
   std::vector<waiting_proposal> waiting;

@@ -18,7 +18,7 @@ namespace tallymesh::contracts::lifecycle {
 /// | never_active     | a rollback names a source that was never active                    |
 /// | same_state       | the contract is already frozen, or already not frozen              |
 /// | already_open     | the account has an open proposal of this kind for this contract    |
-/// | unknown_party    | the rules name a node or an account that the mesh does not have    |
+/// | unknown_party    | the rules name a party or an account that the mesh does not have   |
 /// | too_many_open    | the account or its node has too many open proposals                |
 /// | too_often        | the account has used its share of max_proposals_per_hour           |
 /// | bad_threshold    | the rules require fewer than f+1 nodes, or more than may approve   |
@@ -56,7 +56,7 @@ struct waiting_proposal {
 };
 /// Proposals without a verdict of `node`, at most `max_count`: open ones first, the oldest
 /// first, then recently refused ones, since each node publishes its own verdict. The first one
-/// of each proposing node comes before all others.
+/// of each quota (row_quota) comes before all others.
 result<std::vector<waiting_proposal>, refusal>
 unverified(transaction& tx, std::string_view node, std::int64_t now_ms, std::size_t max_count);
 

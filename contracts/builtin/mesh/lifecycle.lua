@@ -1,11 +1,11 @@
 
--- Contracts, accounts and nodes. Rows here are written by the actions below and by nothing else.
+-- Contracts, accounts, parties and nodes. Rows here are written by the actions below and by nothing else.
 local name    = text{max=64, min=1}
 local id      = text{max=32, min=32}
-local party   = text{max=130, min=1}
+local long    = text{max=130, min=1} -- account@party, or contract.table
 local digest  = bytes{max=32, min=32}
 local why     = text{max=1000}
-local parties = text{max=2000, min=1}
+local names   = text{max=2000, min=1}
 local anyone  = { "anyone" }
 local address = text{max=260, min=3}
 local tier    = one_of{"level1", "level2", "level3", "service"}
@@ -50,9 +50,10 @@ return {
       key    = { "id" },
       fields = { id = id, kind = one_of{"install", "rollback", "freeze", "unfreeze", "rules"},
                  contract = name, version = optional(int64{min=1}), digest = optional(digest),
-                 propose = optional(parties), approve = optional(parties),
+                 propose = optional(names), approve = optional(names),
                  approvals = optional(int64{min=0}), verdicts = optional(int64{min=0}),
-                 proposer = party, node = name, reason = optional(why),
+                 proposer = long, party = name, reason = optional(why),
+                 quota = text{max=65, min=1}, -- the party, or "@" and its host
                  height = int64{min=0}, position = int64{min=0}, -- of the operation
                  time_ms = int64, until_ms = int64,
                  base = optional(digest), -- what was in force, and what it was verified against
@@ -64,15 +65,15 @@ return {
                  outcome_cause = optional(text{max=64}), outcome_detail = optional(text{max=64}),
                  decided_height = optional(int64) },
       index  = { {"state", "height", "position"}, {"contract", "height", "position"},
-                 {"node", "state"}, {"node", "time_ms"} },
+                 {"quota", "state"}, {"quota", "time_ms"} },
       read   = anyone,
     },
     -- The rows for which a version waits, or that have prevented it. A gateway shows each to those who may
     -- read that row. `id` is a digest of `row_key`.
     misfits = {
       key    = { "proposal", "table", "id" },
-      fields = { proposal = id, table = party, id = digest, row = text{max=600}, row_key = row_key,
-                 cause = name, detail = text{max=64}, creator = optional(name) }, -- a node
+      fields = { proposal = id, table = long, id = digest, row = text{max=600}, row_key = row_key,
+                 cause = name, detail = text{max=64}, creator = optional(name) }, -- a party
       read   = { "author" }, -- read_rights.cpp says who counts as the author
     },
     -- The changes that run in steps now, with the digests of both versions.
@@ -83,7 +84,7 @@ return {
                  since_height = natural, since_index = natural, -- the phase's first change
                  -- While undoing: where building began, and how far it had come.
                  built_height = optional(natural), built_index = optional(natural),
-                 built_table = optional(party), built_cursor = optional(row_key),
+                 built_table = optional(long), built_cursor = optional(row_key),
                  waits = optional(bool) }, -- building has ended, and some rows do not fit
       read   = anyone,
       hide   = { built_cursor = {} },
@@ -95,8 +96,8 @@ return {
                  phase = one_of{"building", "waiting", "finishing", "undoing", "done"},
                  misfits = optional(natural), -- its rows in that table
                  first_misfit = optional(row_key), -- it has none before this key
-                 deletes_misfits = optional(name), -- of this node, as the voters have decided
-                 table = optional(party), cursor = optional(row_key), rows = natural,
+                 deletes_misfits = optional(name), -- of this party, as the voters have decided
+                 table = optional(long), cursor = optional(row_key), rows = natural,
                  step = natural, ready = optional(voters), -- that have asked for this step
                  height = natural, phase_ms = int64, time_ms = int64 },
       read   = anyone,
@@ -106,7 +107,7 @@ return {
     -- until when older rows are converted as they are read.
     layouts = {
       key    = { "table", "digest" },
-      fields = { table = party, digest = digest, slots = bytes{max=8}, migrates = optional(bool),
+      fields = { table = long, digest = digest, slots = bytes{max=8}, migrates = optional(bool),
                  since_height = optional(natural), since_index = optional(natural),
                  until_height = optional(natural) },
       read   = anyone,
@@ -124,7 +125,7 @@ return {
     -- One vote a node; a later one replaces it while the proposal is open.
     approvals = {
       key    = { "proposal", "node" },
-      fields = { proposal = id, node = name, account = party, approve = bool,
+      fields = { proposal = id, node = name, account = long, approve = bool,
                  delete_misfits = optional(name), reason = optional(why), time_ms = int64 },
       index  = { {"proposal"} },
       read   = anyone,
@@ -132,20 +133,20 @@ return {
     -- Who may propose and approve, and how many nodes it takes; "*" is for all others.
     rules = {
       key    = { "contract" },
-      fields = { contract = name, propose = parties, approve = parties,
+      fields = { contract = name, propose = names, approve = names,
                  approvals = int64{min=0}, verdicts = int64{min=0}, proposal = optional(id) },
       read   = anyone,
     },
     -- People and programs. An account of genesis has a row from its first change on. Rows are
     -- never removed, so that a name is never used again.
     accounts = {
-      key    = { "node", "name" },
-      fields = { node = name, name = name, admin = bool, active = bool, key = optional(digest),
+      key    = { "party", "name" },
+      fields = { party = name, name = name, admin = bool, active = bool, key = optional(digest),
                  bytes_per_day = optional(limit), gas_per_second = optional(limit),
                  roles = optional(text{max=2200}), -- separated by commas
                  scopes = optional(text{max=4800}), -- the same; an administrator has all
                  times_disabled = optional(natural),
-                 admitted = optional(parties) }, -- nodes that also accept its operations
+                 admitted = optional(names) }, -- nodes that also accept its operations
       read   = anyone,
     },
     -- Access tokens that a node has replaced, by a hash of their hash.
@@ -154,14 +155,14 @@ return {
       fields = { node = name, digest = digest },
       read   = {},
     },
-    -- Names for people. That of a node is stored for its account `node`.
+    -- Names for people. That of a party is stored for the account `node`.
     display_names = {
-      key    = { "node", "account" },
-      fields = { node = name, account = name, display_name = shown },
+      key    = { "party", "account" },
+      fields = { party = name, account = name, display_name = shown },
       read   = anyone,
-      erase  = { role("admin", node_in("node")) },
+      erase  = { role("admin", party_in("party")) },
     },
-    -- The nodes; membership.md explains this table and the next four. A node of genesis has a row
+    -- The nodes; membership.md explains this table, `epochs` and the three after it. A node of genesis has a row
     -- from its first change on.
     members = {
       key    = { "name" },
@@ -175,6 +176,23 @@ return {
                  asked_ms = optional(int64),  -- when its offer alone last caused an epoch
                  bytes_per_day = optional(budget), -- none: the default
                  last_epoch = optional(epoch) },
+      read   = anyone,
+    },
+    -- The parties that are or were hosted; parties.md explains this table and the next. One of genesis
+    -- has a row from its first change on.
+    parties = {
+      key    = { "name" },
+      fields = { name = name, number = natural, tier = tier,
+                 host = optional(name), -- none: it has left, or runs a node
+                 moved_height = natural, key = optional(digest),
+                 bytes_per_day = optional(limit), gas_per_second = optional(limit) },
+      read   = anyone,
+    },
+    -- The lists of set_parties that have votes and are not decided. `list` is the subject of these votes.
+    party_changes = {
+      key    = { "list", "name" },
+      fields = { list = name, name = name, tier = optional(tier), host = optional(name), key = optional(digest),
+                 leave = optional(bool), force = optional(bool) },
       read   = anyone,
     },
     -- The sealed voter sets. That of genesis is added together with the second one.
@@ -223,7 +241,7 @@ return {
     -- Rows before `floor` retire. While steps do that, `cursor` is the next key; `height` is that of the last step.
     floors = {
       key    = { "table" },
-      fields = { table = party, floor = date, previous = optional(date), cursor = optional(bytes{max=256}),
+      fields = { table = long, floor = date, previous = optional(date), cursor = optional(bytes{max=256}),
                  step = natural, height = natural },
       read   = anyone,
       hide   = { cursor = {} },
@@ -233,7 +251,7 @@ return {
     add_node = { may = anyone, doc = "Vote to add a node; for administrators of voters.",
       params = { name = name, tier = tier, address = address, link_key = digest,
                  observer = optional(bool) } },
-    remove_node = { may = anyone, doc = "Vote to remove a node; with `force` also if it has unsettled money.",
+    remove_node = { may = anyone, doc = "Vote to remove a node; with `force` also if it has unsettled money, or hosts parties.",
       params = { name = name, force = optional(bool) } },
     keep_node = { may = anyone, doc = "Vote to take back a removal that is not sealed yet.",
       params = { name = name } },
@@ -241,6 +259,12 @@ return {
       params = { name = name, link_key = digest, address = optional(address) } },
     move_node = { may = anyone, doc = "Change the address of one's node, or vote on that of another.",
       params = { name = name, address = address } },
+    set_parties = { may = anyone, doc = "Vote to add, change, move or remove parties; for administrators of voters.",
+      params = { parties = list{ record{ name = name, tier = optional(tier), host = optional(name),
+                                         key = optional(digest), leave = optional(bool),
+                                         force = optional(bool) }, min=1, max=500 } } },
+    limit_party = { may = anyone, doc = "Limit a hosted party; for the administrators of its host.",
+      params = { name = name, bytes_per_day = optional(limit), gas_per_second = optional(limit) } }, -- 0: none
     set_budget = { may = anyone, doc = "Vote on the bytes that a node may add in a day; `*` is all nodes.",
       params = { name = name, bytes_per_day = budget } },
     upgrade_vm = { may = anyone, doc = "Vote for the VM of the next epoch.",
@@ -252,10 +276,10 @@ return {
                  vote_proof = proof, link_proof = proof } },
     started = { may = anyone, doc = "Report that an invited observer has caught up; by nodes only.",
       params = {} },
-    add_account = { may = anyone, doc = "Add an account to one's node; for its administrators.",
+    add_account = { may = anyone, doc = "Add an account to one's party; for its administrators.",
       params = { name = name, admin = optional(bool), key = optional(digest), roles = optional(roles),
                  scopes = optional(scopes) } }, -- left out: read
-    change_account = { may = anyone, doc = "Change an account of one's node; for its administrators.",
+    change_account = { may = anyone, doc = "Change an account of one's party; for its administrators.",
       params = { name = name, admin = optional(bool), active = optional(bool),
                  key = optional(digest), admit = optional(name), dismiss = optional(name),
                  grant = optional(roles), revoke = optional(roles),
@@ -264,7 +288,7 @@ return {
     void_token = { may = anyone, doc = "Record that an access token was replaced; by nodes only.",
       params = { digest = digest } },
     set_display_name = { may = anyone,
-      doc = "Set or remove the display name of one's node, or of one of its accounts; for its administrators.",
+      doc = "Set or remove the display name of one's party, or of one of its accounts; for its administrators.",
       params = { name = optional(name), display_name = optional(shown) } },
     propose = { may = anyone, doc = "Propose a contract, or its next version, with the name and version in the file.",
       params = { contract = name, version = int64{min=1}, source = source, reason = optional(why) } },
@@ -277,7 +301,7 @@ return {
       params = { contract = name, reason = optional(why) } },
     propose_rules = { may = anyone,
       doc = "Propose who may propose and approve, and how many nodes it takes.",
-      params = { contract = name, propose = parties, approve = parties,
+      params = { contract = name, propose = names, approve = names,
                  approvals = int64{min=0}, verdicts = int64{min=0}, reason = optional(why) } },
     verdict = { may = anyone, doc = "What a node found; only its own account `node` may say it.",
       params = { proposal = id, good = bool, findings = optional(text{max=4000}),
@@ -290,10 +314,10 @@ return {
     confirm_checkpoint = { may = anyone, doc = "Report the digest of a checkpoint; by voters only.",
       params = { height = natural, digest = digest } },
     retire = { may = anyone, doc = "Retire the next old rows of a table; by voters only.",
-      params = { table = party, step = natural } },
+      params = { table = long, step = natural } },
     approve = { may = anyone, doc = "Vote for a proposal in the name of one's node.",
       params = { proposal = id, reason = optional(why),
-                 delete_misfits = optional(name) } }, -- the node whose rows that do not fit are deleted
+                 delete_misfits = optional(name) } }, -- the party whose rows that do not fit are deleted
     reject = { may = anyone, doc = "Vote against a proposal in the name of one's node, or to cancel its steps.",
       params = { proposal = id, reason = optional(why) } },
     withdraw = { may = anyone, doc = "Take one's own proposal back.",

@@ -3,6 +3,7 @@
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/mesh/accounts.hpp"
 #include "contracts/builtin/mesh/lifecycle.hpp"
+#include "contracts/builtin/mesh/parties.hpp"
 #include "contracts/builtin/settlement/settlement_book.hpp"
 #include "contracts/execution/floors.hpp"
 
@@ -12,14 +13,14 @@ namespace tallymesh::contracts::membership {
 
 namespace {
 
-using member = mesh_facts::node;
+using member = mesh_facts::party;
 
 constexpr std::string_view votes_table = "mesh.node_votes";
 
 refusal refused(std::string_view code) { return refuse(outcome::refused_by_contract, code); }
 
 std::size_t count(const mesh_facts& mesh, node_role role) {
-  return std::ranges::count(mesh.nodes, role, &member::role);
+  return std::ranges::count(mesh.parties, role, &member::role);
 }
 
 /// False from the sealing to the closing block.
@@ -47,7 +48,7 @@ result<void, refusal> seal(transaction& tx) {
   TALLYMESH_CHECK(tx.charge(copying_gas(now)));
   auto next = now;
   if (!next.seal_if_ready()) return {};
-  for (const auto& each : now.nodes)
+  for (const auto& each : now.parties)
     if (each.offered) TALLYMESH_CHECK(set_field(tx, each.name, "rekeyed", {}));
   return set_mesh(tx, std::move(next));
 }
@@ -57,8 +58,9 @@ result<void, refusal> seal(transaction& tx) {
 result<public_key, refusal> unused_key(const mesh_facts& mesh, const value_map& arguments,
                                        std::string_view field) {
   const auto key = raw_in<public_key>(arguments, field);
-  for (const auto& each : mesh.nodes)
-    if (each.link_key == key || each.offered == key) return refused("key_taken");
+  for (const auto& each : mesh.parties)
+    if (each.has_node() && (each.link_key == key || each.offered == key))
+      return refused("key_taken");
   for (const auto& each : mesh.newest.voters)
     if (each.link_key == key || each.vote_key == key) return refused("key_taken");
   return key;
@@ -66,9 +68,9 @@ result<public_key, refusal> unused_key(const mesh_facts& mesh, const value_map& 
 
 result<member*, refusal> subject_of(mesh_facts& mesh, const value_map& arguments) {
   const auto number = mesh.index_of(text_in(arguments, "name"));
-  if (!number) return refused("unknown_node");
-  if (mesh.nodes[*number].role == node_role::retired) return refused("retired");
-  return &mesh.nodes[*number];
+  if (!number || !mesh.parties[*number].has_node()) return refused("unknown_node");
+  if (mesh.parties[*number].role == node_role::retired) return refused("retired");
+  return &mesh.parties[*number];
 }
 
 /// S20.4.
@@ -88,10 +90,11 @@ constexpr std::uint64_t dry_run_gas = default_operation_gas / 2;
 
 /// S20.4. Years of periods need more than the gas of an operation. Only a quorum can cause so
 /// much work; earlier votes stop checking at `dry_run_gas`.
-result<void, refusal> check_money(transaction& tx, const std::string& node) {
+result<void, refusal> check_money(transaction& tx, std::span<const std::string> leaving,
+                                  const mesh_facts& after) {
   TALLYMESH_CHECK(tx.allow_long_work());
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
-  auto settled = settlement::check_removal(tx, node);
+  auto settled = settlement::check_change(tx, leaving, after);
   const bool gave_up = !settled && settled.error().why == outcome::out_of_gas
                        && tx.gas_of_activation() == dry_run_gas;
   return gave_up ? result<void, refusal>() : settled;
@@ -109,38 +112,38 @@ result<void, refusal> clear_offer(transaction& tx, member& node) {
 /// After a change was taken back: if no other is due, the offers must not cause an epoch.
 result<void, refusal> clear_needless_offers(transaction& tx, mesh_facts& mesh) {
   if (mesh.next_vm || count(mesh, node_role::leaving) > 0) return {};
-  for (const auto& each : mesh.nodes) {
+  for (const auto& each : mesh.parties) {
     if (!each.offered) continue;
     TALLYMESH_TRY(const auto row, row_of(tx, each.name));
     if (each.role == node_role::candidate || find(row, "rekeyed")) return {};
   }
-  for (auto& each : mesh.nodes)
+  for (auto& each : mesh.parties)
     TALLYMESH_CHECK(clear_offer(tx, each));
   return {};
 }
 
+/// For a new party, or for a hosted one. Its host serves it until the node has started.
 result<void, refusal> add_node(transaction& tx, mesh_facts mesh, const value_map& arguments) {
   const auto& name = text_in(arguments, "name");
-  if (mesh.index_of(name)) return refused("name_taken"); // S19.1
-  // In lists of rights, a node with the name of a tier would get the rights of that tier.
-  if (!is_name(name) || tier_named(name) || name == "anyone" || name == "admins"
-      || name == "author")
-    return refused("bad_name");
+  const auto known = mesh.index_of(name);
+  if (known && (!mesh.parties[*known].host || mesh.parties[*known].has_valid_keys()))
+    return refused("name_taken"); // S19.1
+  if (!is_party_name(name)) return refused("bad_name");
   TALLYMESH_TRY(const auto key, unused_key(mesh, arguments, "link_key"));
-  const auto number = static_cast<node_index>(mesh.nodes.size());
-  mesh.nodes.push_back(
-      {.name = name,
-       .at = *tier_named(text_in(arguments, "tier")),
-       .role = find(arguments, "observer") ? node_role::invited : node_role::candidate,
-       .address = text_in(arguments, "address"),
-       .link_key = key});
-  if (mesh.nodes.size() > limits::max_members
+  const auto at = *tier_named(text_in(arguments, "tier"));
+  auto& added = known ? mesh.parties[*known] : mesh.parties.emplace_back(member{name, at});
+  if (added.at != at) return refused("other_tier");
+  added.role = find(arguments, "observer") ? node_role::invited : node_role::candidate;
+  added.address = text_in(arguments, "address");
+  added.link_key = key;
+  if (mesh.parties.size() > limits::max_members
       || mesh.voters() + count(mesh, node_role::candidate) > limits::max_nodes
       || count(mesh, node_role::observer) + count(mesh, node_role::invited)
              > limits::max_observers)
     return refused("too_many_nodes"); // S19.3
-  TALLYMESH_CHECK(set_mesh(tx, std::move(mesh)));
-  return accounts::add_first(tx, number);
+  TALLYMESH_CHECK(known ? accounts::dismiss_all(tx, added)
+                        : accounts::appoint_admin(tx, added));
+  return set_mesh(tx, std::move(mesh));
 }
 
 result<void, refusal> remove_node(transaction& tx, mesh_facts mesh,
@@ -155,7 +158,12 @@ result<void, refusal> remove_node(transaction& tx, mesh_facts mesh,
       return refused("too_few_voters"); // S19.3
     TALLYMESH_CHECK(clear_needless_offers(tx, mesh));
   }
-  if (!find(arguments, "force")) TALLYMESH_CHECK(check_money(tx, x->name));
+  if (find(arguments, "force")) return set_mesh(tx, std::move(mesh));
+  const auto number = mesh.index_of(x->name);
+  if (std::ranges::count(mesh.parties, number, &member::host) > 0)
+    return refused("hosts_parties");
+  // If its node has never started, a hosted party stays where it is.
+  if (!x->host) TALLYMESH_CHECK(check_money(tx, {&x->name, 1}, mesh));
   return set_mesh(tx, std::move(mesh));
 }
 
@@ -191,16 +199,23 @@ result<void, refusal> move_node(transaction& tx, mesh_facts mesh, const value_ma
 
 result<void, refusal> set_budget(transaction& tx, mesh_facts mesh, const value_map& arguments) {
   const auto bytes_per_day = static_cast<std::uint64_t>(number_in(arguments, "bytes_per_day"));
-  std::span<member> subjects = mesh.nodes;
+  std::span<member> subjects = mesh.parties;
   if (text_in(arguments, "name") != "*") {
     TALLYMESH_TRY(const auto subject, subject_of(mesh, arguments));
     subjects = {subject, 1};
   }
   bool changed = false;
   for (auto& each : subjects)
-    if (each.role != node_role::retired)
+    if (each.has_valid_keys())
       changed = std::exchange(each.bytes_per_day, bytes_per_day) != bytes_per_day || changed;
   if (!changed) return refused("same_budget");
+  return set_mesh(tx, std::move(mesh));
+}
+
+result<void, refusal> set_parties(transaction& tx, mesh_facts mesh,
+                                  const value_map& arguments) {
+  TALLYMESH_TRY(const auto settling, parties::apply(tx, mesh, arguments));
+  TALLYMESH_CHECK(check_money(tx, settling, mesh));
   return set_mesh(tx, std::move(mesh));
 }
 
@@ -212,7 +227,7 @@ result<void, refusal> upgrade_vm(transaction& tx, mesh_facts mesh, const value_m
     return refused("not_next_version");
   mesh.next_vm = wanted;
   if (wanted == mesh.newest.vm) mesh.next_vm.reset();
-  for (auto& each : mesh.nodes) // they were made for another VM
+  for (auto& each : mesh.parties) // they were made for another VM
     TALLYMESH_CHECK(clear_offer(tx, each));
   return set_mesh(tx, std::move(mesh));
 }
@@ -228,10 +243,11 @@ result<void, refusal> give_up_history(transaction& tx, mesh_facts, const value_m
 
 using decision = result<void, refusal> (*)(transaction&, mesh_facts, const value_map&);
 constexpr std::pair<std::string_view, decision> decisions[] = {
-    {"add_node", add_node},     {"remove_node", remove_node},
-    {"keep_node", keep_node},   {"rekey_node", rekey_node},
-    {"move_node", move_node},   {"upgrade_vm", upgrade_vm},
-    {"set_budget", set_budget}, {"give_up_history", give_up_history}};
+    {"add_node", add_node},      {"remove_node", remove_node},
+    {"keep_node", keep_node},    {"rekey_node", rekey_node},
+    {"move_node", move_node},    {"upgrade_vm", upgrade_vm},
+    {"set_budget", set_budget},  {"give_up_history", give_up_history},
+    {"set_parties", set_parties}};
 
 // --- votes
 
@@ -248,7 +264,7 @@ struct vote_count {
 result<vote_count, refusal> count_votes(transaction& tx, const std::vector<value_map>& rows,
                                         const digest& arguments_digest) {
   const auto& mesh = tx.rules().mesh();
-  std::set<std::string_view> agree{tx.facts().author.node};
+  std::set<std::string_view> agree{tx.facts().author.party};
   for (const auto& each : rows) {
     const auto& node = text_in(each, "node");
     const auto cast_ms = number_in(each, "time_ms");
@@ -264,7 +280,7 @@ result<vote_count, refusal> count_votes(transaction& tx, const std::vector<value
 
 /// S20.5: a thief can write to the lane of a rekeyed node until the closing block.
 result<void, refusal> check_not_rekeyed(transaction& tx) {
-  TALLYMESH_TRY(const auto row, row_of(tx, std::string(tx.facts().author.node)));
+  TALLYMESH_TRY(const auto row, row_of(tx, std::string(tx.facts().author.party)));
   // The sealing clears `rekeyed` a few blocks before the new key is in force.
   if (find(row, is_newest_epoch(tx) ? "rekeyed" : "rekeyed_ms")) return refused("rekeyed");
   return {};
@@ -274,19 +290,20 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
                                 value_map arguments) {
   const auto& mesh = tx.rules().mesh();
   const auto& account = tx.facts().author;
-  const std::string subject = decide == upgrade_vm ? "vm"
+  remove_false_flags(arguments);
+  const auto arguments_digest = arguments_digest_of(arguments);
+  const std::string subject = decide == upgrade_vm    ? "vm"
+                              : decide == set_parties ? arguments_digest.hex()
                               : decide == give_up_history
                                   ? std::to_string(number_in(arguments, "height"))
                                   : text_in(arguments, "name");
-  const bool alone = decide == move_node && subject == account.node; // S20.2
+  const bool alone = decide == move_node && subject == account.party; // S20.2
   const auto* author = mesh.find_account(full_name(account));
-  if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, account.node)))
+  if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, account.party)))
     return refuse(outcome::forbidden, action);
   TALLYMESH_CHECK(tx.without_gas([&] { return check_not_rekeyed(tx); }));
   if (find(arguments, "address") && !is_address(text_in(arguments, "address")))
     return refused("bad_address");
-  remove_false_flags(arguments);
-  const auto arguments_digest = arguments_digest_of(arguments);
   TALLYMESH_TRY(const auto rows, tx.range(votes_table, {action, subject}, limits::max_members));
   TALLYMESH_TRY(auto counted, count_votes(tx, rows, arguments_digest));
   if (alone) counted = {1, 1};
@@ -296,18 +313,22 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
   if (!decided) tx.limit_activation(dry_run_gas);
   TALLYMESH_CHECK(tx.charge(copying_gas(mesh)));
   TALLYMESH_CHECK(decide(tx, mesh, arguments));
-  if (decide == add_node || decide == remove_node || decide == keep_node)
+  if (decide == add_node || decide == remove_node || decide == keep_node
+      || decide == set_parties)
     TALLYMESH_CHECK(check_rules(tx, mesh));
   if (decided) {
     for (const auto& each : rows)
       TALLYMESH_CHECK(tx.remove(votes_table, {action, subject, text_in(each, "node")}));
+    if (decide == set_parties) TALLYMESH_CHECK(parties::unpublish(tx, subject));
     TALLYMESH_CHECK(seal(tx));
   } else {
     tx.rewind(before);
+    if (decide == set_parties && rows.empty())
+      TALLYMESH_CHECK(parties::publish(tx, subject, arguments));
     TALLYMESH_CHECK(
         tx.put(votes_table, make_row({{"action", action},
                                       {"arguments_digest", raw_value(arguments_digest)},
-                                      {"node", std::string(account.node)},
+                                      {"node", std::string(account.party)},
                                       {"subject", subject},
                                       {"time_ms", tx.facts().time_ms}})));
   }
@@ -349,24 +370,25 @@ result<void, refusal> check_offer(transaction& tx, const member& self,
 
 result<void, refusal> ready(transaction& tx, node_index number, const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
-  const auto& self = mesh.nodes[number];
+  const auto& self = mesh.parties[number];
   TALLYMESH_CHECK(check_offer(tx, self, arguments));
   TALLYMESH_TRY(const auto row, row_of(tx, self.name));
   const bool alone = self.votes() && !mesh.needs_epoch() && !find(row, "rekeyed");
   if (alone && tx.facts().time_ms < may_ask_at_ms(row))
     return refuse(outcome::wrong_state, "too_soon"); // S21.4
   auto next = mesh;
-  next.nodes[number].offered = raw_in<public_key>(arguments, "vote_key");
+  next.parties[number].offered = raw_in<public_key>(arguments, "vote_key");
   TALLYMESH_CHECK(set_mesh(tx, std::move(next)));
   if (alone) TALLYMESH_CHECK(set_field(tx, self.name, "asked_ms", tx.facts().time_ms));
   return seal(tx);
 }
 
 result<void, refusal> started(transaction& tx, node_index number) {
-  if (tx.rules().mesh().nodes[number].role != node_role::invited)
+  if (tx.rules().mesh().parties[number].role != node_role::invited)
     return refuse(outcome::no_change, "");
   auto next = tx.rules().mesh();
-  next.nodes[number].role = node_role::observer;
+  next.parties[number].role = node_role::observer;
+  next.parties[number].host.reset();
   return set_mesh(tx, std::move(next));
 }
 
@@ -375,7 +397,7 @@ result<void, refusal> started(transaction& tx, node_index number) {
 result<void, refusal> perform(transaction& tx, std::string_view action,
                               const value_map& arguments) {
   const auto& mesh = tx.rules().mesh();
-  const auto self = mesh.index_of(tx.facts().author.node);
+  const auto self = mesh.index_of(tx.facts().author.party);
   // A contract's own tests have no voter set.
   if (!self || mesh.newest.voters.empty()) return refuse(outcome::forbidden, action);
   for (const auto& [name, decide] : decisions)
@@ -396,10 +418,10 @@ result<void, refusal> recover(transaction& tx, const recovery_terms& terms) {
   auto mesh = tx.rules().mesh();
   if (mesh.newest.epoch == next.epoch)
     TALLYMESH_CHECK(tx.remove(epochs_table, {std::int64_t{next.epoch}}));
-  for (node_index i = 0; i < mesh.nodes.size(); ++i) {
-    auto& node = mesh.nodes[i];
+  for (node_index i = 0; i < mesh.parties.size(); ++i) {
+    auto& node = mesh.parties[i];
     TALLYMESH_CHECK(clear_offer(tx, node));
-    if (std::ranges::count(terms.excluded, i) > 0 && node.role != node_role::retired)
+    if (std::ranges::count(terms.excluded, i) > 0 && node.has_valid_keys())
       node.role = node_role::leaving;
     if (const auto* voter = next.find(i); voter && voter->link_key == node.link_key)
       if (const auto row = row_of(tx, node.name); row && find(*row, "rekeyed"))

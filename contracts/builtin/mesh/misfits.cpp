@@ -50,7 +50,7 @@ result<value, refusal> creator_name(transaction& tx, const activation_refusal& m
   TALLYMESH_TRY(const auto stored, tx.held(*subject, *misfit.row_key));
   if (!stored.row) return value();
   TALLYMESH_TRY(const auto creator, tx.creator_of(stored));
-  return value(tx.rules().mesh().nodes.at(creator).name);
+  return value(tx.rules().mesh().parties.at(creator).name);
 }
 
 /// Returns by how much the number of misfits has changed.

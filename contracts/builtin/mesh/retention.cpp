@@ -129,7 +129,7 @@ result<void, refusal> step(transaction& tx, const value_map& arguments) {
   }
   TALLYMESH_CHECK(tx.allow_long_work());
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
-  TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::node::votes, 0)); // all ask for each step
+  TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::party::votes, 0)); // all ask for each step
   TALLYMESH_TRY(const auto next, retiring_step(tx, *table, progress).run(std::move(from)));
   put(progress, "cursor", next ? value(*next) : value());
   put(progress, "height", height);

@@ -24,7 +24,7 @@ void check(const positions& by_name) {
     sum += each.units;
   }
   TALLYMESH_INVARIANT(sum == 0);
-  const auto same = [](const auto& a, const auto& b) { return a.node == b.node; };
+  const auto same = [](const auto& a, const auto& b) { return a.party == b.party; };
   TALLYMESH_INVARIANT(std::adjacent_find(by_name.begin(), by_name.end(), same)
                       == by_name.end());
 }
@@ -33,7 +33,7 @@ void check(const positions& by_name) {
 /// least one position to zero, and the last one brings two.
 void clear_group(positions group, payments& into) {
   const auto by_size = [](const net_position& a, const net_position& b) {
-    return a.units != b.units ? a.units < b.units : a.node < b.node;
+    return a.units != b.units ? a.units < b.units : a.party < b.party;
   };
   std::sort(group.begin(), group.end(), by_size);
   if (group.empty()) return;
@@ -41,7 +41,7 @@ void clear_group(positions group, payments& into) {
     auto& debtor = group[owes];
     auto& to = group[is_owed];
     const auto units = std::min(-debtor.units, to.units);
-    into.push_back({debtor.node, to.node, units});
+    into.push_back({debtor.party, to.party, units});
     debtor.units += units;
     to.units -= units;
     if (debtor.units == 0) ++owes;
@@ -57,7 +57,7 @@ void clear_pairs(positions& open, payments& into) {
       return other.units == -open[i].units;
     });
     if (match == open.end()) continue;
-    into.push_back({open[i].node, match->node, match->units});
+    into.push_back({open[i].party, match->party, match->units});
     match->units = open[i].units = 0;
   }
   std::erase_if(open, [](const net_position& x) { return x.units == 0; });
@@ -99,12 +99,12 @@ void clear_exactly(const positions& open, payments& into) {
 
 std::vector<net_payment> fewest_payments(std::vector<net_position> open) {
   std::sort(open.begin(), open.end(),
-            [](const auto& a, const auto& b) { return a.node < b.node; });
+            [](const auto& a, const auto& b) { return a.party < b.party; });
   check(open);
   std::erase_if(open, [](const net_position& x) { return x.units == 0; });
   payments cleared;
-  if (open.size() > exact_netting_nodes) clear_pairs(open, cleared);
-  if (open.size() > exact_netting_nodes)
+  if (open.size() > exact_netting_parties) clear_pairs(open, cleared);
+  if (open.size() > exact_netting_parties)
     clear_group(std::move(open), cleared);
   else
     clear_exactly(open, cleared);

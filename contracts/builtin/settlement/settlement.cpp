@@ -289,6 +289,7 @@ result<void, refusal> settle(transaction& tx, const transfer& transfer) {
 
 result<void, refusal> settle_for(transaction& tx, std::string_view calling_contract,
                                  const value_map& fields) {
+  if (tx.facts().lacks_signature) return refuse(outcome::unsigned_operation, "settlement");
   TALLYMESH_TRY(const auto asked, transfer_from(fields, calling_contract));
   return settle(tx, asked);
 }
@@ -324,7 +325,7 @@ static result<void, refusal> may_correct(const value_map& disputed,
 
 static result<void, refusal> transfer_by_party(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "transfers"));
-  transfer transfer{.from = std::string(tx.facts().author.node),
+  transfer transfer{.from = std::string(tx.facts().author.party),
                     .to = text_in(params, "to"),
                     .amount = {units_in(params, "amount"), amount_scale},
                     .currency = text_in(params, "currency"),
@@ -388,11 +389,11 @@ static result<void, refusal> define_currency(transaction& tx, arguments params) 
 static result<void, refusal> set_limit(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "limits"));
   TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
-  const auto& node = text_in(params, "node");
-  if (!is_staying(tx.rules().mesh(), node)) return refuse(outcome::not_found, node);
-  TALLYMESH_TRY(const auto existing, tx.get("settlement.accounts", {in.name, node}));
+  const auto& party = text_in(params, "party");
+  if (!stays_member(tx.rules().mesh(), party)) return refuse(outcome::not_found, party);
+  TALLYMESH_TRY(const auto existing, tx.get("settlement.accounts", {in.name, party}));
   auto row = make_row(
-      {{"currency", in.name}, {"node", node}, {"limit", amount(units_in(params, "limit"))}});
+      {{"currency", in.name}, {"party", party}, {"limit", amount(units_in(params, "limit"))}});
   if (!existing) put(row, "balance", amount(0));
   if (!existing) put(row, "entries", std::int64_t{0});
   return tx.put("settlement.accounts", row);

@@ -1,4 +1,4 @@
-// The built-in contract `settlement`: double-entry accounts between nodes, periods,
+// The built-in contract `settlement`: double-entry accounts between parties, periods,
 // statements and payments. settlement.lua declares its tables, CONTRACTS.md explains them. The
 // accounts of a currency always add up to zero; a violation ends the process. Pure; one thread.
 #pragma once
@@ -10,7 +10,7 @@ namespace tallymesh::contracts::settlement {
 /// Decimals of all stored amounts. A currency can allow fewer.
 constexpr std::uint8_t amount_scale = 4;
 
-/// After it, node `from` owes `amount` more, and node `to` is owed `amount` more.
+/// After it, party `from` owes `amount` more, and party `to` is owed `amount` more.
 struct transfer {
   std::string from, to;
   decimal amount;
@@ -28,8 +28,8 @@ result<transfer, refusal> transfer_from(const value_map& params,
 
 /// Makes an entry. The caller checks whether `from` agreed. A row can be settled only by its
 /// own contract (facts().caller) or by someone who may store it. Changes nothing if it refuses.
-/// Refusals: limit_exceeded, settled, period_closed, not_found (node, currency, period or row),
-/// out_of_range, forbidden.
+/// Refusals: limit_exceeded, settled, period_closed, not_found (party, currency, period or
+/// row), out_of_range, forbidden.
 result<void, refusal> settle(transaction& tx, const transfer& transfer);
 
 /// Implements ctx.settle.

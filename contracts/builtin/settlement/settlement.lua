@@ -1,9 +1,9 @@
 
--- Money between nodes. A balance is what a node is owed by the others (above zero) or owes
+-- Money between parties. A balance is what a party is owed by the others (above zero) or owes
 -- them (below). An entry says that its payer owes its payee more; number is the payer's own
 -- count in this currency, so that "CNY, coop, 17" names one entry for good.
 local everyone = { "anyone" }
-local node = text{max=64, min=1}
+local party = text{max=64, min=1}
 local currency = text{max=8, min=1}
 local some_currency = optional(currency) -- left out: the mesh's first
 local period = text{max=16, min=1}
@@ -35,14 +35,14 @@ return {
       read = everyone,
     },
     accounts = {
-      key = { "currency", "node" },
-      fields = { currency = currency, node = node, balance = money,
+      key = { "currency", "party" },
+      fields = { currency = currency, party = party, balance = money,
                  limit = optional(not_negative), entries = number },
       read = everyone,
     },
     entries = {
       key = { "currency", "payer", "number" },
-      fields = { currency = currency, payer = node, number = number, payee = node,
+      fields = { currency = currency, payer = party, number = number, payee = party,
                  amount = positive, period = period,
                  kind = one_of{"transfer", "payment"},
                  state = one_of{"settled", "disputed", "replaced", "cancelled"},
@@ -50,7 +50,7 @@ return {
                  row = optional(text{max=700}), record = optional(bytes{max=32, min=32}),
                  corrects = optional(number), contract = optional(text{max=64}),
                  author = text{max=160}, height = number, time_ms = number,
-                 disputed_by = optional(node), reason = optional(text{max=400}) },
+                 disputed_by = optional(party), reason = optional(text{max=400}) },
       index = { {"period", "currency", "payer", "payee"} },
       read = everyone,
       -- Also for payer, payee, and who may read that row: a gateway knows.
@@ -59,7 +59,7 @@ return {
     closed_rows = { -- a row that was settled, and by which entry; open: the entry is disputed,
                     -- changed: and the row was written since
       key = { "record" },
-      fields = { record = bytes{max=32, min=32}, currency = currency, payer = node,
+      fields = { record = bytes{max=32, min=32}, currency = currency, payer = party,
                  number = number, state = one_of{"closed", "open", "changed"} },
       -- No one reads it: `record` can be guessed where keys are short.
     },
@@ -72,19 +72,19 @@ return {
     },
     statements = { -- of a pair, a before b in the alphabet; disputed entries are left out
       key = { "period", "currency", "a", "b" },
-      fields = { period = period, currency = currency, a = node, b = node,
+      fields = { period = period, currency = currency, a = party, b = party,
                  a_owes = not_negative, b_owes = not_negative, entries = number,
                  disputed = number, revision = number, a_says = says, b_says = says },
       read = everyone,
     },
     positions = { -- of a closed period: what statements come to, and what payments undid of it
-      key = { "period", "currency", "node" },
-      fields = { period = period, currency = currency, node = node, net = money, paid = money },
+      key = { "period", "currency", "party" },
+      fields = { period = period, currency = currency, party = party, net = money, paid = money },
       read = everyone,
     },
     payments = { -- of a closed period: after these nobody owes anybody anything of it
       key = { "period", "currency", "from", "to" },
-      fields = { period = period, currency = currency, from = node, to = node,
+      fields = { period = period, currency = currency, from = party, to = party,
                  due = not_negative, paid = not_negative },
       read = everyone,
     },
@@ -97,23 +97,23 @@ return {
     define_currency = { may = everyone, params = {
       currency = currency, decimals = int64{min=0, max=4}, limit = not_negative } },
     set_limit = { may = everyone, params = {
-      node = node, currency = some_currency, limit = not_negative } },
+      party = party, currency = some_currency, limit = not_negative } },
     transfer = { may = everyone, params = {
-      to = node, amount = positive, currency = some_currency, period = optional(period),
+      to = party, amount = positive, currency = some_currency, period = optional(period),
       reference = optional(text{max=128}), table = optional(text{max=129}),
       key = optional(text{max=255}), corrects = optional(number) } },
     open_period = { may = everyone, params = { period = period } },
     close_period = { may = everyone, params = { period = period } },
     confirm = { may = everyone, params = {
-      period = period, with = node, currency = some_currency, revision = number } },
+      period = period, with = party, currency = some_currency, revision = number } },
     dispute = { may = everyone, params = {
-      payer = node, number = number, currency = some_currency,
+      payer = party, number = number, currency = some_currency,
       reason = text{max=400, min=1} } },
     withdraw = { may = everyone, params = {
-      payer = node, number = number, currency = some_currency } },
+      payer = party, number = number, currency = some_currency } },
     cancel = { may = everyone, params = {
-      payer = node, number = number, currency = some_currency } },
+      payer = party, number = number, currency = some_currency } },
     paid = { may = everyone, params = {
-      period = period, from = node, amount = positive, currency = some_currency } },
+      period = period, from = party, amount = positive, currency = some_currency } },
   },
 }

@@ -44,16 +44,16 @@ result<void, refusal> check_amount(const currency& in, money units) {
 
 // --- accounts
 
-result<postings::account*, refusal> postings::at(const std::string& node) {
+result<postings::account*, refusal> postings::at(const std::string& party) {
   for (auto& each : accounts_)
-    if (each.node == node) return &each;
-  TALLYMESH_CHECK(tx_.charge_node_searches(1));
-  if (!allows_former_ && !is_staying(tx_.rules().mesh(), node))
-    return refuse(outcome::not_found, node);
-  TALLYMESH_TRY(auto opened, tx_.open("settlement.accounts", {in_.name, node}));
+    if (each.party == party) return &each;
+  TALLYMESH_CHECK(tx_.charge_party_searches(1));
+  if (!allows_former_ && !stays_member(tx_.rules().mesh(), party))
+    return refuse(outcome::not_found, party);
+  TALLYMESH_TRY(auto opened, tx_.open("settlement.accounts", {in_.name, party}));
   TALLYMESH_INVARIANT(accounts_.size() < accounts_.capacity());
   auto& added = accounts_.emplace_back();
-  added.node = node;
+  added.party = party;
   added.limit = in_.limit;
   if (opened.exists()) {
     row_reader row(opened.row());
@@ -76,8 +76,8 @@ result<void, refusal> postings::move(const std::string& from, const std::string&
   return {};
 }
 
-result<std::int64_t, refusal> postings::next_number(const std::string& node) {
-  TALLYMESH_TRY(const auto holder, at(node));
+result<std::int64_t, refusal> postings::next_number(const std::string& party) {
+  TALLYMESH_TRY(const auto holder, at(party));
   return ++holder->entries;
 }
 
@@ -85,11 +85,11 @@ result<void, refusal> postings::commit() {
   __extension__ using wide = __int128;
   wide created = 0;
   std::sort(accounts_.begin(), accounts_.end(),
-            [](const account& a, const account& b) { return a.node < b.node; });
+            [](const account& a, const account& b) { return a.party < b.party; });
   for (const auto& holder : accounts_) {
     created += wide(holder.balance) - holder.balance_before;
     if (holder.balance < holder.balance_before && wide(holder.balance) + holder.limit < 0)
-      return refuse(outcome::limit_exceeded, holder.node);
+      return refuse(outcome::limit_exceeded, holder.party);
   }
   TALLYMESH_INVARIANT(created == 0);
   for (auto& holder : accounts_) {
@@ -98,7 +98,7 @@ result<void, refusal> postings::commit() {
         tx_.put(*std::exchange(holder.row, std::nullopt), {{"balance", exact(holder.balance)},
                                                            {"currency", in_.name},
                                                            {"entries", holder.entries},
-                                                           {"node", holder.node}}));
+                                                           {"party", holder.party}}));
   }
   return {};
 }
@@ -112,14 +112,14 @@ static result<bool, refusal> is_closed(transaction& tx, const std::string& perio
 }
 
 static result<void, refusal> change_position(transaction& tx, const statement_change& change,
-                                             const std::string& node, money units) {
+                                             const std::string& party, money units) {
   TALLYMESH_TRY(const auto row,
-                tx.get("settlement.positions", {change.period, change.currency, node}));
+                tx.get("settlement.positions", {change.period, change.currency, party}));
   TALLYMESH_TRY(const auto net, add(row ? units_in(*row, "net") : 0, units, "amount"));
   return tx.put("settlement.positions",
                 make_row({{"period", change.period},
                           {"currency", change.currency},
-                          {"node", node},
+                          {"party", party},
                           {"net", amount(net)},
                           {"paid", amount(row ? units_in(*row, "paid") : 0)}}));
 }
@@ -140,10 +140,10 @@ result<void, refusal> change_statement(transaction& tx, const statement_change& 
   const auto entries = row.number("entries") + change.entries;
   const auto revision = row.number("revision") + 1;
   TALLYMESH_TRY(const auto owed, add(in_order ? a_owes : b_owes, change.units, "amount"));
-  // A node's dispute stays visible until no disputed entry is left.
-  const auto with_status = [&](std::string_view verdict, const std::string& node) {
-    return node == change.disputed_by || (disputed > 0 && verdict == "disputed") ? "disputed"
-                                                                                 : "open";
+  // A party's dispute stays visible until no disputed entry is left.
+  const auto with_status = [&](std::string_view verdict, const std::string& party) {
+    return party == change.disputed_by || (disputed > 0 && verdict == "disputed") ? "disputed"
+                                                                                  : "open";
   };
   TALLYMESH_CHECK(tx.put(std::move(stored), {{"a", a},
                                              {"a_owes", exact(in_order ? owed : a_owes)},
@@ -174,7 +174,7 @@ open_positions(transaction& tx, const std::string& period, const std::string& cu
   for (const auto& each : rows) {
     TALLYMESH_TRY(const auto left,
                   add(units_in(each, "net"), units_in(each, "paid"), "amount"));
-    open.push_back({text_in(each, "node"), left});
+    open.push_back({text_in(each, "party"), left});
   }
   return open;
 }
@@ -182,8 +182,8 @@ open_positions(transaction& tx, const std::string& period, const std::string& cu
 result<void, refusal> renew_payments(transaction& tx, const std::string& period,
                                      const std::string& currency) {
   TALLYMESH_TRY(auto open, open_positions(tx, period, currency));
-  if (const auto nodes = std::min(open.size(), exact_netting_nodes + 1); nodes > 0)
-    TALLYMESH_CHECK(tx.charge((2 * nodes << std::min(nodes, exact_netting_nodes))
+  if (const auto parties = std::min(open.size(), exact_netting_parties + 1); parties > 0)
+    TALLYMESH_CHECK(tx.charge((2 * parties << std::min(parties, exact_netting_parties))
                               + open.size() * open.size()));
   std::map<std::pair<std::string, std::string>, money> due;
   for (auto& each : fewest_payments(std::move(open)))
@@ -226,11 +226,12 @@ static std::string_view default_right(std::string_view rule) {
              : "anyone";
 }
 
-/// Without a level1 node nobody could set a rule, so then everybody may.
+/// Without a level1 party nobody could set a rule, so then everybody may.
 static bool has_level1(const mesh_facts& mesh) {
-  return std::any_of(mesh.nodes.begin(), mesh.nodes.end(), [](const mesh_facts::node& each) {
-    return each.is_present() && each.at == tier::level1;
-  });
+  return std::any_of(mesh.parties.begin(), mesh.parties.end(),
+                     [](const mesh_facts::party& each) {
+                       return each.is_member() && each.at == tier::level1;
+                     });
 }
 
 result<void, refusal> require_right(transaction& tx, std::string_view rule) {

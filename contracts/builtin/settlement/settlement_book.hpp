@@ -19,7 +19,7 @@ result<money, refusal> add(money a, money b, std::string_view field);
 struct currency {
   std::string name;
   std::int64_t decimals = 0;
-  money limit = 0;    ///< how much a node may owe, unless its account has a limit
+  money limit = 0;    ///< how much a party may owe, unless its account has a limit
   std::string period; ///< default for new entries; empty: no period is open
 };
 /// An empty name means the mesh's first currency. Refusal: not_found.
@@ -32,30 +32,31 @@ class postings {
 public:
   postings(transaction& tx, const currency& in) : tx_(tx), in_(in) {}
 
-  /// For what only reduces an old debt or hold: a node that was removed by force can take part.
-  void allow_former_nodes() { allows_former_ = true; }
-  /// Moves `units` from one balance to another. Refusals: not_found (node), out_of_range.
+  /// For what only reduces an old debt or hold: a party that was removed by force can take
+  /// part.
+  void allow_former_parties() { allows_former_ = true; }
+  /// Moves `units` from one balance to another. Refusals: not_found (party), out_of_range.
   result<void, refusal> move(const std::string& from, const std::string& to, money units);
-  /// Numbers the next entry that `node` pays.
-  result<std::int64_t, refusal> next_number(const std::string& node);
-  /// Checks that the balances still add up to zero and that no node exceeds its limit by this,
-  /// then writes. Called once, at the end. Refusal: limit_exceeded, with the node.
+  /// Numbers the next entry that `party` pays.
+  result<std::int64_t, refusal> next_number(const std::string& party);
+  /// Checks that the balances still add up to zero and that no party exceeds its limit by this,
+  /// then writes. Called once, at the end. Refusal: limit_exceeded, with the party.
   result<void, refusal> commit();
 
 private:
   struct account {
-    std::string node;
+    std::string party;
     money balance = 0, limit = 0;
     std::int64_t entries = 0;
     money balance_before = 0;
     std::optional<transaction::opened_row> row; ///< none after `commit`
   };
-  result<account*, refusal> at(const std::string& node);
+  result<account*, refusal> at(const std::string& party);
 
   transaction& tx_;
   const currency& in_;
   bool allows_former_ = false;
-  /// An entry that replaces another involves up to four nodes.
+  /// An entry that replaces another involves up to four parties.
   boost::container::static_vector<account, 4> accounts_;
 };
 
@@ -64,13 +65,13 @@ struct statement_change {
   std::string period, currency, payer, payee;
   money units = 0;
   std::int64_t entries = 0, disputed = 0;
-  std::string disputed_by;     ///< a node; empty: both sides must confirm again
+  std::string disputed_by;     ///< a party; empty: both sides must confirm again
   bool in_open_period = false; ///< false: unknown
 };
 /// Updates the statement and, in a closed period, positions and payments. Refusal:
 /// out_of_range.
 result<void, refusal> change_statement(transaction& tx, const statement_change& change);
-/// Once both nodes have confirmed a statement, it cannot change any more.
+/// Once both parties have confirmed a statement, it cannot change any more.
 bool is_agreed(const value_map& statement);
 
 /// Nets the open positions of a period and writes the payments that are due.
@@ -94,6 +95,7 @@ result<void, refusal> cancel(transaction& tx, arguments params);
 result<void, refusal> paid(transaction& tx, arguments params);
 
 /// S20.4. Refusals: refused_by_contract with unsettled_money or settlement_rules.
-result<void, refusal> check_removal(transaction& tx, const std::string& node);
+result<void, refusal> check_change(transaction& tx, std::span<const std::string> leaving,
+                                   const mesh_facts& after);
 
 } // namespace tallymesh::contracts::settlement

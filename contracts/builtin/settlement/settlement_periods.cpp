@@ -17,7 +17,7 @@ static result<std::vector<value_map>, refusal> currencies(transaction& tx) {
   return tx.range("settlement.currencies", {}, max_currencies);
 }
 
-/// Not decoded, because 1,152 nodes can have 662,976 of them.
+/// Not decoded, because 1,152 parties can have 662,976 of them.
 static result<std::vector<transaction::keyed_row>, refusal>
 statements_of(transaction& tx, const std::string& period, const std::string& currency) {
   const auto& statements = *tx.rules().find_table("settlement.statements");
@@ -57,14 +57,14 @@ result<void, refusal> open_period(transaction& tx, arguments params) {
   return {};
 }
 
-/// Adds up the statements of the period for each node.
+/// Adds up the statements of the period for each party.
 static result<void, refusal> enter_positions(transaction& tx, const std::string& period,
                                              const std::string& currency) {
   TALLYMESH_TRY(const auto rows, statements_of(tx, period, currency));
   std::map<std::string, money> nets;
-  const auto change = [&](const std::string& node, money units) -> result<void, refusal> {
-    TALLYMESH_TRY(const auto sum, add(nets[node], units, "amount"));
-    nets[node] = sum;
+  const auto change = [&](const std::string& party, money units) -> result<void, refusal> {
+    TALLYMESH_TRY(const auto sum, add(nets[party], units, "amount"));
+    nets[party] = sum;
     return {};
   };
   for (const auto& found : rows) {
@@ -74,10 +74,10 @@ static result<void, refusal> enter_positions(transaction& tx, const std::string&
     TALLYMESH_CHECK(change(text_in(each, "a"), -b_gains));
     TALLYMESH_CHECK(change(text_in(each, "b"), b_gains));
   }
-  for (const auto& [node, net] : nets) {
+  for (const auto& [party, net] : nets) {
     TALLYMESH_CHECK(tx.put("settlement.positions", make_row({{"period", period},
                                                              {"currency", currency},
-                                                             {"node", node},
+                                                             {"party", party},
                                                              {"net", amount(net)},
                                                              {"paid", amount(0)}})));
   }
@@ -114,7 +114,7 @@ result<void, refusal> close_period(transaction& tx, arguments params) {
       "settlement.periods",
       make_row({{"period", period}, {"state", "closed"}, {"closed_ms", tx.facts().time_ms}})));
   TALLYMESH_CHECK(tx.allow_long_work());
-  // With many nodes, the statements need more than the gas of an operation.
+  // With many parties, the statements need more than the gas of an operation.
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
   TALLYMESH_TRY(const auto next, latest_open(tx));
   TALLYMESH_TRY(const auto all, currencies(tx));
@@ -132,7 +132,7 @@ bool is_agreed(const value_map& statement) {
 
 result<void, refusal> confirm(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "statements"));
-  const std::string me(tx.facts().author.node);
+  const std::string me(tx.facts().author.party);
   const auto& other = text_in(params, "with");
   TALLYMESH_TRY(const auto in, read_currency(tx, text_in(params, "currency")));
   const auto& period = text_in(params, "period");
@@ -141,7 +141,7 @@ result<void, refusal> confirm(transaction& tx, arguments params) {
   const value_list key{period, in.name, std::min(me, other), std::max(me, other)};
   TALLYMESH_TRY(const auto row, required(tx, "settlement.statements", key, "statement"));
   if (number_in(row, "disputed") > 0) return refuse(outcome::wrong_state, "disputed");
-  // The statement may have changed since the node read it.
+  // The statement may have changed since the party read it.
   if (number_in(params, "revision") != number_in(row, "revision"))
     return refuse(outcome::wrong_state, "revision");
   return tx.put("settlement.statements",
@@ -198,14 +198,14 @@ static statement_change change_by(const value_map& entry) {
 result<void, refusal> dispute(transaction& tx, arguments params) {
   TALLYMESH_CHECK(require_right(tx, "statements"));
   TALLYMESH_TRY(const auto entry, entry_of(tx, params));
-  const std::string me(tx.facts().author.node);
+  const std::string me(tx.facts().author.party);
   if (me != text_in(entry, "payer") && me != text_in(entry, "payee"))
     return refuse(outcome::forbidden, "entry");
   if (text_in(entry, "state") != "settled" || text_in(entry, "kind") == "payment")
     return refuse(outcome::wrong_state, "entry");
   auto change = change_by(entry);
-  for (const auto& node : {change.payer, change.payee})
-    if (!is_staying(tx.rules().mesh(), node)) return refuse(outcome::not_found, node);
+  for (const auto& party : {change.payer, change.payee})
+    if (!stays_member(tx.rules().mesh(), party)) return refuse(outcome::not_found, party);
   TALLYMESH_TRY(const auto statement,
                 required(tx, "settlement.statements",
                          {change.period, change.currency, std::min(change.payer, change.payee),
@@ -221,12 +221,12 @@ result<void, refusal> dispute(transaction& tx, arguments params) {
   return change_statement(tx, change);
 }
 
-/// The disputed entry, if the author may end the dispute: as the node in field `party`, or as
+/// The disputed entry, if the author may end the dispute: as the party in field `party`, or as
 /// an arbiter named by the rule "disputes".
 static result<value_map, refusal> disputed_entry(transaction& tx, arguments params,
                                                  std::string_view party) {
   TALLYMESH_TRY(auto entry, entry_of(tx, params));
-  const bool own = text_in(entry, party) == tx.facts().author.node;
+  const bool own = text_in(entry, party) == tx.facts().author.party;
   TALLYMESH_CHECK(own ? require_right(tx, "statements") : require_right(tx, "disputes"));
   if (text_in(entry, "state") != "disputed") return refuse(outcome::wrong_state, "entry");
   return entry;
@@ -250,7 +250,7 @@ result<void, refusal> cancel(transaction& tx, arguments params) {
   change.disputed = -1;
   TALLYMESH_TRY(const auto in, read_currency(tx, change.currency));
   postings books(tx, in);
-  books.allow_former_nodes();
+  books.allow_former_parties();
   TALLYMESH_CHECK(books.move(change.payee, change.payer, units_in(entry, "amount")));
   TALLYMESH_CHECK(books.commit());
   TALLYMESH_CHECK(set_state(tx, entry, "cancelled"));
@@ -262,14 +262,14 @@ result<void, refusal> cancel(transaction& tx, arguments params) {
 // --- payments
 
 static result<void, refusal> add_paid(transaction& tx, const std::string& period,
-                                      const std::string& currency, const std::string& node,
+                                      const std::string& currency, const std::string& party,
                                       money units) {
   TALLYMESH_TRY(const auto row,
-                required(tx, "settlement.positions", {period, currency, node}, "position"));
+                required(tx, "settlement.positions", {period, currency, party}, "position"));
   TALLYMESH_TRY(const auto paid_so_far, add(units_in(row, "paid"), units, "amount"));
   return tx.put("settlement.positions", make_row({{"period", period},
                                                   {"currency", currency},
-                                                  {"node", node},
+                                                  {"party", party},
                                                   {"paid", amount(paid_so_far)}}));
 }
 
@@ -279,7 +279,7 @@ static result<void, refusal> enter_payment(transaction& tx, const currency& in,
                                            const std::string& payee) {
   const auto units = units_in(params, "amount");
   postings books(tx, in);
-  books.allow_former_nodes();
+  books.allow_former_parties();
   TALLYMESH_CHECK(books.move(payee, payer, units));
   TALLYMESH_TRY(const auto number, books.next_number(payee));
   TALLYMESH_CHECK(books.commit());
@@ -302,7 +302,7 @@ result<void, refusal> paid(transaction& tx, arguments params) {
   const auto units = units_in(params, "amount");
   TALLYMESH_CHECK(check_amount(in, units));
   const auto &period = text_in(params, "period"), &payer = text_in(params, "from");
-  const std::string me(tx.facts().author.node);
+  const std::string me(tx.facts().author.party);
   TALLYMESH_TRY(const auto row,
                 required(tx, "settlement.payments", {period, in.name, payer, me}, "payment"));
   const auto due = units_in(row, "due");
@@ -319,14 +319,14 @@ result<void, refusal> paid(transaction& tx, arguments params) {
   return enter_payment(tx, in, params, payer, me);
 }
 
-// --- removing a node
+// --- removing a party
 
 static refusal unsettled() { return refuse(outcome::refused_by_contract, "unsettled_money"); }
 
 /// A balance of zero is not enough: debts and claims of different periods are paid separately.
-static result<void, refusal> check_settled(transaction& tx, const std::string& node,
+static result<void, refusal> check_settled(transaction& tx, const std::string& party,
                                            const std::string& currency) {
-  TALLYMESH_TRY(const auto own, tx.get("settlement.accounts", {currency, node}));
+  TALLYMESH_TRY(const auto own, tx.get("settlement.accounts", {currency, party}));
   if (!own) return {};
   if (units_in(*own, "balance") != 0) return unsettled();
   TALLYMESH_TRY(const auto periods, tx.range("settlement.periods", {}, SIZE_MAX));
@@ -334,38 +334,37 @@ static result<void, refusal> check_settled(transaction& tx, const std::string& n
     const auto& period = text_in(each, "period");
     const bool is_open = text_in(each, "state") == "open";
     TALLYMESH_TRY(const auto position,
-                  tx.get("settlement.positions", {period, currency, node}));
+                  tx.get("settlement.positions", {period, currency, party}));
     if (position && units_in(*position, "net") != -units_in(*position, "paid"))
       return unsettled();
     if (!position && !is_open) continue;
-    for (const auto& other : tx.rules().mesh().nodes) {
+    for (const auto& other : tx.rules().mesh().parties) {
       TALLYMESH_TRY(const auto statement, tx.get("settlement.statements",
-                                                 {period, currency, std::min(node, other.name),
-                                                  std::max(node, other.name)}));
+                                                 {period, currency, std::min(party, other.name),
+                                                  std::max(party, other.name)}));
       if (statement && (is_open || number_in(*statement, "disputed") > 0)) return unsettled();
     }
   }
   return {};
 }
 
-/// Whether only accounts of this node may change settlement.rules.
-static result<bool, refusal> sets_rules_alone(transaction& tx, const std::string& node) {
+/// Whether a party that stays in `mesh` has an account that may change settlement.rules.
+static result<bool, refusal> can_set_rules(transaction& tx, const mesh_facts& mesh) {
   TALLYMESH_TRY(const auto rule, tx.get("settlement.rules", {"rules"}));
-  if (!rule) return false;
-  TALLYMESH_TRY(const auto nodes,
-                nodes_with_account(tx, tx.rules().mesh(), text_in(*rule, "may")));
-  std::vector<std::string> able;
-  for (const auto* each : nodes)
-    if (each->is_present() && each->role != node_role::leaving) able.push_back(each->name);
-  return able == std::vector{node};
+  if (!rule) return true;
+  TALLYMESH_TRY(const auto able, parties_with_account(tx, mesh, text_in(*rule, "may")));
+  return std::ranges::any_of(able, &mesh_facts::party::stays_member);
 }
 
-result<void, refusal> check_removal(transaction& tx, const std::string& node) {
+result<void, refusal> check_change(transaction& tx, std::span<const std::string> leaving,
+                                   const mesh_facts& after) {
   TALLYMESH_TRY(const auto all, currencies(tx));
-  for (const auto& each : all)
-    TALLYMESH_CHECK(check_settled(tx, node, text_in(each, "currency")));
-  TALLYMESH_TRY(const auto alone, sets_rules_alone(tx, node));
-  if (alone) return refuse(outcome::refused_by_contract, "settlement_rules");
+  for (const auto& party : leaving)
+    for (const auto& each : all)
+      TALLYMESH_CHECK(check_settled(tx, party, text_in(each, "currency")));
+  TALLYMESH_TRY(const auto could, can_set_rules(tx, tx.rules().mesh()));
+  TALLYMESH_TRY(const auto can, can_set_rules(tx, after));
+  if (could && !can) return refuse(outcome::refused_by_contract, "settlement_rules");
   return {};
 }
 

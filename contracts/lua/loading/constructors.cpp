@@ -372,7 +372,7 @@ static int make_entry(lua_State* lua, const char* first, const char* second) {
 static int make_encrypted(lua_State* lua) {
   check_reading(lua);
   if (lua_gettop(lua) != 2 || !type_at(lua, 1, types_of(lua)) || !lua_istable(lua, 2))
-    fail_at_line(lua, "encrypted takes a type, and the nodes that can read it: write "
+    fail_at_line(lua, "encrypted takes a type, and the parties that can read it: write "
                       "encrypted(text{max=20}, { \"hq\" })");
   return make_entry(lua, "encrypted", "readers");
 }
@@ -459,13 +459,14 @@ static int make_record(lua_State* lua) {
 
 // --- entries of rights
 
-static int make_node_in(lua_State* lua) {
+static int make_party_in(lua_State* lua) {
   check_reading(lua);
   const int count = lua_gettop(lua);
   if (lua_type(lua, 1) != LUA_TSTRING || count > 2 || (count == 2 && !lua_istable(lua, 2)))
-    fail_at_line(lua, "node_in takes the name of a field, and perhaps the node for each value: "
-                      "write node_in(\"province\", { [\"37\"] = \"sd\" })");
-  return make_entry(lua, "node_in", "nodes");
+    fail_at_line(lua,
+                 "party_in takes the name of a field, and perhaps the party for each value: "
+                 "write party_in(\"province\", { [\"37\"] = \"sd\" })");
+  return make_entry(lua, "party_in", "parties");
 }
 
 static int make_role(lua_State* lua) {
@@ -573,7 +574,7 @@ void open_constructors(lua_State* lua, made_types& types) {
                                               {"optional", &make_optional},
                                               {"list", &make_list},
                                               {"record", &make_record},
-                                              {"node_in", &make_node_in},
+                                              {"party_in", &make_party_in},
                                               {"role", &make_role},
                                               {"encrypted", &make_encrypted},
                                               {"encrypted_for", &make_encrypted_for},

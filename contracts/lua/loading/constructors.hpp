@@ -1,5 +1,5 @@
 // The functions that create field types in a contract file, such as text{…}, list{…} and
-// optional(…). To Lua a type is an opaque value that refers to `made_types`. node_in(…),
+// optional(…). To Lua a type is an opaque value that refers to `made_types`. party_in(…),
 // role(…), encrypted(…) and encrypted_for(…) return plain tables, which the parser checks. Only
 // inside sandbox::run; one thread.
 #pragma once

@@ -16,9 +16,9 @@ static std::string text_without_role(const grantee& x) {
     return std::string(to_string(x.at));
   case grantee::kind::contract:
     return "contract:" + x.name;
-  case grantee::kind::node_in:
-    return "node_in(" + x.name + ")";
-  case grantee::kind::node:
+  case grantee::kind::party_in:
+    return "party_in(" + x.name + ")";
+  case grantee::kind::party:
   case grantee::kind::account:
     break;
   }
@@ -75,7 +75,7 @@ public:
       if (!explained.given) explained.needs_scope = needed.to_text();
       explained.granted_by = text_of(*entry);
       explained.line = lines_.line_of(path + "[" + std::to_string(entry->place + 1) + "]");
-      if (row.empty() && entry->type == grantee::kind::node_in) {
+      if (row.empty() && entry->type == grantee::kind::party_in) {
         explained.only_where = own_values_text(list, actor_);
         explained.only_values = own_values_by_field(list, actor_);
       }

@@ -27,7 +27,7 @@ std::vector<explained_right> explain_access(const contract_entry& contract, cons
                                             const actor& actor, bool is_author,
                                             const value_map& row = {});
 
-/// The values for which the node_in entries of a list cover `actor`: "province is 37 or 38".
+/// The values for which the party_in entries of a list cover `actor`: "province is 37 or 38".
 std::string own_values_text(const std::vector<grantee>& list, const actor& actor);
 
 /// A role with which the list would cover `actor`; empty if there is none. Without values in
@@ -35,7 +35,7 @@ std::string own_values_text(const std::vector<grantee>& list, const actor& actor
 std::string missing_role(const std::vector<grantee>& list, const actor& actor,
                          const value_map& row);
 
-/// As written in a contract file, without quotes and without the map of node_in.
+/// As written in a contract file, without quotes and without the map of party_in.
 std::string text_of(const grantee& x);
 
 } // namespace tallymesh::contracts

@@ -113,7 +113,7 @@ private:
                   std::vector<grantee>& into);
   grantee read_party(const std::string& path, std::string name, grantee entry) const;
   grantee read_node_in(const std::string& path, const rights_of& subject, grantee entry);
-  node_map read_node_map(const std::string& path, const field& owner);
+  party_map read_node_map(const std::string& path, const field& owner);
   label read_label(const std::string& path);
   label_map read_labels(const std::string& path, const std::vector<field>& fields);
   void inherit_labels(contract& parsed);
@@ -407,7 +407,7 @@ void declaration_parser::read_hidden(table& into, const std::string& path) {
   }
 }
 
-/// Reads the readers from the table of fields on top. node_in needs the key, so this comes
+/// Reads the readers from the table of fields on top. party_in needs the key, so this comes
 /// later.
 void declaration_parser::read_encrypted(table& into, const std::string& path) {
   for (field_number number = 0; number < into.fields.size(); ++number) {
@@ -423,15 +423,16 @@ void declaration_parser::read_encrypted(table& into, const std::string& path) {
     using enum grantee::kind;
     if (readers.empty() || std::ranges::any_of(readers, [](const grantee& each) {
           return !each.role.empty()
-                 || (each.type != tier && each.type != node && each.type != node_in);
+                 || (each.type != tier && each.type != party && each.type != party_in);
         }))
-      fail(here, "only nodes have keys, so encrypted needs a list of tiers, nodes or node_in; "
-                 "use read and hide to choose among their accounts");
+      fail(here,
+           "accounts have no keys, so encrypted needs a list of tiers, parties or party_in; "
+           "use read and hide to choose among their accounts");
   }
 }
 
-/// Whether genesis allows this name for a node or an account.
-static bool is_party_name(std::string_view raw) {
+/// Whether genesis allows this name for a party or an account.
+static bool is_valid_name(std::string_view raw) {
   if (raw.empty() || raw.size() > limits::max_name_bytes) return false;
   return std::all_of(raw.begin(), raw.end(), [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
@@ -452,28 +453,29 @@ grantee declaration_parser::read_party(const std::string& path, std::string name
   } else if (const auto level = tier_named(name)) {
     entry.type = grantee::kind::tier;
     entry.at = *level;
-  } else if (is_party_name(name.substr(0, at))
-             && (at == name.npos || is_party_name(name.substr(at + 1)))) {
-    entry.type = at == name.npos ? grantee::kind::node : grantee::kind::account;
+  } else if (is_valid_name(name.substr(0, at))
+             && (at == name.npos || is_valid_name(name.substr(at + 1)))) {
+    entry.type = at == name.npos ? grantee::kind::party : grantee::kind::account;
     entry.name = std::move(name);
   } else {
-    fail(path, in_quotes(name)
-                   + " is neither a tier (level1, level2, level3, service), nor a node, nor an "
-                     "account written account@node, nor a contract written contract:name, nor "
-                     "\"anyone\"");
+    fail(path,
+         in_quotes(name)
+             + " is neither a tier (level1, level2, level3, service), nor a party, nor an "
+               "account written account@party, nor a contract written contract:name, nor "
+               "\"anyone\"");
   }
   return entry;
 }
 
 void declaration_parser::count_mapped_text(const std::string& path) {
   if (++mapped_texts_ > max_mapped_texts)
-    fail(path, "the contract has more than 65,536 labels and values of node_in in all");
+    fail(path, "the contract has more than 65,536 labels and values of party_in in all");
 }
 
-node_map declaration_parser::read_node_map(const std::string& path, const field& owner) {
-  static constexpr char example[] = "node_in(\"province\", { [\"37\"] = \"sd\" })";
+party_map declaration_parser::read_node_map(const std::string& path, const field& owner) {
+  static constexpr char example[] = "party_in(\"province\", { [\"37\"] = \"sd\" })";
   need_table(path, example);
-  node_map nodes;
+  party_map nodes;
   for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
     count_mapped_text(path);
     const value key = lua_isinteger(lua_, -2) ? value(std::int64_t{lua_tointeger(lua_, -2)})
@@ -481,11 +483,11 @@ node_map declaration_parser::read_node_map(const std::string& path, const field&
                           ? value(std::string(text_at(lua_, -2).substr(0, 256)))
                           : value();
     if (key.to_text().size() >= limits::max_row_key_bytes || !convert(owner, key))
-      fail(path, "node_in maps " + in_quotes(key.to_text()) + ", which is no value of "
+      fail(path, "party_in maps " + in_quotes(key.to_text()) + ", which is no value of "
                      + owner.name + ", " + owner.type_text()
                      + (owner.kind == field_kind::int64 ? "; write numbers as [37]" : ""));
-    if (lua_type(lua_, -1) != LUA_TSTRING || !is_party_name(text_at(lua_, -1)))
-      fail(path, std::string("node_in needs a node for each value: write ") + example);
+    if (lua_type(lua_, -1) != LUA_TSTRING || !is_valid_name(text_at(lua_, -1)))
+      fail(path, std::string("party_in needs a party for each value: write ") + example);
     nodes.emplace(key.to_text(), text_at(lua_, -1));
   }
   return nodes;
@@ -493,35 +495,36 @@ node_map declaration_parser::read_node_map(const std::string& path, const field&
 
 grantee declaration_parser::read_node_in(const std::string& path, const rights_of& subject,
                                          grantee entry) {
-  entry.type = grantee::kind::node_in;
+  entry.type = grantee::kind::party_in;
   const auto* owner = find_field(subject.fields, entry.name);
   if (owner == nullptr)
-    fail(path, "node_in names " + in_quotes(entry.name) + ", but there is no such "
+    fail(path, "party_in names " + in_quotes(entry.name) + ", but there is no such "
                    + (subject.declared ? "field" : "parameter"));
-  if (owner->is_encrypted) fail(path, "node_in cannot read the encrypted " + owner->name);
+  if (owner->is_encrypted) fail(path, "party_in cannot read the encrypted " + owner->name);
   const bool is_number = owner->kind == field_kind::int64;
   if (!is_number && owner->kind != field_kind::text && owner->kind != field_kind::one_of)
-    fail(path, "node_in needs a text, a one_of or an int64, and " + owner->name + " is none");
+    fail(path, "party_in needs a text, a one_of or an int64, and " + owner->name + " is none");
   if (subject.declared != nullptr) {
     const auto& key = subject.declared->key;
     const std::size_t place =
         std::ranges::find(key, owner - subject.fields.data()) - key.begin();
     if (place >= std::min(key.size(), max_owner_fields))
-      fail(path, "the key must begin with " + owner->name + ", because node_in names it: write "
-                     + "key = { \"" + owner->name + "\", … }");
+      fail(path, "the key must begin with " + owner->name
+                     + ", because party_in names it: write " + "key = { \"" + owner->name
+                     + "\", … }");
     owner_fields_.set(place);
   }
-  with("nodes", [&] {
+  with("parties", [&] {
     if (!lua_isnil(lua_, -1))
-      entry.nodes = std::make_shared<const node_map>(read_node_map(path, *owner));
+      entry.parties = std::make_shared<const party_map>(read_node_map(path, *owner));
     else if (is_number)
-      fail(path, "node_in needs the node for each number: write node_in(\"" + owner->name
+      fail(path, "party_in needs the party for each number: write party_in(\"" + owner->name
                      + "\", { [37] = \"sd\" })");
   });
   return entry;
 }
 
-/// A text, or what node_in or role returned. `entry` has the place, and the role around it.
+/// A text, or what party_in or role returned. `entry` has the place, and the role around it.
 void declaration_parser::read_entry(const std::string& path, const rights_of& subject,
                                     grantee entry, std::vector<grantee>& into) {
   static constexpr char example[] = "{ \"level1\", \"importer@hq\", role(\"clerk\", \"hq\") }";
@@ -537,10 +540,10 @@ void declaration_parser::read_entry(const std::string& path, const rights_of& su
   if (lua_type(lua_, -1) == LUA_TSTRING) {
     into.push_back(read_party(path, std::string(text_at(lua_, -1)), std::move(entry)));
     if (into.back().type == grantee::kind::author && !subject.author_too)
-      fail(path, "\"author\" is known for read and hide only; name tiers, nodes or accounts");
+      fail(path, "\"author\" is known for read and hide only; name tiers, parties or accounts");
     return;
   }
-  if (auto name = text_named("node_in")) {
+  if (auto name = text_named("party_in")) {
     entry.name = std::move(*name);
     return into.push_back(read_node_in(path, subject, std::move(entry)));
   }
@@ -592,7 +595,7 @@ static bool is_language_tag(std::string_view tag) {
   const auto language = tag.substr(0, tag.find('-'));
   return language.size() >= 2 && language.size() <= 3 && tag.size() <= 16 && !tag.ends_with('-')
          && std::ranges::all_of(language, [](char c) { return c >= 'a' && c <= 'z'; })
-         && tag.find_first_of("_.") == tag.npos && is_party_name(tag);
+         && tag.find_first_of("_.") == tag.npos && is_valid_name(tag);
 }
 
 label declaration_parser::read_label(const std::string& path) {
@@ -772,7 +775,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   with("distribute", [&] { table.distributors = read_grantees(path + ".distribute", rows); });
   if (owner_fields_[1] && !owner_fields_[0])
     fail(path + ".key",
-         "must begin with " + table.fields[table.key[1]].name + ", because node_in names it");
+         "must begin with " + table.fields[table.key[1]].name + ", because party_in names it");
   table.owner_fields = static_cast<std::uint8_t>(owner_fields_.count());
   with("settles", [&] { table.settles = read_flag(path + ".settles"); });
   with("migrate", [&] { read_migration(table, path + ".migrate"); });
@@ -950,7 +953,7 @@ void declaration_parser::read_serial_keys(serial_ranges& into) {
   only(path, {"step", "nodes"}, example);
   with("nodes", [&] { into.nodes = text_list(path + ".nodes", max_grantees, example); });
   for (const auto& node : into.nodes)
-    if (!is_party_name(node) || std::ranges::count(into.nodes, node) > 1)
+    if (!is_valid_name(node) || std::ranges::count(into.nodes, node) > 1)
       fail(path + ".nodes", in_quotes(node) + " is no node, or is named twice");
   with("step", [&] {
     const auto step = lua_isinteger(lua_, -1) ? lua_tointeger(lua_, -1) : 0;
@@ -1319,7 +1322,7 @@ std::size_t count_declarations(const contract& declared) {
     add(action.params, action.labels);
   for_each_rights(declared, [&](const std::string&, const std::vector<grantee>& list) {
     for (const auto& each : list)
-      count += 1 + (each.nodes ? each.nodes->size() : 0);
+      count += 1 + (each.parties ? each.parties->size() : 0);
   });
   return count;
 }

@@ -528,7 +528,7 @@ the_advice_ends_failed_preconditions_of_writers() {
 
   set_in_table direction '"both"'
   status_says 'the contract must give each row one writer'
-  revise_app 's/store = all/store = { node_in("owner") }/'
+  revise_app 's/store = all/store = { party_in("owner") }/'
   status_says 'remove on_conflict'
   sed -i '/^on_conflict = /d' sync.toml
   once

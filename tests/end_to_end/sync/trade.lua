@@ -44,7 +44,7 @@ return {
     payments = open{ key = { "id" }, fields = { id = text{max=32}, account = int64, amount = int64, memo = optional(text{max=40}) } },
     offers = open{ key = { "id" }, fields = { id = int64, margin = optional(int64) }, hide = { margin = { "admin@hq" } } },
     stock = open{ key = { "region", "id" }, fields = { region = id, id = int64, quantity = int64 },
-      read = { "admin@hq", role("clerk", node_in("region", { north = "hq" })), role("manager", node_in("region", { south = "hq" })) } },
+      read = { "admin@hq", role("clerk", party_in("region", { north = "hq" })), role("manager", party_in("region", { south = "hq" })) } },
   },
   actions = {
     charge = { may = all, params = { id = id, amount = decimal{scale=2}, paid = bool }, run = function(ctx, p)

@@ -20,7 +20,7 @@ BOOST_AUTO_TEST_CASE(s28_long_frames_of_observers_are_not_decoded) {
 }
 
 BOOST_AUTO_TEST_CASE(s28_a_retired_node_receives_nothing_after_its_last_block) {
-  contracts::mesh_facts::node peer;
+  contracts::mesh_facts::party peer;
   peer.role = node_role::retired;
   peer.last_epoch = 1;
   node::epoch_state now;

@@ -17,9 +17,9 @@ return {
     seats = { key = {"id"}, fields = { id = id, number = int64 }, unique = { {"number"} }, read = all, store = all },
     drop_box = { key = {"id"}, fields = { id = id }, store = all },
     calls = { key = {"from", "to"}, fields = { from = int64, to = id },
-              read = { node_in("from", { [37] = "sd" }), node_in("to") },
-              store = { node_in("from", { [37] = "sd" }) }, delete = { role("admin", node_in("to")) },
-              erase = { node_in("to") }, distribute = { node_in("to") } },
+              read = { party_in("from", { [37] = "sd" }), party_in("to") },
+              store = { party_in("from", { [37] = "sd" }) }, delete = { role("admin", party_in("to")) },
+              erase = { party_in("to") }, distribute = { party_in("to") } },
   },
   actions = {
     swap = { may = all, params = { a = id, b = id },
@@ -125,12 +125,12 @@ return {
       t.refused("forbidden", "delete", row)
       t.refused("forbidden", "delete", { table = "calls", key = { 37, "nobody" } })
       t.refused("forbidden", "erase", { table = "calls", key = row.key, reason = "r" })
-      t.refused("forbidden", "distribute", { table = "calls", key = row.key, to = { node = "sd" } })
+      t.refused("forbidden", "distribute", { table = "calls", key = row.key, to = { party = "sd" } })
       t.as("clerk@other")
       t.equal(t.visible("calls", 37, "js"), nil)
       t.as("clerk@js")
       t.equal(t.visible("calls", 37, "js").from, 37)
-      t.distribute("calls", row.key, { node = "sd" })
+      t.distribute("calls", row.key, { party = "sd" })
       t.refused("forbidden", "delete", row)
       t.as("clerk@js", nil, { "admin" })
       t.delete("calls", row.key)

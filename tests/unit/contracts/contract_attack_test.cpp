@@ -110,7 +110,8 @@ BOOST_AUTO_TEST_CASE(contracts_can_reach_only_the_listed_names) {
       *find(came.events[0].second, "list")->as<std::string>()
       == "assert ,bool ,bytes ,date ,datetime ,decimal ,encrypted ,encrypted_for "
          ",error ,int64 ,ipairs ,list ,math abs "
-         ",math max ,math maxinteger ,math min ,math mininteger ,math tointeger ,next ,node_in "
+         ",math max ,math maxinteger ,math min ,math mininteger ,math tointeger ,next "
+         ",party_in "
          ",none ,one_of ,optional ,pairs ,pcall ,record ,role ,select ,string byte ,string "
          "char ,string find ,string format ,string gmatch ,string gsub ,string len ,string "
          "lower ,string match ,string rep ,string reverse ,string sub ,string upper ,table "

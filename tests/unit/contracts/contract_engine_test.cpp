@@ -110,7 +110,7 @@ contracts::contract_entry entry(const std::string& source) {
 
 genesis_facts facts() {
   genesis_facts x;
-  x.mesh.nodes = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
+  x.mesh.parties = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
   x.mesh.put_account(0, "clerk", {.is_admin = true});
   x.mesh.put_account(0, "guard", {.granted = contracts::scope_set::all()});
   x.mesh.put_account(1, "importer", {.is_admin = true});

@@ -57,8 +57,8 @@ struct mesh_fixture {
     return id;
   }
   call_facts facts(std::string_view account, std::string_view node) {
-    for (std::size_t i = 0; i < rules->mesh().nodes.size(); ++i)
-      if (const auto& each = rules->mesh().nodes[i]; each.name == node)
+    for (std::size_t i = 0; i < rules->mesh().parties.size(); ++i)
+      if (const auto& each = rules->mesh().parties[i]; each.name == node)
         return {.author = {account, each.name, each.at},
                 .caller = {},
                 .operation = next_id(),

@@ -55,7 +55,7 @@ const signing_key& clerk_key() {
 genesis_facts facts() {
   genesis_facts x;
   x.chain.raw[0] = 7;
-  x.mesh.nodes = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
+  x.mesh.parties = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
   contracts::account clerk;
   clerk.key = clerk_key().public_part();
   clerk.is_admin = true;
@@ -514,7 +514,7 @@ BOOST_AUTO_TEST_CASE(a_genesis_that_contradicts_itself_is_refused) {
   x.contracts.push_back(x.contracts[0]);
   BOOST_TEST(complaint(x) == "there are two contracts named stock");
   x = facts();
-  x.mesh.nodes[coop].accounts = std::make_shared<const contracts::account_map>();
+  x.mesh.parties[coop].accounts = std::make_shared<const contracts::account_map>();
   BOOST_TEST(complaint(x)
              == "contract stock gives a right on table items to importer@coop, which the mesh "
                 "does not have");
@@ -565,7 +565,8 @@ BOOST_AUTO_TEST_CASE(a_new_account_acts_from_the_next_operation_on_until_it_is_d
   // After a restart, the tables alone tell who may act.
   const auto again = contracts::rules_in_force(rules.base(), state.stored);
   BOOST_TEST_REQUIRE(again.has_value());
-  BOOST_TEST((*(*again)->mesh().nodes[hq].accounts == *state.rules->mesh().nodes[hq].accounts));
+  BOOST_TEST(
+      (*(*again)->mesh().parties[hq].accounts == *state.rules->mesh().parties[hq].accounts));
   BOOST_TEST(!(*again)->mesh().find_account("li-na@hq")->is_active);
 }
 

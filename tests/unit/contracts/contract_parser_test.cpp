@@ -446,17 +446,17 @@ BOOST_AUTO_TEST_CASE(node_in_needs_the_start_of_the_key_and_valid_values) {
   const auto with_right = [](const std::string& entry) {
     return with_fields("p = text{max=2}", "read = { " + entry + " }");
   };
-  BOOST_TEST(complaint(with_right(R"(role("clerk", { "hq", node_in("id", { a = "hq" }) }))"))
+  BOOST_TEST(complaint(with_right(R"(role("clerk", { "hq", party_in("id", { a = "hq" }) }))"))
              == "");
-  CHECK_SAYS(with_right(R"(node_in("p"))"), "the key must begin with p");
-  CHECK_SAYS(with_right(R"(node_in("q"))"), "no such field");
-  CHECK_SAYS(with_right(R"(node_in("id", { [37] = "hq" }))"), "no value of id");
-  CHECK_SAYS(with_right(R"(node_in("id", { a = 1 }))"), "a node for each value");
+  CHECK_SAYS(with_right(R"(party_in("p"))"), "the key must begin with p");
+  CHECK_SAYS(with_right(R"(party_in("q"))"), "no such field");
+  CHECK_SAYS(with_right(R"(party_in("id", { [37] = "hq" }))"), "no value of id");
+  CHECK_SAYS(with_right(R"(party_in("id", { a = 1 }))"), "a node for each value");
   CHECK_SAYS(with_right(R"(role("a", role("b", "hq")))"), "a role within a role");
   CHECK_SAYS(with_right(R"(role("a", "contract:desk"))"), "only accounts have roles");
   CHECK_SAYS(with_right(R"(role("Clerk", "hq"))"), "is no role");
   CHECK_SAYS(R"(return { contract = "c", version = 1, tables = { t = { key = {"a", "b"},
-    fields = { a = int64, b = text{max=8} }, read = { node_in("b") } } } })",
+    fields = { a = int64, b = text{max=8} }, read = { party_in("b") } } } })",
              "must begin with b");
   // Tables that contain themselves, or each other many times.
   CHECK_SAYS("local l = {} l[1] = l " + with_right(R"(role("a", l))"), "not a text");

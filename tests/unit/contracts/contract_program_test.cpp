@@ -128,7 +128,7 @@ BOOST_AUTO_TEST_CASE(a_list_without_a_limit_has_all_rows_or_fails) {
 BOOST_AUTO_TEST_CASE(money_distribution_erasure_and_events_reach_the_host) {
   const auto ran = run(R"(
     ctx.store("orders", { id = "a" })
-    ctx.settle{ from = ctx.author.node, to = "north", amount = decimal("1.25", 2), reference = "a" }
+    ctx.settle{ from = ctx.author.party, to = "north", amount = decimal("1.25", 2), reference = "a" }
     ctx.distribute("orders", "a", { tier = "level3" })
     ctx.emit("accepted", { id = "a", times = { 1, 2 } })
     ctx.erase("orders", "a", "asked for by its subject"))");

@@ -28,9 +28,9 @@ constexpr std::int64_t endless = 1'000'000'000, medium = 20'000;
 
 machine make_machine(std::uint64_t bytes_per_day) {
   genesis_facts facts;
-  facts.mesh.nodes = {{"a"}, {"b"}, {"c"}};
+  facts.mesh.parties = {{"a"}, {"b"}, {"c"}};
   for (node_index node = 0; node < 3; ++node) {
-    facts.mesh.nodes[node].bytes_per_day = bytes_per_day;
+    facts.mesh.parties[node].bytes_per_day = bytes_per_day;
     for (int i = 0; i < 50; ++i) {
       contracts::account user{.granted = contracts::scope_set::all()};
       user.is_admin = i == 1;
@@ -315,7 +315,7 @@ BOOST_AUTO_TEST_CASE(s33_deferred_operations_end_with_the_keys_of_their_node) {
   chain mesh;
   mesh.run({{0, mesh.spins(5)}});
   auto facts = mesh.rules->mesh();
-  facts.nodes[0].rekeyed_epoch = 1;
+  facts.parties[0].rekeyed_epoch = 1;
   mesh.rules = mesh.rules->with_mesh(std::move(facts));
   while (mesh.resume_after_ms)
     BOOST_TEST(mesh.resume().receipts.empty());
@@ -326,7 +326,7 @@ BOOST_AUTO_TEST_CASE(
   chain mesh;
   const auto set_link_key = [&](const public_key& key) {
     auto facts = mesh.rules->mesh();
-    facts.nodes[2].link_key = key;
+    facts.parties[2].link_key = key;
     mesh.rules = mesh.rules->with_mesh(std::move(facts));
   };
   const auto key = signing_key::generate();

@@ -363,7 +363,7 @@ BOOST_AUTO_TEST_CASE(migrations_keep_the_author_of_a_row_that_is_not_stored_yet)
 
   const auto last = late.newer.end_block().changes.back().migration;
   BOOST_TEST_REQUIRE(!!last);
-  BOOST_TEST(last->values.author.name + "@" + last->author_node == "clerk@hq");
+  BOOST_TEST(last->values.author.name + "@" + last->author_party == "clerk@hq");
   BOOST_TEST((last->values.place == change_place{height, 0}));
 }
 

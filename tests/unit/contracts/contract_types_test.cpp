@@ -142,7 +142,7 @@ struct shop_fixture {
   std::string seen(members old_row) {
     const unknown_origins origins;
     const principal reader{
-        .name = "clerk", .node = node, .tier = tier::level1, .scopes = scope_set::all()};
+        .name = "clerk", .party = node, .tier = tier::level1, .scopes = scope_set::all()};
     const auto content = make_row(old_row);
     const auto key = key_of(items(), content).value();
     const auto visible =

@@ -27,7 +27,7 @@ std::optional<value> opened(const encryption::data_key& key, const encryption::p
 
 std::string crm_with(const std::string& phone, const std::string& table = "",
                      const std::string& rest = "") {
-  return R"(local own = node_in("owner")
+  return R"(local own = party_in("owner")
     return { contract = "crm", version = 1, tables = { customers = { key = {"owner", "id"},
       read = {"anyone"}, store = {"anyone"}, )"
          + table + " fields = { owner = text{max=20}, id = int64, phone = " + phone + " } } }, "

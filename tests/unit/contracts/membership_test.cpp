@@ -38,7 +38,7 @@ contract_executor::machine four_voters() {
   facts.mesh.newest = {1, carried_vms().front(), 4, {}};
   for (node_index i = 0; i < 4; ++i) {
     const auto link = key_named(name_of(i)).public_part();
-    facts.mesh.nodes.push_back({.name = name_of(i), .link_key = link});
+    facts.mesh.parties.push_back({.name = name_of(i), .link_key = link});
     facts.mesh.newest.voters.push_back(
         {i, name_of(i), {}, link, key_named("first " + name_of(i)).public_part()});
     facts.mesh.put_account(i, "admin", {.is_admin = true});
@@ -61,7 +61,9 @@ struct changing_mesh {
   receipt last;
 
   const mesh_facts& mesh() const { return rules->mesh(); }
-  std::string_view role(node_index node) const { return to_string(mesh().nodes.at(node).role); }
+  std::string_view role(node_index node) const {
+    return to_string(mesh().parties.at(node).role);
+  }
 
   operation make(std::string author, const std::string& action, value_map given) const {
     const auto dot = action.find('.');
@@ -97,11 +99,11 @@ struct changing_mesh {
   }
   void check_restart() const {
     const auto read = rules_in_force(executor.base(), stored).value()->mesh();
-    const auto all_of = [](const mesh_facts::node& x) {
+    const auto all_of = [](const mesh_facts::party& x) {
       return std::tie(x.name, x.at, *x.accounts, x.role, x.address, x.link_key, x.offered,
                       x.last_epoch);
     };
-    BOOST_TEST(std::ranges::equal(read.nodes, mesh().nodes, {}, all_of, all_of));
+    BOOST_TEST(std::ranges::equal(read.parties, mesh().parties, {}, all_of, all_of));
     BOOST_TEST((read.newest == mesh().newest && read.next_vm == mesh().next_vm));
   }
   std::string act(node_index node, const std::string& action, fields given,
@@ -177,12 +179,12 @@ BOOST_AUTO_TEST_CASE(s20_only_equal_and_recent_votes_of_a_quorum_of_administrato
   move(b, "x:1");
   BOOST_TEST(number_in(last.events.at(0).fields, "votes") == 1);
   move(c, "x:1");
-  BOOST_TEST(mesh().nodes[d].address == "");
+  BOOST_TEST(mesh().parties[d].address == "");
   move(a, "x:1");
-  BOOST_TEST(mesh().nodes[d].address == "x:1");
+  BOOST_TEST(mesh().parties[d].address == "x:1");
   BOOST_TEST(rows("mesh.node_votes").empty());
   move(d, "[::1]:2");
-  BOOST_TEST(mesh().nodes[d].address == "[::1]:2");
+  BOOST_TEST(mesh().parties[d].address == "[::1]:2");
   for (const auto* bad : {"host", ":11", "host:", "x:0", "x:65536", "a b:1", "[x]:1", "[::1:1"})
     BOOST_TEST(move(d, bad) == "bad_address", bad);
 }
@@ -203,7 +205,7 @@ BOOST_AUTO_TEST_CASE(s19_already_the_first_vote_for_an_invalid_change_is_refused
   BOOST_TEST(remove(f) == "unknown_node");
   BOOST_TEST(rows("mesh.node_votes").empty());
   auto full = mesh();
-  full.nodes.resize(limits::max_nodes, {.role = node_role::candidate});
+  full.parties.resize(limits::max_nodes, {.role = node_role::candidate});
   rules = rules->with_mesh(full);
   BOOST_TEST(first_vote("e", "new") == "too_many_nodes");
 }
@@ -252,7 +254,7 @@ BOOST_AUTO_TEST_CASE(s21_after_the_sealing_offers_are_ignored_and_decisions_wait
   BOOST_TEST(run(d, late) == "no_change");
   BOOST_TEST(run(d, offer(d)) == "role");
   next_epoch({a, b, e});
-  BOOST_TEST(mesh().nodes[d].last_epoch == 2u);
+  BOOST_TEST(mesh().parties[d].last_epoch == 2u);
   BOOST_TEST(run(d, store_item()) == "unknown_account");
 }
 
@@ -267,9 +269,9 @@ BOOST_AUTO_TEST_CASE(s21_a_node_can_offer_only_its_own_key_and_only_when_it_has_
   BOOST_TEST(run(b, copy) == "bad_proof");
   BOOST_TEST(run(a, honest) == "done");
   BOOST_TEST(run(b, copy) == "key_taken");
-  const auto first = mesh().nodes[a].offered;
+  const auto first = mesh().parties[a].offered;
   ready({a});
-  BOOST_TEST((mesh().nodes[a].offered != first));
+  BOOST_TEST((mesh().parties[a].offered != first));
   const auto behind = offer(b);
   now.height += membership::max_blocks_behind;
   BOOST_TEST(run(b, behind) == "height");
@@ -289,7 +291,7 @@ BOOST_AUTO_TEST_CASE(s20_a_new_link_key_locks_out_the_thief) {
   BOOST_TEST(!mesh().needs_epoch());
   next_epoch({a, b, c}); // the owner is still away
   BOOST_TEST(run(d, offer(d, "new")) == "done");
-  const auto owners = mesh().nodes[d].offered;
+  const auto owners = mesh().parties[d].offered;
   BOOST_TEST(run(d, offer(d)) == "bad_proof");
   next_epoch({a, b});
   BOOST_TEST((mesh().newest.find(d)->vote_key == owners));
@@ -309,7 +311,7 @@ BOOST_AUTO_TEST_CASE(a_new_vm_needs_new_offers_and_executes_from_its_epoch_on) {
   const auto for_old_vm = offer(b);
   BOOST_TEST(upgrade({"mesh version 3, skips one", {}}) == "not_next_version");
   upgrade({"mesh version 2, unknown", {}});
-  BOOST_TEST(!mesh().nodes[a].offered);
+  BOOST_TEST(!mesh().parties[a].offered);
   BOOST_TEST(run(b, for_old_vm) == "vm");
   upgrade(carried_vms().front());
   BOOST_TEST(!mesh().needs_epoch());
@@ -335,9 +337,9 @@ BOOST_AUTO_TEST_CASE(s20_two_of_four_voters_change_neither_members_nor_contracts
   both("move_node", {{"name", "d"}, {"address", "x:1"}});
   ready({a, b});
   BOOST_TEST((mesh().newest == before));
-  BOOST_TEST(mesh().nodes.size() == 4u);
-  BOOST_TEST((mesh().nodes[c].link_key == before.voters[c].link_key));
-  BOOST_TEST(mesh().nodes[d].address.empty());
+  BOOST_TEST(mesh().parties.size() == 4u);
+  BOOST_TEST((mesh().parties[c].link_key == before.voters[c].link_key));
+  BOOST_TEST(mesh().parties[d].address.empty());
 
   BOOST_TEST_REQUIRE(act(a, "propose",
                          {{"contract", "coup"},
@@ -381,7 +383,7 @@ BOOST_AUTO_TEST_CASE(s30_6_a_recovery_replaces_a_sealed_voter_set_and_keeps_its_
   rules = executed.rules;
   check_restart();
   BOOST_TEST((mesh().newest == next));
-  BOOST_TEST(mesh().nodes[a].address == "moved:1");
+  BOOST_TEST(mesh().parties[a].address == "moved:1");
   BOOST_TEST(role(b) == "leaving");
   for (const auto absent : {c, d, e})
     BOOST_TEST(role(absent) == "candidate");
@@ -510,14 +512,14 @@ BOOST_AUTO_TEST_CASE(s20_a_node_with_unsettled_money_stays) {
 
 BOOST_AUTO_TEST_CASE(a_period_of_1152_nodes_can_be_closed) {
   auto large = mesh();
-  while (large.nodes.size() < limits::max_nodes + limits::max_observers)
-    large.nodes.push_back(
-        {.name = "n" + std::to_string(large.nodes.size()), .role = node_role::observer});
+  while (large.parties.size() < limits::max_nodes + limits::max_observers)
+    large.parties.push_back(
+        {.name = "n" + std::to_string(large.parties.size()), .role = node_role::observer});
   rules = rules->with_mesh(large);
   act(a, "settlement.define_currency",
       {{"currency", "CNY"}, {"decimals", std::int64_t{0}}, {"limit", decimal{9999, 0}}});
   act(a, "settlement.open_period", {{"period", "1"}});
-  for (const auto& each : large.nodes)
+  for (const auto& each : large.parties)
     act(a, "settlement.transfer", {{"to", each.name}, {"amount", decimal{1, 0}}});
   BOOST_TEST(act(a, "settlement.close_period", {{"period", "1"}}) == "done");
   BOOST_TEST(rows("settlement.payments").size() == 1151u);

@@ -137,13 +137,13 @@ private:
       for (std::size_t k = 0; i == 0 && k < size.accounts; ++k)
         accounts["account-with-a-long-name-" + std::to_string(k)];
       const auto link_key = key_named(node_name(i)).public_part();
-      mesh.nodes.push_back({.name = node_name(i),
-                            .at = i == 0 ? tier::level1 : tier::level3,
-                            .accounts = std::make_shared<account_map>(std::move(accounts)),
-                            .role = i < size.voters ? node_role::voter
-                                    : i < present   ? node_role::observer
-                                                    : node_role::invited,
-                            .link_key = link_key});
+      mesh.parties.push_back({.name = node_name(i),
+                              .at = i == 0 ? tier::level1 : tier::level3,
+                              .accounts = std::make_shared<account_map>(std::move(accounts)),
+                              .role = i < size.voters ? node_role::voter
+                                      : i < present   ? node_role::observer
+                                                      : node_role::invited,
+                              .link_key = link_key});
       if (i < size.voters)
         mesh.newest.voters.push_back({i, node_name(i), {}, link_key, link_key});
     }

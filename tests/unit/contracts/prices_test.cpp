@@ -163,7 +163,7 @@ void add_membership(priced_mesh& mesh, examples& all) {
        {"address", "host:1"},
        {"link_key", key},
        {"observer", true}});
-  add(all, "mesh.remove_node", {{"name", facts.nodes.back().name}});
+  add(all, "mesh.remove_node", {{"name", facts.parties.back().name}});
   add(all, "mesh.keep_node", {{"name", leaving}});
   add(all, "mesh.rekey_node", {{"name", node_name(1)}, {"link_key", key}});
   add(all, "mesh.set_display_name", {{"name", "admin"}, {"display_name", "Head office"}});
@@ -175,11 +175,11 @@ void add_membership(priced_mesh& mesh, examples& all) {
               example{membership::offer(facts, node_name(0), mesh.height(), key_named("new"),
                                         key_named(node_name(0))),
                       "node"});
-  all.emplace("mesh.started", example{{}, "node", facts.nodes.size() - 1});
+  all.emplace("mesh.started", example{{}, "node", facts.parties.size() - 1});
 }
 
 void add_settlement(priced_mesh& mesh, examples& all) {
-  const auto nodes = mesh.rules().mesh().nodes.size() - 1;
+  const auto nodes = mesh.rules().mesh().parties.size() - 1;
   const auto me = node_name(0), other = node_name(1);
   mesh.act(0, "settlement.set_rule",
            {{"rule", "transfers"}, {"may", repeated("service,", 120) + "anyone"}});
@@ -226,7 +226,7 @@ void add_rows(priced_mesh& mesh, examples& all) {
         {{"table", "items"}, {"key", value_list{n(id)}}, {"to", make_row({{"node", me}})}});
   const auto erased = raw_value(mesh.act(
       0, "shop.erase", {{"table", "items"}, {"key", value_list{n(items)}}, {"reason", "?"}}));
-  for (auto i = mesh.rules().mesh().nodes.size() - 1; i-- > 0;)
+  for (auto i = mesh.rules().mesh().parties.size() - 1; i-- > 0;)
     mesh.act(i, "erasure.attest",
              {{"id", erased}, {"node", me}, {"number", n(0)}, {"signature", bytes(64)}},
              "node");
@@ -299,7 +299,7 @@ void add_reconciliation(priced_mesh& mesh, examples& all) {
                                          make_row({{"table", "*.*"}, {"salt", bytes(32)}}))));
   const auto attestation = make_row(
       {{"id", order}, {"records", n(1)}, {"content", bytes(32)}, {"signature", bytes(64)}});
-  for (std::size_t i = 1; i + 1 < mesh.rules().mesh().nodes.size(); ++i)
+  for (std::size_t i = 1; i + 1 < mesh.rules().mesh().parties.size(); ++i)
     mesh.apply(i, mesh.make("reconciliation.attest", attestation, "node"));
   all.emplace("reconciliation.open", example{discrepancy_with(1)});
   all.emplace("reconciliation.attach", example{attachment(mesh, own, 1)});
@@ -345,8 +345,8 @@ void add_encryption(priced_mesh& mesh, examples& all) {
                                    key_named(node_name(node)));
   };
   std::vector<encryption::recipient> readers;
-  for (std::size_t i = 1; i < mesh.rules().mesh().nodes.size(); ++i)
-    if (mesh.rules().mesh().nodes[i].is_staying()) {
+  for (std::size_t i = 1; i < mesh.rules().mesh().parties.size(); ++i)
+    if (mesh.rules().mesh().parties[i].keeps_node()) {
       mesh.apply(i, mesh.make("encryption.publish", publication(i, 64), "node"));
       readers.push_back({node_name(i), key.public_part()});
     }
@@ -483,7 +483,7 @@ BOOST_AUTO_TEST_CASE(of_large_arguments) {
 
 BOOST_AUTO_TEST_CASE(of_transactions_with_long_rights_and_nested_parameters) {
   priced_mesh mesh({}, {R"(local rights, members = {}, {}
-    for i = 1, 255 do rights[i] = i % 2 == 0 and node_in("id") or role("r" .. i, "anyone")
+    for i = 1, 255 do rights[i] = i % 2 == 0 and party_in("id") or role("r" .. i, "anyone")
                       members["m" .. i] = optional(int64) end
     rights[256] = "anyone"
     return { contract = "attack", version = 1, tables = {

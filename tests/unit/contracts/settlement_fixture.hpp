@@ -67,7 +67,7 @@ struct mesh_in_memory {
 
   call_facts facts(std::string_view node, std::string_view account,
                    std::string_view caller = {}) const {
-    const auto& nodes = rules()->mesh().nodes;
+    const auto& nodes = rules()->mesh().parties;
     const auto found = std::find_if(nodes.begin(), nodes.end(),
                                     [&](const auto& each) { return each.name == node; });
     BOOST_TEST_REQUIRE((found != nodes.end()));

@@ -74,7 +74,7 @@ public:
         mesh_.settle_action("hq", "define_currency",
                             {{"currency", "CNY"}, {"decimals", n(2)}, {"limit", cents(500)}}),
         outcome::done);
-    for (const auto& each : rules()->mesh().nodes)
+    for (const auto& each : rules()->mesh().parties)
       books_.limits[each.name] = 500;
     open_period();
   }
@@ -91,7 +91,7 @@ private:
   using entry = naive_books::entry;
 
   std::size_t below(std::size_t limit) { return random_() % limit; }
-  std::string node() { return rules()->mesh().nodes[below(5)].name; }
+  std::string node() { return rules()->mesh().parties[below(5)].name; }
   std::string other(const std::string& than) {
     for (;;)
       if (auto x = node(); x != than) return x;

@@ -502,7 +502,7 @@ BOOST_AUTO_TEST_CASE(a_distribution_names_a_row_and_its_recipients) {
   at.node.redeclare([](contracts::contract& changed) {
     std::ranges::find(changed.tables, "cities", &contracts::table::name)
         ->distributors.push_back(
-            {.type = contracts::grantee::kind::node, .at = {}, .name = "hq"});
+            {.type = contracts::grantee::kind::party, .at = {}, .name = "hq"});
   });
   const auto send = [&](const std::string& arguments) {
     return at.post(R"({"contract":"divisions","action":"distribute","arguments":{)" + arguments

@@ -11,7 +11,7 @@ namespace {
 
 constexpr char source[] = R"(
 local boss = "operator@hq"
-local own = node_in("site", { h = "hq", c = "coop" })
+local own = party_in("site", { h = "hq", c = "coop" })
 local all = { "level1" }
 return { contract = "crm", version = 1, tables = {
   people = { key = {"id"}, read = all, store = all, delete = all, erase = { boss }, unique = { {"name"} },

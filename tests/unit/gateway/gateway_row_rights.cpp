@@ -14,7 +14,7 @@ using namespace tallymesh::gateway::testing;
 namespace {
 
 constexpr char crm_source[] = R"(
-local own = node_in("province", { ["37"] = "hq", ["32"] = "coop" })
+local own = party_in("province", { ["37"] = "hq", ["32"] = "coop" })
 local numbers = { [-1] = "hq", [2] = "hq", [3] = "hq", [5] = "coop", [255] = "hq", [9223372036854775807] = "hq" }
 local texts = { [""] = "hq", b = "hq", bb = "coop", d = "hq" }
 local boss = "operator@hq"
@@ -25,9 +25,9 @@ return { contract = "crm", version = 1, tables = {
   phones = { key = {"province", "id"}, read = { boss, own }, store = { boss }, hide = { pin = { boss } },
              fields = { province = text{max=2}, id = int64, phone = text{max=20}, pin = text{max=20} },
              index = { {"province", "phone"}, {"pin"}, {"province", "pin"} } },
-  first = { key = {"n"}, fields = { n = int64 }, read = { node_in("n", numbers) }, store = { boss } },
+  first = { key = {"n"}, fields = { n = int64 }, read = { party_in("n", numbers) }, store = { boss } },
   both = { key = {"n", "t", "i"}, fields = { n = int64, t = text{max=2}, i = int64 },
-           read = { node_in("n", numbers), node_in("t", texts) }, store = { boss } },
+           read = { party_in("n", numbers), party_in("t", texts) }, store = { boss } },
 } })";
 
 std::string operation_on(const std::string& action, const std::string& arguments) {

@@ -67,7 +67,7 @@ execution execution_with(std::uint32_t operations) {
                                  .request = request_digest(request),
                                  .changes = 2,
                                  .events = {{"renamed", request.arguments.decoded()}},
-                                 .author_node = "hq"});
+                                 .author_party = "hq"});
     for (const auto* table : {"crm.names", "crm.secrets"})
       executed.changes.push_back({.table = table,
                                   .key = {1},

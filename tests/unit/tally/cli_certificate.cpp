@@ -79,7 +79,7 @@ std::string proof_signed_by(const configs::genesis& mesh, std::int64_t time_ms) 
   executed.height = 1;
   executed.time_ms = time_ms;
   executed.receipts.emplace_back().author = {"clerk", 0};
-  executed.receipts[0].author_node = mesh.nodes[0].name;
+  executed.receipts[0].author_party = mesh.nodes[0].name;
   const auto shown = proofs::block_tree(executed).prove({proofs::disclosure{}});
   proofs::signed_head head{mesh.epoch, 1, shown.entry.leaf_hash()};
   for (std::uint8_t i = 0; i < mesh.nodes.size(); ++i) {

@@ -96,7 +96,7 @@ struct founding {
   result<void> check_contracts() const {
     contracts::mesh_facts mesh;
     for (const auto& each : plan.nodes) {
-      mesh.nodes.push_back({.name = each.name});
+      mesh.parties.push_back({.name = each.name});
       mesh.put_account(*mesh.index_of(each.name), membership::first_account, {});
     }
     auto entries = contracts::builtin_entries();

@@ -17,9 +17,9 @@ std::string grantees_text(const std::vector<contracts::grantee>& list) {
   std::string text;
   for (const auto& each : list) {
     text += (text.empty() ? "" : ", ") + text_of(each);
-    if (!each.nodes) continue;
+    if (!each.parties) continue;
     std::vector<std::string> owners;
-    for (const auto& [owned, node] : *each.nodes)
+    for (const auto& [owned, node] : *each.parties)
       owners.push_back(owned + ": " + node);
     text += " {" + joined(owners) + "}";
   }

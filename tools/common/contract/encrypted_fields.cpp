@@ -16,12 +16,12 @@ decryption_rights decryption_rights_of(const contracts::encrypted_field& field) 
   for (const auto& reader : field.readers) {
     if (reader.type == kind::tier)
       rights.try_emplace({"every node of " + std::string(to_string(reader.at)), ""});
-    else if (reader.type != kind::node_in)
+    else if (reader.type != kind::party_in)
       rights.try_emplace({reader.name, ""});
-    else if (!reader.nodes)
+    else if (!reader.parties)
       rights[{"a node", reader.name}].insert("its own name");
     else
-      for (const auto& [owned, node] : *reader.nodes)
+      for (const auto& [owned, node] : *reader.parties)
         rights[{node, reader.name}].insert(owned);
   }
   return rights;
@@ -83,7 +83,7 @@ std::string decryptable_rows_text(const contracts::encrypted_field& field,
   if (field.has_reader(node, at)) return "all rows";
   std::map<std::string, std::set<std::string>> by_field;
   for (const auto& each : field.readers)
-    for (auto& owned : contracts::own_values(each, {.account = {}, .node = node, .at = at}))
+    for (auto& owned : contracts::own_values(each, {.account = {}, .party = node, .at = at}))
       by_field[each.name].insert(std::move(owned));
   std::string listed;
   for (const auto& [name, values] : by_field)

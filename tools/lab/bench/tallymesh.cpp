@@ -35,7 +35,7 @@ return {
     charge = { may = everyone, params = call(number), run = function(ctx, p)
       ctx.require(not ctx.get("calls", p.id), "charged_before")
       ctx.store("calls", p)
-      ctx.settle{ from = ctx.author.node, to = ctx.author.node == "n0" and "n1" or "n0",
+      ctx.settle{ from = ctx.author.party, to = ctx.author.party == "n0" and "n1" or "n0",
                   amount = p.seconds * decimal("0.01", 2), currency = "CNY", reference = p.id }
     end },
   },

@@ -24,7 +24,7 @@ model_disk::model_disk(const signing_domain& domain, std::uint16_t nodes,
                        std::uint16_t observers)
     : chain_(domain.chain), members_(domain.epoch, nodes), voters_(members_.facts.newest) {
   for (; observers > 0; --observers)
-    members_.facts.nodes.emplace_back().role = node_role::observer;
+    members_.facts.parties.emplace_back().role = node_role::observer;
   ledger_.push_back({genesis_block(domain),
                      empty_cut(nodes),
                      std::nullopt,
@@ -77,8 +77,8 @@ constexpr std::uint64_t model_bytes_per_day = std::uint64_t{1} << 41;
 std::shared_ptr<const contracts::mesh_facts> model_budgets() {
   static const auto mesh = [] {
     auto facts = std::make_shared<contracts::mesh_facts>();
-    facts->nodes.resize(limits::max_nodes);
-    for (auto& each : facts->nodes)
+    facts->parties.resize(limits::max_nodes);
+    for (auto& each : facts->parties)
       each.bytes_per_day = model_bytes_per_day;
     return facts;
   }();

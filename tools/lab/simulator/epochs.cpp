@@ -183,7 +183,7 @@ bool world::tolerates(const model_members& all, const member_change& x) const {
 
 member_change world::choose_change() {
   const auto& all = longest_ledger().members();
-  const auto newcomer = static_cast<node_index>(all.facts.nodes.size());
+  const auto newcomer = static_cast<node_index>(all.facts.parties.size());
   for (;;) {
     const auto voter = plan_.pick(all.facts.newest.voters).number;
     if (!all.is(voter, node_role::voter)) continue;

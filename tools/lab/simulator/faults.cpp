@@ -75,7 +75,7 @@ void world::break_partition(bool one_way) {
 void world::isolate() {
   count(fault::isolated_node);
   const auto node =
-      static_cast<node_index>(plan_.below(longest_ledger().members().facts.nodes.size()));
+      static_cast<node_index>(plan_.below(longest_ledger().members().facts.parties.size()));
   std::vector<std::pair<node_index, node_index>> ways;
   for (node_index peer = 0; peer < size_; ++peer)
     if (peer != node) ways.emplace_back(node, peer), ways.emplace_back(peer, node);

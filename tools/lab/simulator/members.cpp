@@ -14,7 +14,7 @@ operation member_change::as_operation() const {
 }
 
 model_members::model_members(std::uint32_t epoch, std::uint16_t founders) {
-  facts.nodes.resize(founders);
+  facts.parties.resize(founders);
   facts.newest = {epoch, {}, founders, {}};
   for (node_index i = 0; i < founders; ++i)
     facts.newest.voters.push_back({i, {}, {}, {}, quick_vote_key(i, 0)});
@@ -33,11 +33,11 @@ void model_members::execute(const operation& operation, node_index origin,
   switch (change.kind) {
   case change_kind::add:
   case change_kind::add_observer:
-    facts.nodes.emplace_back().role =
+    facts.parties.emplace_back().role =
         change.kind == change_kind::add ? node_role::candidate : node_role::observer;
     break;
   case change_kind::remove:
-    if (is(change.node, node_role::voter)) facts.nodes[change.node].role = node_role::leaving;
+    if (is(change.node, node_role::voter)) facts.parties[change.node].role = node_role::leaving;
     break;
   case change_kind::rekey:
     rekeyed.insert(change.node);
@@ -46,7 +46,7 @@ void model_members::execute(const operation& operation, node_index origin,
     if (is_sealed || change.epoch != epoch + 1 || !may_offer(origin)) return;
     if (rekeyed.erase(origin) == 0 && is(origin, node_role::voter) && !facts.needs_epoch())
       renewed.insert(origin);
-    facts.nodes[origin].offered = quick_vote_key(origin, change.key);
+    facts.parties[origin].offered = quick_vote_key(origin, change.key);
   }
   if (!is_sealed && facts.needs_epoch()) facts.seal_if_ready();
 }

@@ -28,7 +28,7 @@ struct model_members {
   /// S21: whether the contract would accept a vote key from this node.
   bool may_offer(node_index node) const;
   bool is(node_index node, node_role role) const {
-    return node < facts.nodes.size() && facts.nodes[node].role == role;
+    return node < facts.parties.size() && facts.parties[node].role == role;
   }
 
   contracts::mesh_facts facts;

@@ -298,7 +298,7 @@ bool process::must_offer() const {
   return all.facts.newest.epoch == disk_.voters().epoch && all.may_offer(node_)
          && (all.facts.needs_epoch() || !disk_.has_key(node_) || all.rekeyed.contains(node_))
          && (all.rekeyed.contains(node_)
-             || all.facts.nodes[node_].offered != quick_vote_key(node_, next_key()));
+             || all.facts.parties[node_].offered != quick_vote_key(node_, next_key()));
 }
 
 /// The maintenance actor: stores a new key (S27.1), and offers it until the chain has it.
@@ -326,13 +326,13 @@ machines::peer_up process::report_of(node_index peer, part which) const {
   const auto& all = disk_.members();
   return {peer, all.is(peer, node_role::observer)
                     || (all.is(peer, node_role::retired)
-                        && all.facts.nodes[peer].last_epoch < epoch_of(which))};
+                        && all.facts.parties[peer].last_epoch < epoch_of(which))};
 }
 
 /// S28.3.
 bool process::may_receive(node_index peer, const wire_message& x) const {
   if (!disk_.members().is(peer, node_role::retired)) return true;
-  const auto last = disk_.members().facts.nodes[peer].last_epoch;
+  const auto last = disk_.members().facts.parties[peer].last_epoch;
   if (const auto* range = std::get_if<fetched_range>(&x))
     return range->blocks.back()->content.epoch <= last;
   if (const auto* found = std::get_if<fetched_batches>(&x))

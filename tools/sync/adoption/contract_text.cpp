@@ -59,7 +59,7 @@ std::string lua_map(const auto& texts) {
 
 std::string lua_comment(const std::string& text) { return "-- " + cli::printable(text); }
 
-std::string lua_owners(const contracts::node_map& owners, bool are_numbers) {
+std::string lua_owners(const contracts::party_map& owners, bool are_numbers) {
   const auto pair = [&](const auto& owner) {
     const bool is_number =
         are_numbers && owner.first.find_first_not_of("-0123456789") == owner.first.npos;
@@ -71,9 +71,9 @@ std::string lua_owners(const contracts::node_map& owners, bool are_numbers) {
 
 std::string lua_reader(const contracts::table& declared, const contracts::grantee& reader) {
   using enum contracts::grantee::kind;
-  if (reader.type != node_in)
+  if (reader.type != party_in)
     return lua_string(reader.type == tier ? to_string(reader.at) : reader.name);
-  return "node_in(" + lua_string(reader.name)
+  return "party_in(" + lua_string(reader.name)
          + (reader.nodes ? lua_owners(*reader.nodes, declared.find_field(reader.name)->kind
                                                          == field_kind::int64)
                          : "")
@@ -261,7 +261,7 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
             "return { "
             + join(
                 rights.unlimited, [](const auto& node) { return lua_string(node) + ", "; }, "")
-            + "node_in(field" + lua_owners(rights.owners, are_numbers) + ") }\nend\n";
+            + "party_in(field" + lua_owners(rights.owners, are_numbers) + ") }\nend\n";
   }
   text += '\n';
   for (const auto& named : named_types)

@@ -43,12 +43,12 @@ struct table_draft {
 table_draft draft_of(const contracts::table& declared);
 
 struct rights_draft {
-  std::string adopter;        ///< a node
-  name_list readers;          ///< empty: anyone
-  name_list writers;          ///< all nodes that write
-  name_list unlimited;        ///< those that also write the rows of other owners
-  contracts::node_map owners; ///< empty: the values of the owner's field are names of nodes
-  std::string only_account{}; ///< if it is set, no other account writes
+  std::string adopter;         ///< a node
+  name_list readers;           ///< empty: anyone
+  name_list writers;           ///< all nodes that write
+  name_list unlimited;         ///< those that also write the rows of other owners
+  contracts::party_map owners; ///< empty: the values of the owner's field are names of nodes
+  std::string only_account{};  ///< if it is set, no other account writes
 };
 
 std::string contract_text(const std::string& name, const std::vector<table_draft>& tables,

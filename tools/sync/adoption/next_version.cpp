@@ -213,7 +213,7 @@ draft_changes(const settings& file, const contracts::contract& contract,
     taken.push_back(declared.name);
     if (declared.is_dropped) continue;
     for (const auto& writer : declared.storers)
-      if (writer.type == contracts::grantee::kind::node_in)
+      if (writer.type == contracts::grantee::kind::party_in)
         owners.push_back(column_name_of(declared, *declared.find_field(writer.name)));
     const auto listed =
         std::ranges::find(file.tables, declared.full_name, &table_settings::chain);

@@ -179,7 +179,7 @@ private:
                              .comment = "the database has no key, and no such column"});
   }
 
-  /// node_in needs the owner at the start. The local key stays unique among all owners.
+  /// party_in needs the owner at the start. The local key stays unique among all owners.
   void set_key(const name_list& columns, const std::string& owner_column) {
     table_.key = fields_of(columns);
     table_.has_owner = fields_.contains(owner_column);

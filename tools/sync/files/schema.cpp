@@ -62,7 +62,7 @@ std::string granted_rows(const std::vector<contracts::grantee>& list,
   std::set<std::string> rows;
   if (covers_author(list, account)) rows.insert("author");
   for (const auto& grantee : list)
-    if (grantee.type == contracts::grantee::kind::node_in)
+    if (grantee.type == contracts::grantee::kind::party_in)
       for (const auto& owner : own_values(grantee, account))
         rows.insert(grantee.name + text::json_quoted(owner));
   return join(rows, std::identity());

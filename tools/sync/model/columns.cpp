@@ -64,7 +64,7 @@ bool is_never_decrypted(const contracts::table& declared, const contracts::field
 
 bool has_other_writers(const contracts::table& declared, const std::string& node) {
   return std::ranges::any_of(declared.storers, [&](const contracts::grantee& writer) {
-    return !(writer.type == contracts::grantee::kind::node && writer.name == node)
+    return !(writer.type == contracts::grantee::kind::party && writer.name == node)
            && !(writer.type == contracts::grantee::kind::account
                 && writer.name.ends_with("@" + node));
   });
@@ -74,7 +74,7 @@ std::vector<std::string> owned_values(const contracts::table& declared,
                                       const std::string& node) {
   if (declared.storers.size() != 1) return {};
   const auto& writer = declared.storers.front();
-  if (writer.type != contracts::grantee::kind::node_in
+  if (writer.type != contracts::grantee::kind::party_in
       || writer.name != declared.fields[declared.key.front()].name)
     return {};
   if (!writer.nodes) return {node};

@@ -37,7 +37,7 @@ progress_on_chain(const plan& planned, chain_view& chain,
   std::map<std::string, std::string> texts; // by stream
   TALLYMESH_CHECK(chain.node.each_row(
       "distribution.positions",
-      {{"node", chain.self.home}, {"account", chain.self.name}, {"at", height}},
+      {{"party", chain.self.home}, {"account", chain.self.name}, {"at", height}},
       [&](const client::row& row) {
         texts[row.text("stream")] = row.text("position");
         return true;

@@ -76,7 +76,7 @@ result<json::value> operation_as_json(const proofs::operation_proof& proof) {
           json::object{{"contract", made->contract},
                        {"version", made->version},
                        {"proposal", made->proposal},
-                       {"values_author", made->values.author.name + "@" + made->author_node},
+                       {"values_author", made->values.author.name + "@" + made->author_party},
                        {"values_height", made->values.place.height}};
   }
   return json::value(std::move(out));
@@ -116,7 +116,7 @@ result<std::string> fetch_proof(std::chrono::seconds limit,
 }
 
 std::string author_name(const proofs::operation_facts& facts) {
-  return facts.author.name + "@" + facts.author_node;
+  return facts.author.name + "@" + facts.author_party;
 }
 
 result<json::array> events_as_json(const proofs::shown_details& details) {

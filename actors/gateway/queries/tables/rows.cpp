@@ -177,7 +177,7 @@ result<access_report> explain_access(const query_context& context, const row_nam
                                                                  + account->substr(0, 130)
                                                                  + "'; write it account@node");
   const auto subject =
-      account ? *contracts::party_named(context.mesh(), *account) : context.reader.actor();
+      account ? *contracts::actor_named(context.mesh(), *account) : context.reader.actor();
   bool is_author = false;
   value_map owners;
   if (!name.key.empty()) {
@@ -194,7 +194,7 @@ result<access_report> explain_access(const query_context& context, const row_nam
     }
   }
   const auto& entry = *context.rules->find_entry(name.table.substr(0, name.table.find('.')));
-  access_report report{std::string(subject.account) + "@" + std::string(subject.node),
+  access_report report{std::string(subject.account) + "@" + std::string(subject.party),
                        known == nullptr || known->is_active,
                        is_author,
                        subject.at,

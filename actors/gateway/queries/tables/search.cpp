@@ -42,7 +42,7 @@ private:
   using conditions = std::vector<condition>;
   using key_texts = std::vector<std::string>;
 
-  /// The text as the first values of a key. An account need not type the first one if node_in
+  /// The text as the first values of a key. An account need not type the first one if party_in
   /// gives it its rows.
   std::vector<key_texts> readings_for(const contracts::table& table) const {
     constexpr std::size_t max_readings = 32;
@@ -114,7 +114,7 @@ private:
     return fields;
   }
 
-  /// A condition for each value of the field of node_in in the rows that the reader sees.
+  /// A condition for each value of the field of party_in in the rows that the reader sees.
   result<conditions> visible_owners(const contracts::table& table) {
     const auto& name = table.fields[table.key[0]].name;
     conditions owners, later;
@@ -200,7 +200,7 @@ void search_names(const query_context& context, const std::string& text, search_
   const auto offer = [&](std::vector<std::string>& names, const std::string& name) {
     if (name.find(text) != name.npos && names.size() < max_hits) names.push_back(name);
   };
-  for (const auto& home : context.mesh().nodes)
+  for (const auto& home : context.mesh().parties)
     for (const auto& each : *home.accounts)
       offer(hits.accounts, each.first + "@" + home.name);
   for (const auto& [name, contract] : context.rules->contracts())

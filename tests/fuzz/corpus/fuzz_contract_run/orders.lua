@@ -9,7 +9,7 @@ return { contract = "orders", version = 1,
       for i = 1, p.n do ctx.store("years", { year = 2000 + i // 2, month = i }) end
       local o = ctx.require(ctx.get("orders", p.s), "none")
       for _, row in ipairs(ctx.range("years", 2000, {2001, 3}, { descending = true })) do ctx.delete("years", row.year, row.month) end
-      ctx.settle{ from = ctx.author.node, to = "hq", amount = o.amount:div(3, 2, "half_even") }
+      ctx.settle{ from = ctx.author.party, to = "hq", amount = o.amount:div(3, 2, "half_even") }
       ctx.distribute("orders", "text", { tier = "level3" })
       ctx.emit("done", { list = { 1, none, "x" }, open = open[o.state], at = ctx.time, by = ctx.author.name })
       ctx.erase("orders", p.s, "asked for")

@@ -35,7 +35,7 @@ std::string new_salt() {
   return to_hex(salt);
 }
 
-/// For an account that node_in limits to some rows. Empty if it may read all of them, or none.
+/// For an account that party_in limits to some rows. Empty if it may read all of them, or none.
 result<std::string> own_prefix(client::connection& client, const std::string& full_name) {
   const auto name = table_name::from_text(full_name);
   const auto contract = name ? contract_in_force(client, name->contract) : name.error();

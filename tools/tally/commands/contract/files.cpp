@@ -64,7 +64,7 @@ bool writers_read_all(const contracts::contract& declared, const contracts::tabl
   const auto reads_all = [&](const contracts::grantee& writer) {
     return std::ranges::any_of(table.readers, [&](const contracts::grantee& reader) {
       const bool is_same = reader.type == writer.type && reader.at == writer.at
-                           && reader.name == writer.name && reader.type != kind::node_in;
+                           && reader.name == writer.name && reader.type != kind::party_in;
       return (is_same || reader.type == kind::anyone)
              && (reader.role.empty() || reader.role == writer.role);
     });
@@ -82,7 +82,7 @@ std::string revealed_by(const contracts::table& table, const contracts::field_nu
     return table.fields[number].name;
   };
   for (const auto& reader : table.readers)
-    if (reader.type == kind::node_in && std::ranges::count(unique, reader.name, name_of) == 0)
+    if (reader.type == kind::party_in && std::ranges::count(unique, reader.name, name_of) == 0)
       return "rows with another " + reader.name + "; add " + reader.name + " to these fields";
   if (std::ranges::count(table.readers, kind::author, &contracts::grantee::type) > 0)
     return "rows of other authors";

@@ -46,7 +46,7 @@ using by_recipient = std::map<std::string, delivery>;
 
 std::string recipient_of(const json::value& row) {
   const auto account = text_at(row, "account");
-  return (account.empty() ? "" : account + "@") + text_at(row, "node");
+  return (account.empty() ? "" : account + "@") + text_at(row, "party");
 }
 
 /// The newest delivery of each row to each recipient. Keeps only the rows that were distributed
@@ -57,7 +57,7 @@ public:
 
   /// Nobody waits for an open delivery to a node that has left.
   std::string state_of(const json::value& row) const {
-    const auto state = text_at(row, "state"), node = text_at(row, "node");
+    const auto state = text_at(row, "state"), node = text_at(row, "party");
     if (state != "handed_over" && retired.contains(node)) return "node_removed";
     const auto inbox = applied.find(node);
     return contracts::distribution::state_of(state, number_at(row, "number"),
@@ -66,12 +66,12 @@ public:
   void add(const json::value& row) {
     const auto to = recipient_of(row);
     if (!options_.recipient.empty() && options_.recipient != to
-        && options_.recipient != text_at(row, "node"))
+        && options_.recipient != text_at(row, "party"))
       return;
     if (!options_.table.empty() && options_.table != text_at(row, "table")) return;
     // The key is missing if this account cannot read the row.
     const auto unnamed =
-        "hidden, " + text_at(row, "node") + " " + std::to_string(number_at(row, "number"));
+        "hidden, " + text_at(row, "party") + " " + std::to_string(number_at(row, "number"));
     auto& [height, deliveries] = all_[{text_at(row, "table"), text_at(row, "row", unnamed)}];
     height = std::max(height, number_at(row, "height"));
     auto& newest = deliveries[to];
@@ -119,7 +119,7 @@ using contracts::distribution::deliveries_table;
 result<void> read_nodes(client::connection& client, matrix& into) {
   TALLYMESH_TRY(const auto inboxes, list_table(client, contracts::distribution::inboxes_table));
   for (const auto& inbox : inboxes)
-    into.applied[text_at(inbox, "node")] = number_at(inbox, "applied");
+    into.applied[text_at(inbox, "party")] = number_at(inbox, "applied");
   return client.each_row("mesh.members", {}, [&](const client::row& row) {
     if (row.text("role") == "retired") into.retired.insert(row.text("name"));
     return true;
@@ -132,7 +132,7 @@ result<void> read_all(client::connection& client, const delivery_options& option
   TALLYMESH_CHECK(read_nodes(client, into));
   client::parameters conditions;
   if (!options.recipient.empty())
-    conditions.emplace_back("node", options.recipient.substr(options.recipient.find('@') + 1));
+    conditions.emplace_back("party", options.recipient.substr(options.recipient.find('@') + 1));
   else if (!options.table.empty())
     conditions.emplace_back("table", options.table);
   return client.each_row(deliveries_table, conditions, [&](const client::row& row) {
@@ -154,7 +154,7 @@ result<void> read_late(client::connection& client, std::int64_t now, matrix& int
   TALLYMESH_CHECK(client.each_row(deliveries_table, {{"late", "true"}}, add_if_late));
   for (const auto& [node, applied] : into.applied)
     TALLYMESH_CHECK(
-        client.each_row(deliveries_table, {{"node", node}, {"state", "open"}}, add_if_late));
+        client.each_row(deliveries_table, {{"party", node}, {"state", "open"}}, add_if_late));
   return {};
 }
 
@@ -265,7 +265,7 @@ json::object recipients_of(const distribute_options& options) {
   for (const auto& each : options.recipients)
     add(each.find('@') != each.npos   ? "account"
         : contracts::tier_named(each) ? "tier"
-                                      : "node",
+                                      : "party",
         each);
   if (options.deadline_s > 0) to["within_s"] = static_cast<std::int64_t>(options.deadline_s);
   return to;

@@ -224,7 +224,7 @@ result<void> add_reported_syncs(client::connection& client, std::vector<proven_e
   TALLYMESH_TRY(const auto reports, list_table(client, contracts::distribution::syncs_table));
   for (auto& proven : all)
     for (const auto& sync : reports) {
-      const std::string node(text_at(sync, "node"));
+      const std::string node(text_at(sync, "party"));
       const auto has_table = [&](std::string_view list) {
         return contracts::distribution::reads_table(text_at(sync, list), proven.order.table);
       };

@@ -62,7 +62,7 @@ result<std::string> fault_of(const xml_options& options, const std::string& send
     return name == contract.name ? &contract : nullptr;
   };
   const contracts::principal author{.name = sender,
-                                    .node = "this-node",
+                                    .party = "this-node",
                                     .tier = *tier,
                                     .scopes = contracts::scope_set::all()};
   const auto checked =

@@ -124,7 +124,7 @@ exit_code run_balances(const settle_options& options, const invocation& args) {
     const auto in = text_at(each, "currency");
     const auto limit = text_at(each, "limit", book->default_limit(in));
     const auto left = units + decimal::from_text(limit, 4).value_or(decimal{0, 4}).units;
-    lines.push_back({text_at(each, "node"), in,
+    lines.push_back({text_at(each, "party"), in,
                      units > 0   ? "receives"
                      : units < 0 ? "owes"
                                  : "balanced",
@@ -135,7 +135,7 @@ exit_code run_balances(const settle_options& options, const invocation& args) {
   }
   return print(
       args, *rows,
-      {{"node"}, {"currency"}, {""}, {"amount", true}, {"limit", true}, {"available", true}},
+      {{"party"}, {"currency"}, {""}, {"amount", true}, {"limit", true}, {"available", true}},
       lines, "no accounts, because nothing has been settled yet");
 }
 
@@ -183,11 +183,11 @@ exit_code run_netting(const settle_options& options, const invocation& args) {
   for (const auto& each : *positions) {
     const auto net = text_at(each, "net");
     const bool owes = net.starts_with('-');
-    lines.push_back({text_at(each, "node"), text_at(each, "currency"),
+    lines.push_back({text_at(each, "party"), text_at(each, "currency"),
                      owes ? "pays" : "receives",
                      book->money_of(text_at(each, "currency"), owes ? net.substr(1) : net)});
   }
-  print_table(std::cout, {{"node"}, {"currency"}, {"net"}, {"amount", true}}, lines);
+  print_table(std::cout, {{"party"}, {"currency"}, {"net"}, {"amount", true}}, lines);
   lines.clear();
   for (const auto& each : *payments)
     lines.push_back({text_at(each, "from"), text_at(each, "to"), text_at(each, "currency"),

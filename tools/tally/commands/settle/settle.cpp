@@ -126,7 +126,7 @@ void add_rules(command& group) {
   auto& limits = add_action(group, "limit", "Set the credit limit of a node.",
                             {"tally settle limit coop 250000"}, limit, "set_limit",
                             [](const settle_options& x, json::object& to) {
-                              to["node"] = x.first;
+                              to["party"] = x.first;
                               to["limit"] = x.second;
                             });
   limits.argument("NODE", limit->first, "Node");
