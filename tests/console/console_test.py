@@ -139,7 +139,7 @@ class Requests(unittest.TestCase):
         self.assertEqual(send(promote), 403)
         self.assertEqual(send({"contract": "shop", "action": "recount", "arguments": {"id": "S", "count": 1}}), 200)
         self.assertEqual(send({"steps": [store]}), 403)
-        for action, more in (("delete", {}), ("erase", {"reason": "?"}), ("distribute", {"to": {"node": "coop"}})):
+        for action, more in (("delete", {}), ("erase", {"reason": "?"}), ("distribute", {"to": {"party": "coop"}})):
             self.assertEqual(send({"contract": "shop", "action": action, "arguments": {"table": "items", "key": ["S"], **more}}), 403)
 
     def test_a_session_sets_no_keys_leaves_administrators_alone_and_only_joins_votes(self):

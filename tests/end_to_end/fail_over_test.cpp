@@ -103,7 +103,7 @@ BOOST_AUTO_TEST_CASE(operations_count_once_while_a_client_changes_between_two_no
   tally_says(files, "account add li-na --scope write --key " + key + ".pub");
   tally_says(files, "account admit li-na@hq --node coop");
   BOOST_REQUIRE(tally::poll_until(std::chrono::seconds(30), std::chrono::milliseconds(20), [&] {
-    return tally_says(files, "list mesh.accounts --node coop --where node=hq").find("coop")
+    return tally_says(files, "list mesh.accounts --node coop --where party=hq").find("coop")
            != std::string::npos;
   }));
   const auto gateways = gateways_of_li_na(files);

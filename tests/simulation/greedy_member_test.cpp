@@ -165,8 +165,11 @@ private:
                          {"node", field("node")},
                          {"number", field("number")},
                          {"signature", bytes(64)}}));
-        if (each.table == "distribution.deliveries" && field("node") == value(node_names[node]))
-          send("distribution", "confirm", make_row({{"last", field("number")}}));
+        if (each.table == "distribution.deliveries"
+            && field("party") == value(node_names[node]))
+          send("distribution", "confirm",
+               make_row({{"inboxes", value_list{make_row({{"party", field("party")},
+                                                          {"last", field("number")}})}}}));
         if (each.table == "reconciliation.certificates")
           send("reconciliation", "attest",
                make_row({{"content", bytes(32)},

@@ -39,7 +39,8 @@ tallymesh_test(unit_contracts LABEL unit SANITIZE LINK tallymesh_machines tallym
   SOURCES contracts/contract_parser_test.cpp contracts/contract_row_test.cpp contracts/contract_machine_test.cpp
     contracts/contract_quotas_test.cpp contracts/contract_types_test.cpp
           contracts/contract_transaction_test.cpp contracts/contract_activation_test.cpp contracts/contract_engine_test.cpp contracts/contract_explain_test.cpp
-          contracts/contract_rules_in_force_test.cpp contracts/encryption_test.cpp contracts/membership_test.cpp actors/execution_fetch_test.cpp)
+          contracts/contract_rules_in_force_test.cpp contracts/encryption_test.cpp contracts/membership_test.cpp contracts/parties_test.cpp
+          actors/execution_fetch_test.cpp)
 target_compile_definitions(unit_contracts PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
 
 tallymesh_test(unit_settlement LABEL unit SANITIZE LINK tallymesh_contracts

@@ -538,7 +538,7 @@ class RealNodes(WithProbe):
         take()
         for key in range(70, 80):
             self.submit("store", table="samples", row={"id": key, "name": "工单"})
-            self.submit("distribute", table="samples", key=[key], to={"node": "hq"})
+            self.submit("distribute", table="samples", key=[key], to={"party": "hq"})
         self.submit("delete", table="samples", key=[79])
         self.assertEqual(take(but=71), [[key, "工单" if key < 79 else None] for key in range(70, 80)])
         self.assertEqual(take(), [[71, "工单"]])

@@ -400,7 +400,7 @@ BOOST_AUTO_TEST_CASE(s42_4_only_finished_deliveries_retire) {
   store(key, 60);
   for (int i = 0; i < 2; ++i) // the second one supersedes the first
     call("calls", "distribute",
-         make_row({{"table", "usage"}, {"key", key}, {"to", make_row({{"node", "b"}})}}));
+         make_row({{"table", "usage"}, {"key", key}, {"to", make_row({{"party", "b"}})}}));
   day += 35;
   retire("distribution.deliveries");
   BOOST_TEST(eager.chain->tables.rows("distribution.deliveries", {}, 9)->size() == 2u);

@@ -404,8 +404,8 @@ BOOST_AUTO_TEST_CASE(a_fetched_execution_must_keep_the_sum_of_balances) {
     change x;
     x.table = "settlement.accounts";
     x.key = bytes(node.begin(), node.end());
-    x.after =
-        encode(make_row({{"currency", "CNY"}, {"node", node}, {"balance", decimal{units, 2}}}));
+    x.after = encode(
+        make_row({{"currency", "CNY"}, {"party", node}, {"balance", decimal{units, 2}}}));
     return x;
   };
   execution execution;

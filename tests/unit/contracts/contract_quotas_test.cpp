@@ -25,11 +25,13 @@ constexpr char source[] = R"(return { contract = "work", version = 1,
       for i = 1, p.rows do ctx.store("notes", { id = i, text = text }) end end } } })";
 
 constexpr std::int64_t endless = 1'000'000'000, medium = 20'000;
+constexpr node_index mall = 3; ///< a party that node 0 hosts
 
 machine make_machine(std::uint64_t bytes_per_day) {
   genesis_facts facts;
-  facts.mesh.parties = {{"a"}, {"b"}, {"c"}};
-  for (node_index node = 0; node < 3; ++node) {
+  facts.mesh.parties = {
+      {"a"}, {"b"}, {"c"}, {.name = "mall", .role = contracts::node_role::none, .host = 0}};
+  for (node_index node = 0; node <= mall; ++node) {
     facts.mesh.parties[node].bytes_per_day = bytes_per_day;
     for (int i = 0; i < 50; ++i) {
       contracts::account user{.granted = contracts::scope_set::all()};
@@ -62,6 +64,11 @@ struct chain {
     std::vector<operation> all;
     for (std::size_t i = 0; i < count; ++i)
       all.push_back(spin(static_cast<int>(i) % users, endless));
+    return all;
+  }
+  static std::vector<operation> of_mall(std::vector<operation> all) {
+    for (auto& each : all)
+      each.home = mall;
     return all;
   }
 
@@ -183,6 +190,33 @@ BOOST_AUTO_TEST_CASE(s33_nodes_get_equal_shares_however_many_accounts_they_use) 
   BOOST_TEST(gas[0] > 0);
   const auto seconds = (mesh.time_ms - start_ms) / 1000.0;
   BOOST_TEST(gas[0] + gas[1] <= 1.5 * seconds * quotas::shared_gas_per_second);
+}
+
+BOOST_AUTO_TEST_CASE(s33_a_hosted_party_is_one_account_of_its_host) {
+  chain mesh;
+  mesh.run({{0, mesh.of_mall(mesh.spins(40, 40))}});
+  mesh.run({{0, mesh.spins(40)}});
+  mesh.restart();
+  std::int64_t lead = 0;
+  for (int i = 0; i < 12; ++i) {
+    const auto block = mesh.resume();
+    lead += gas_in(block, mall) - gas_in(block, 0);
+  }
+  BOOST_TEST(std::abs(lead) <= std::int64_t{2 * contracts::default_operation_gas});
+  BOOST_TEST(!mesh.usage.contains(mall));
+}
+
+BOOST_AUTO_TEST_CASE(s33_what_a_party_has_left_waiting_runs_once_at_its_new_host) {
+  chain mesh;
+  auto waiting = mesh.of_mall(mesh.spins(20));
+  waiting.push_back(mesh.of_mall({mesh.spin(0, 1)})[0]);
+  BOOST_TEST_REQUIRE(!has_done(mesh.run({{0, waiting}}), waiting.back()));
+  auto moved = mesh.rules->mesh();
+  moved.parties[mall].host = 1;
+  mesh.rules = mesh.rules->with_mesh(moved);
+  BOOST_TEST(mesh.run().receipts.empty());
+  BOOST_TEST(mesh.usage.at(0).backlog.empty());
+  BOOST_TEST(has_done(mesh.run({{1, {waiting.back()}}}), waiting.back()));
 }
 
 BOOST_AUTO_TEST_CASE(s33_an_account_that_is_alone_gets_more) {

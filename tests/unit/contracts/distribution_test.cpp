@@ -40,7 +40,8 @@ struct inboxes : mesh_in_memory {
   }
   refusal confirm(const std::string& node, std::int64_t last,
                   const std::string& account = "node") {
-    return act("distribution", node, "confirm", {{"last", last}}, account);
+    const value_list inboxes{make_row({{"party", node}, {"last", last}})};
+    return act("distribution", node, "confirm", {{"inboxes", inboxes}}, account);
   }
   refusal hand_over(const std::string& node, std::int64_t first, std::int64_t last,
                     const std::string& account = "clerk") {
@@ -57,7 +58,7 @@ BOOST_FIXTURE_TEST_SUITE(distributing, inboxes)
 BOOST_AUTO_TEST_CASE(a_tier_a_node_and_an_account_each_get_a_delivery) {
   must(distribute(
       "orders", {"A1"},
-      {{"tier", "level3"}, {"node", value_list{"coop"}}, {"account", "clerk@desk"}}));
+      {{"tier", "level3"}, {"party", value_list{"coop"}}, {"account", "clerk@desk"}}));
   BOOST_TEST(rows("distribution.deliveries").size() == 4u);
   for (const std::string node : {"east", "west", "coop", "desk"})
     BOOST_TEST(state(node, 1) == "pending");
@@ -116,22 +117,22 @@ BOOST_AUTO_TEST_CASE(a_list_of_tables_that_is_too_long_still_covers_them) {
 }
 
 BOOST_AUTO_TEST_CASE(a_recipient_named_twice_gets_one_delivery) {
-  must(distribute("orders", {"A1"}, {{"tier", "level3"}, {"node", "east"}}));
+  must(distribute("orders", {"A1"}, {{"tier", "level3"}, {"party", "east"}}));
   BOOST_TEST(rows("distribution.deliveries").size() == 2u);
 }
 
 BOOST_AUTO_TEST_CASE(unknown_rows_and_recipients_are_refused) {
-  BOOST_TEST(why(distribute("orders", {"A9"}, {{"node", "east"}})) == outcome::not_found);
-  BOOST_TEST(why(distribute("nothing", {"A1"}, {{"node", "east"}})) == outcome::unknown_table);
-  BOOST_TEST(why(distribute("orders", {"A1"}, {{"node", "moon"}})) == outcome::not_found);
+  BOOST_TEST(why(distribute("orders", {"A9"}, {{"party", "east"}})) == outcome::not_found);
+  BOOST_TEST(why(distribute("nothing", {"A1"}, {{"party", "east"}})) == outcome::unknown_table);
+  BOOST_TEST(why(distribute("orders", {"A1"}, {{"party", "moon"}})) == outcome::not_found);
   BOOST_TEST(why(distribute("orders", {"A1"}, {{"tier", "level9"}})) == outcome::not_found);
   BOOST_TEST(why(distribute("orders", {"A1"}, {{"account", "moon@east"}}))
              == outcome::not_found);
   BOOST_TEST(why(distribute("orders", {"A1"}, {})) == outcome::malformed_arguments);
-  BOOST_TEST(why(distribute("orders", {"A1"}, {{"node", n(1)}})) == outcome::wrong_type);
-  BOOST_TEST(why(distribute("orders", {"A1"}, {{"node", "east"}, {"colour", "red"}}))
+  BOOST_TEST(why(distribute("orders", {"A1"}, {{"party", n(1)}})) == outcome::wrong_type);
+  BOOST_TEST(why(distribute("orders", {"A1"}, {{"party", "east"}, {"colour", "red"}}))
              == outcome::malformed_arguments);
-  BOOST_TEST(why(distribute("orders", {"A1"}, {{"node", "east"}, {"within_s", n(-1)}}))
+  BOOST_TEST(why(distribute("orders", {"A1"}, {{"party", "east"}, {"within_s", n(-1)}}))
              == outcome::out_of_range);
   BOOST_TEST(rows("distribution.deliveries").empty());
   BOOST_TEST(rows("distribution.inboxes").empty());
@@ -145,7 +146,7 @@ BOOST_AUTO_TEST_CASE(accounts_with_the_right_can_distribute_by_an_operation) {
     }));
   };
   const auto good = make_row(
-      {{"key", value_list{"A1"}}, {"table", "orders"}, {"to", make_row({{"node", "east"}})}});
+      {{"key", value_list{"A1"}}, {"table", "orders"}, {"to", make_row({{"party", "east"}})}});
   BOOST_TEST(send("hq", good) == outcome::forbidden);
   BOOST_TEST(send("coop", {}) == outcome::malformed_arguments);
   BOOST_TEST(send("coop", make_row({{"key", "A1"}, {"table", "orders"}, {"to", value_map{}}}))
@@ -156,7 +157,7 @@ BOOST_AUTO_TEST_CASE(accounts_with_the_right_can_distribute_by_an_operation) {
 }
 
 BOOST_AUTO_TEST_CASE(a_delivery_records_the_time_of_each_state) {
-  must(distribute("orders", {"A1"}, {{"node", "east"}, {"within_s", n(60)}}));
+  must(distribute("orders", {"A1"}, {{"party", "east"}, {"within_s", n(60)}}));
   BOOST_TEST(number_in(delivery("east", 1), "deadline_ms") == time_ms + 60'000);
   next_block();
   must(confirm("east", 1));
@@ -169,7 +170,7 @@ BOOST_AUTO_TEST_CASE(a_delivery_records_the_time_of_each_state) {
 }
 
 BOOST_AUTO_TEST_CASE(a_subscriber_can_take_a_delivery_before_it_is_confirmed) {
-  must(distribute("orders", {"A1"}, {{"node", "east"}}));
+  must(distribute("orders", {"A1"}, {{"party", "east"}}));
   must(hand_over("east", 1, 1));
   must(confirm("east", 1));
   BOOST_TEST(state("east", 1) == "handed_over");
@@ -177,7 +178,7 @@ BOOST_AUTO_TEST_CASE(a_subscriber_can_take_a_delivery_before_it_is_confirmed) {
 
 BOOST_AUTO_TEST_CASE(a_confirmation_covers_all_earlier_deliveries_and_no_later_one) {
   for (const std::string id : {"A1", "A2"})
-    must(distribute("orders", {id}, {{"node", "east"}}));
+    must(distribute("orders", {id}, {{"party", "east"}}));
   BOOST_TEST(why(confirm("east", 3)) == outcome::out_of_range);
   must(confirm("east", 2));
   must(confirm("east", 1)); // late: a state never goes back
@@ -189,7 +190,7 @@ BOOST_AUTO_TEST_CASE(a_confirmation_covers_all_earlier_deliveries_and_no_later_o
 
 BOOST_AUTO_TEST_CASE(only_the_named_deliveries_are_handed_over) {
   for (const std::string id : {"A1", "A2"})
-    must(distribute("orders", {id}, {{"node", "coop"}}));
+    must(distribute("orders", {id}, {{"party", "coop"}}));
   must(distribute("orders", {"A1"}, {{"account", "clerk@coop"}}));
   must(act("distribution", "coop", "hand_over",
            {{"first", n(1)}, {"last", n(3)}, {"only", bytes{0x05}}}));
@@ -204,29 +205,29 @@ BOOST_AUTO_TEST_CASE(a_range_can_end_at_the_largest_number) {
 }
 
 BOOST_AUTO_TEST_CASE(only_the_node_itself_confirms) {
-  must(distribute("orders", {"A1"}, {{"node", "east"}}));
+  must(distribute("orders", {"A1"}, {{"party", "east"}}));
   BOOST_TEST(why(confirm("east", 1, "clerk")) == outcome::forbidden);
   BOOST_TEST(why(confirm("west", 1)) == outcome::out_of_range); // its own inbox is empty
   BOOST_TEST(state("east", 1) == "pending");
 }
 
 BOOST_AUTO_TEST_CASE(a_newer_version_supersedes_what_was_not_handed_over) {
-  must(distribute("orders", {"A1"}, {{"node", "east"}}));
-  must(distribute("orders", {"A2"}, {{"node", "east"}}));
-  must(distribute("orders", {"A1"}, {{"node", "east"}}));
+  must(distribute("orders", {"A1"}, {{"party", "east"}}));
+  must(distribute("orders", {"A2"}, {{"party", "east"}}));
+  must(distribute("orders", {"A1"}, {{"party", "east"}}));
   BOOST_TEST(state("east", 1) == "superseded");
   BOOST_TEST(number_in(delivery("east", 1), "superseded_by") == 3);
   BOOST_TEST(state("east", 2) == "pending");
   must(hand_over("east", 1, 3));
   BOOST_TEST(state("east", 1) == "superseded");
-  must(distribute("orders", {"A1"}, {{"node", "east"}}));
+  must(distribute("orders", {"A1"}, {{"party", "east"}}));
   BOOST_TEST(state("east", 3) == "handed_over");
   BOOST_TEST(state("east", 4) == "pending");
 }
 
 BOOST_AUTO_TEST_CASE(deliveries_to_an_account_are_separate_from_those_to_its_node) {
   must(distribute("orders", {"A1"}, {{"account", "clerk@east"}}));
-  must(distribute("orders", {"A1"}, {{"node", "east"}}));
+  must(distribute("orders", {"A1"}, {{"party", "east"}}));
   BOOST_TEST(state("east", 1) == "pending");
   must(hand_over("east", 1, 2, "intern"));
   BOOST_TEST(state("east", 1) == "pending");
@@ -236,7 +237,7 @@ BOOST_AUTO_TEST_CASE(deliveries_to_an_account_are_separate_from_those_to_its_nod
 }
 
 BOOST_AUTO_TEST_CASE(an_account_cannot_take_rows_that_it_may_not_read) {
-  must(distribute("notes", {n(2026), n(1)}, {{"node", value_list{"east", "coop"}}}));
+  must(distribute("notes", {n(2026), n(1)}, {{"party", value_list{"east", "coop"}}}));
   BOOST_TEST(text_in(delivery("east", 1), "row") == "2026,1");
   must(hand_over("east", 1, 1));
   BOOST_TEST(state("east", 1) == "pending");

@@ -1,6 +1,8 @@
 // Searches for the worst ratio of processor time to gas: in every built-in action, in
 // activations, and in hostile Lua code. `--log_level=message` prints the ratios.
+#include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/encryption.hpp"
+#include "contracts/builtin/mesh/parties.hpp"
 #include "tests/unit/contracts/priced_mesh.hpp"
 
 namespace price_tests {
@@ -178,6 +180,27 @@ void add_membership(priced_mesh& mesh, examples& all) {
   all.emplace("mesh.started", example{{}, "node", facts.parties.size() - 1});
 }
 
+/// Last, because the other examples take the last party for a node.
+void add_parties(priced_mesh& mesh, examples& all) {
+  const auto list = [](const std::string& prefix, std::size_t count) {
+    value_list entries;
+    for (std::size_t i = 0; i < count; ++i)
+      entries.emplace_back(make_row({{"name", prefix + std::to_string(1000 + i)},
+                                     {"tier", "level3"},
+                                     {"host", node_name(0)}}));
+    return entries;
+  };
+  const auto quorum = mesh.rules().mesh().quorum();
+  for (std::size_t i = 0; i < quorum; ++i)
+    mesh.act(i, "mesh.set_parties", {{"parties", list("hosted-", 10)}});
+  const auto decided = list("decided-", parties::max_at_once);
+  for (std::size_t i = 1; i < quorum; ++i)
+    mesh.act(i, "mesh.set_parties", {{"parties", decided}});
+  add(all, "mesh.set_parties", {{"parties", decided}});
+  add(all, "mesh.set_parties", {{"parties", list("proposed-", parties::max_at_once)}});
+  add(all, "mesh.limit_party", {{"name", "hosted-1000"}, {"bytes_per_day", n(1)}});
+}
+
 void add_settlement(priced_mesh& mesh, examples& all) {
   const auto nodes = mesh.rules().mesh().parties.size() - 1;
   const auto me = node_name(0), other = node_name(1);
@@ -199,7 +222,7 @@ void add_settlement(priced_mesh& mesh, examples& all) {
       {{"rule", "disputes"}, {"may", repeated(node_name(nodes) + ",", 70)}});
   add(all, "settlement.define_currency",
       {{"currency", "USD"}, {"decimals", n(2)}, {"limit", n(1)}});
-  add(all, "settlement.set_limit", {{"node", other}, {"limit", n(1)}});
+  add(all, "settlement.set_limit", {{"party", other}, {"limit", n(1)}});
   add(all, "settlement.transfer", {{"to", node_name(nodes - 2)}, {"amount", n(1)}});
   add(all, "settlement.open_period", {{"period", "next"}});
   add(all, "settlement.close_period", {{"period", "now"}});
@@ -223,7 +246,7 @@ void add_rows(priced_mesh& mesh, examples& all) {
   for (std::size_t id = 1; id <= items; ++id)
     mesh.act(
         0, "shop.distribute",
-        {{"table", "items"}, {"key", value_list{n(id)}}, {"to", make_row({{"node", me}})}});
+        {{"table", "items"}, {"key", value_list{n(id)}}, {"to", make_row({{"party", me}})}});
   const auto erased = raw_value(mesh.act(
       0, "shop.erase", {{"table", "items"}, {"key", value_list{n(items)}}, {"reason", "?"}}));
   for (auto i = mesh.rules().mesh().parties.size() - 1; i-- > 0;)
@@ -242,7 +265,10 @@ void add_rows(priced_mesh& mesh, examples& all) {
       {{"table", "items"},
        {"key", key},
        {"to", make_row({{"tier", value_list(64, "level3")}})}});
-  add(all, "distribution.confirm", {{"last", n(1)}}, "node");
+  add(all, "distribution.confirm",
+      {{"inboxes",
+        value_list(distribution::max_at_once, make_row({{"party", me}, {"last", n(1)}}))}},
+      "node");
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
   add(all, "distribution.move_position", {{"stream", "log"}, {"to", "1"}});
   add(all, "distribution.report_sync",
@@ -384,7 +410,7 @@ void search_built_in_actions(mesh_size size) {
   priced_mesh mesh(size, {contract_with(""), diary_source, vault_source});
   examples all;
   for (const auto prepare : {add_rows, add_settlement, add_reconciliation, add_history,
-                             add_lifecycle, add_membership, add_encryption})
+                             add_lifecycle, add_membership, add_encryption, add_parties})
     prepare(mesh, all);
   for (const auto& entry : builtin_entries())
     for (const auto& action : entry.declared.actions)

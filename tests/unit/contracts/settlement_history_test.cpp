@@ -159,7 +159,7 @@ private:
   void set_limit() {
     const auto holder = node();
     const auto units = static_cast<std::int64_t>(below(1000));
-    expect(mesh_.settle_action("hq", "set_limit", {{"node", holder}, {"limit", cents(units)}}),
+    expect(mesh_.settle_action("hq", "set_limit", {{"party", holder}, {"limit", cents(units)}}),
            outcome::done);
     books_.limits[holder] = units;
   }
@@ -251,7 +251,7 @@ private:
     auto expected = books_.balances();
     std::int64_t sum = 0;
     for (const auto& each : mesh_.rows("settlement.accounts")) {
-      const auto& holder = text_in(each, "node");
+      const auto& holder = text_in(each, "party");
       const auto balance = units_in(each, "balance");
       sum += balance;
       require(balance == expected[holder] * 100, "balance of " + holder);

@@ -114,26 +114,26 @@ BOOST_AUTO_TEST_CASE(no_node_can_owe_more_than_its_limit) {
   BOOST_TEST(why(settle("coop", "hq", 100'001)) == outcome::limit_exceeded);
   pay("coop", "hq", 100'000);
   BOOST_TEST((settle("coop", "hq", 1) == refusal{outcome::limit_exceeded, "coop"}));
-  must(settle_action("hq", "set_limit", {{"node", "coop"}, {"limit", cents(100'001)}}));
+  must(settle_action("hq", "set_limit", {{"party", "coop"}, {"limit", cents(100'001)}}));
   pay("coop", "hq", 1);
-  must(settle_action("hq", "set_limit", {{"node", "coop"}, {"limit", cents(0)}}));
+  must(settle_action("hq", "set_limit", {{"party", "coop"}, {"limit", cents(0)}}));
   pay("hq", "coop", 50); // a node above its limit can still receive payments
   BOOST_TEST(why(settle("coop", "hq", 1)) == outcome::limit_exceeded);
 }
 
 BOOST_AUTO_TEST_CASE(only_accounts_named_in_the_rules_set_limits_currencies_and_periods) {
-  BOOST_TEST(why(settle_action("coop", "set_limit", {{"node", "coop"}, {"limit", cents(1)}}))
+  BOOST_TEST(why(settle_action("coop", "set_limit", {{"party", "coop"}, {"limit", cents(1)}}))
              == outcome::forbidden);
   BOOST_TEST(why(settle_action("coop", "set_rule", {{"rule", "limits"}, {"may", "coop"}}))
              == outcome::forbidden);
   BOOST_TEST(why(settle_action("hq", "set_rule", {{"rule", "limits"}, {"may", "level2, mon"}}))
              == outcome::not_found);
   must(settle_action("hq", "set_rule", {{"rule", "limits"}, {"may", "level2, clerk@east"}}));
-  must(settle_action("coop", "set_limit", {{"node", "coop"}, {"limit", cents(1)}}));
-  must(settle_action("east", "set_limit", {{"node", "coop"}, {"limit", cents(2)}}));
-  BOOST_TEST(why(settle_action("west", "set_limit", {{"node", "coop"}, {"limit", cents(1)}}))
+  must(settle_action("coop", "set_limit", {{"party", "coop"}, {"limit", cents(1)}}));
+  must(settle_action("east", "set_limit", {{"party", "coop"}, {"limit", cents(2)}}));
+  BOOST_TEST(why(settle_action("west", "set_limit", {{"party", "coop"}, {"limit", cents(1)}}))
              == outcome::forbidden);
-  BOOST_TEST(why(settle_action("hq", "set_limit", {{"node", "coop"}, {"limit", cents(1)}}))
+  BOOST_TEST(why(settle_action("hq", "set_limit", {{"party", "coop"}, {"limit", cents(1)}}))
              == outcome::forbidden);
 }
 
@@ -451,7 +451,7 @@ BOOST_AUTO_TEST_CASE(a_contract_does_not_get_the_settlement_rights_of_its_caller
   using given = std::initializer_list<std::pair<std::string_view, value>>;
   BOOST_TEST(why(by_contract("set_rule", given{{"rule", "limits"}, {"may", "anyone"}}))
              == outcome::forbidden);
-  BOOST_TEST(why(by_contract("set_limit", given{{"node", "coop"}, {"limit", cents(1)}}))
+  BOOST_TEST(why(by_contract("set_limit", given{{"party", "coop"}, {"limit", cents(1)}}))
              == outcome::forbidden);
   BOOST_TEST(
       why(by_contract("define_currency",

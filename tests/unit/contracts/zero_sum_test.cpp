@@ -11,7 +11,7 @@ namespace {
 
 bytes account(const std::string& currency, const std::string& node, std::int64_t hundredths) {
   return encode(make_row({{"currency", currency},
-                          {"node", node},
+                          {"party", node},
                           {"balance", cents(hundredths)},
                           {"entries", n(0)}}));
 }

@@ -33,7 +33,7 @@ struct inbox : test_gateway {
     });
   }
   void distribute_city(const std::string& code) {
-    distribute("cities", code, {{"node", "hq"}});
+    distribute("cities", code, {{"party", "hq"}});
   }
   void hand_over(std::int64_t first, std::int64_t last) {
     in_next_block([&](contracts::transaction& tx) {
@@ -142,11 +142,11 @@ BOOST_AUTO_TEST_CASE(the_distributed_row_is_shown_only_to_sender_recipient_and_r
     at.fill(R"({"contract":"divisions","action":"distribute","arguments":{"table":")" + table
             + R"(","key":[")" + key + R"("],"to":)" + to + "}}");
   };
-  distribute("notes", "n1", R"({"node":"coop"})");
+  distribute("notes", "n1", R"({"party":"coop"})");
   distribute("notes", "n1", R"({"account":"reader@hq"})");
   at.fill(
       R"({"contract":"divisions","action":"store","arguments":{"table":"safes","row":{"id":"s1","pin":"1111"}}})");
-  distribute("safes", "s1", R"({"node":"coop"})");
+  distribute("safes", "s1", R"({"party":"coop"})");
   const auto seen = [&](const std::string& row, const std::string& token) {
     const auto shown = at.get("/v1/tables/distribution.deliveries/rows/" + row, token).json();
     const auto& fields = shown.at("row").as_object();
@@ -173,7 +173,7 @@ BOOST_AUTO_TEST_CASE(deliveries_leave_out_hidden_fields) {
   inbox at;
   at.fill(
       R"({"contract":"divisions","action":"store","arguments":{"table":"safes","row":{"id":"s1","pin":"1111"}}})");
-  at.distribute("safes", "s1", {{"node", "hq"}});
+  at.distribute("safes", "s1", {{"party", "hq"}});
   const auto pin_for = [&](const std::string& token) {
     const auto page = at.get("/v1/deliveries", token).json();
     return page.at("deliveries").at(0).at("row").as_object().contains("pin");
@@ -189,7 +189,7 @@ BOOST_AUTO_TEST_CASE(deliveries_for_other_accounts_or_of_unreadable_tables_are_s
     BOOST_TEST_REQUIRE(done.has_value());
   });
   at.distribute("cities", "4301", {{"account", "reader@hq"}});
-  at.distribute("secret", "x", {{"node", "hq"}});
+  at.distribute("secret", "x", {{"party", "hq"}});
   at.distribute_city("4302");
   BOOST_TEST(at.page("") == "3 4302; next 3");
   BOOST_TEST(at.page("", reader_token) == "1 4301, 3 4302; next 3");
@@ -259,7 +259,7 @@ BOOST_AUTO_TEST_CASE(a_page_of_deliveries_is_limited_in_bytes) {
       BOOST_TEST_REQUIRE(
           tx.put("big.notes", make_row({{"id", id}, {"words", std::string(200'000, 'x')}}))
               .has_value());
-      const auto asked = distribution::request_from("big", "notes", {id}, {{"node", "hq"}}, 1);
+      const auto asked = distribution::request_from("big", "notes", {id}, {{"party", "hq"}}, 1);
       BOOST_TEST_REQUIRE(distribution::distribute(tx, *asked).has_value());
     });
   const auto first = at.get("/v1/deliveries?limit=1000");

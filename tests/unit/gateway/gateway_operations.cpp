@@ -511,20 +511,20 @@ BOOST_AUTO_TEST_CASE(a_distribution_names_a_row_and_its_recipients) {
   const auto code = [](const auto& answer) { return text_of(answer.json(), "code"); };
   const std::string row = R"("table":"cities","key":["4301"],)";
   BOOST_TEST(
-      send(row + R"("to":{"within_s":60,"tier":["level2","level3"],"node":"hq"})").get().status
+      send(row + R"("to":{"within_s":60,"tier":["level2","level3"],"party":"hq"})").get().status
       == 202u);
   BOOST_TEST_REQUIRE(at.node.pending.size() == 1u);
   BOOST_TEST((at.node.pending.front().arguments
               == value_map{{"key", value_list{"4301"}},
                            {"table", "cities"},
-                           {"to", value_map{{"node", "hq"},
+                           {"to", value_map{{"party", "hq"},
                                             {"tier", value_list{"level2", "level3"}},
                                             {"within_s", std::int64_t{60}}}}}));
   BOOST_TEST(code(send(row + R"("to":"hq")")) == "malformed_arguments");
-  BOOST_TEST(code(send(R"("table":"cities","to":{"node":"hq"})")) == "malformed_arguments");
-  BOOST_TEST(code(send(row + R"("to":{"node":true})")) == "wrong_type");
-  BOOST_TEST(code(send(row + R"("to":{"node":["hq",1]})")) == "wrong_type");
-  BOOST_TEST(code(send(R"("table":"pairs","key":["a","1"],"to":{"node":"hq"})"))
+  BOOST_TEST(code(send(R"("table":"cities","to":{"party":"hq"})")) == "malformed_arguments");
+  BOOST_TEST(code(send(row + R"("to":{"party":true})")) == "wrong_type");
+  BOOST_TEST(code(send(row + R"("to":{"party":["hq",1]})")) == "wrong_type");
+  BOOST_TEST(code(send(R"("table":"pairs","key":["a","1"],"to":{"party":"hq"})"))
              == "forbidden");
   BOOST_TEST(at.node.pending_count() == 1u);
 }

@@ -89,7 +89,7 @@ BOOST_AUTO_TEST_CASE(no_route_shows_the_rows_of_another_province) {
        + store_customer("32", "k-SECRET1", "SECRET 1")
        + store_customer("32", "k-SECRET2", "SECRET 2")
        + store_customer("32", "k-SECRET3", "SECRET 3"));
-  fill(operation_on("distribute", key + R"(1"],"to":{"node":"coop"})")
+  fill(operation_on("distribute", key + R"(1"],"to":{"party":"coop"})")
        + operation_on("delete", key + R"(2"])")
        + operation_on("erase", key + R"(3"],"reason":"asked")"));
   const auto opened = post(
