@@ -3,6 +3,7 @@
 // files can be hostile. Implemented in commands/init.cpp and commands/found.cpp. Main thread.
 #pragma once
 
+#include "tools/admin/membership/party_list.hpp"
 #include "tools/common/membership/invitation.hpp"
 
 namespace tallymesh::tally {
@@ -11,12 +12,15 @@ namespace tallymesh::tally {
 struct mesh_plan {
   std::string name, created;
   std::vector<configs::genesis_node> nodes{};
+  std::vector<configs::genesis_party> parties{};
   std::vector<configs::genesis_contract> contracts{}; ///< files relative to the mesh directory
 };
 
 /// Without nodes yet. Errors: bad_config, conflict, those of reading and parsing a contract.
 result<mesh_plan> plan_mesh(const std::string& name,
                             const std::vector<std::string>& contract_files);
+/// Adds an entry that has a host, after all nodes. Errors: bad_config.
+result<void> add_hosted_party(mesh_plan& plan, const membership::party_entry& entry);
 /// Never changes a file. Errors: conflict, storage.
 result<void> write_contracts(const std::filesystem::path& mesh, const mesh_plan& plan);
 std::string genesis_text(const mesh_plan& plan);

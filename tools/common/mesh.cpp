@@ -83,13 +83,16 @@ void place::declare(command& to, bool with_node) {
   to.option("--mesh", mesh, "Mesh directory created by `tally init`", "TALLYMESH_MESH");
   if (with_node) to.option("--node", node, "Node to connect to (default: the first)");
   to.option("--url", url, "URL of a gateway, instead of --mesh");
-  to.option("--as", account, "Account to act as, if its token is in the mesh directory",
-            "TALLYMESH_AS");
+  to.option(
+      "--as", account,
+      "Account to act as, such as li-na or admin@mall, if its token is in the mesh directory",
+      "TALLYMESH_AS");
   to.option("--token", token, "Access token, instead of --as", "TALLYMESH_TOKEN");
-  to.option("--sign-with", key_file,
-            "Key file of the account, to sign operations. Needed at another node than the "
-            "account's own",
-            "TALLYMESH_KEY");
+  to.option(
+      "--sign-with", key_file,
+      "Key file of the account, to sign operations. Needed by guests, and by parties that "
+      "were admitted with a key",
+      "TALLYMESH_KEY");
   to.option("--ca", ca, "CA certificate file for --url with https");
   to.zone_option();
   if (!is_about_nodes)
@@ -173,12 +176,28 @@ result<gateway> find_gateway(const place& where) {
   if (!where.node.empty() && selected == names.end())
     return make_error(errc::not_found,
                       "there is no node " + where.node + "; known nodes: " + joined(names));
-  if (where.node.empty()) selected = std::find_if(names.begin(), names.end(), has_token);
+  if (where.node.empty()) {
+    // The account's own node comes last: who keeps a token of a guest wants to use it.
+    const auto is_elsewhere = [&](const std::string& node) {
+      return !where.account.ends_with("@" + node) && has_token(node);
+    };
+    selected = std::ranges::find_if(names, is_elsewhere);
+    if (selected == names.end()) selected = std::ranges::find_if(names, has_token);
+    if (selected == names.end() && where.token.empty()
+        && where.account.find('@') != std::string::npos)
+      return make_error(errc::not_found,
+                        "no token of " + where.account + " is kept in " + mesh.string()
+                            + "; use --token, or let an administrator create one with: tally "
+                              "account token "
+                            + where.account + " --save --node HOST");
+  }
   return gateway_of(mesh / (selected == names.end() ? names.front() : *selected), where);
 }
 
 std::filesystem::path token_file(const std::filesystem::path& node_directory,
                                  std::string_view account) {
+  if (const auto own = "@" + node_directory.filename().string(); account.ends_with(own))
+    account.remove_suffix(own.size());
   return node_directory / (std::string(account) + ".token");
 }
 

@@ -51,7 +51,8 @@ result<std::vector<gateway>> find_gateways(const place& where,
 /// The gateway of --node, or the first one where the account has a token.
 result<gateway> find_gateway(const place& where);
 
-/// Where a mesh directory keeps the token of an account, for --as.
+/// Where a mesh directory keeps the token of an account, for --as. Accounts of the node's own
+/// party can be named with or without it.
 std::filesystem::path token_file(const std::filesystem::path& node_directory,
                                  std::string_view account);
 /// Exists if `tally node remove` has seen the node leave.

@@ -7,6 +7,7 @@
 #include "messages/base/limits.hpp"
 #include "tools/admin/founding.hpp"
 #include "tools/admin/tls.hpp"
+#include "tools/common/public_key_file.hpp"
 
 #include <algorithm>
 #include <ctime>
@@ -61,6 +62,17 @@ struct founding {
   mesh_plan plan;
   std::vector<membership::invitation> founders{}; ///< in the order of plan.nodes
 
+  /// An entry without a host must agree with an invitation.
+  result<void> add_party(const membership::party_entry& entry) {
+    if (!entry.host.empty()) return add_hosted_party(plan, entry);
+    const auto node = std::ranges::find(plan.nodes, entry.name, &configs::genesis_node::name);
+    if (node == plan.nodes.end())
+      return entry.invalid(entry.name + " has no host, so it needs an invitation");
+    if (node->tier != entry.tier)
+      return entry.invalid("the invitation of " + entry.name + " has another tier");
+    return {};
+  }
+
   result<void> add_founder(std::string_view text, const std::string& origin) {
     TALLYMESH_TRY(auto founder, membership::parse_invitation(text, origin));
     if (founder.purpose != "founder")
@@ -95,10 +107,14 @@ struct founding {
   /// No node would start with a contract that names a missing node or table.
   result<void> check_contracts() const {
     contracts::mesh_facts mesh;
-    for (const auto& each : plan.nodes) {
+    for (const auto& each : plan.nodes)
       mesh.parties.push_back({.name = each.name});
-      mesh.put_account(*mesh.index_of(each.name), membership::first_account, {});
-    }
+    for (const auto& each : plan.parties)
+      mesh.parties.push_back({.name = each.name,
+                              .role = contracts::node_role::none,
+                              .host = mesh.index_of(each.host)});
+    for (node_index number = 0; number < mesh.parties.size(); ++number)
+      mesh.put_account(number, membership::first_account, {});
     auto entries = contracts::builtin_entries();
     for (const auto& each : plan.contracts) {
       TALLYMESH_TRY(auto parsed, contracts::parse(each.source, each.file.string()));
@@ -147,6 +163,17 @@ result<void> check_founder_count(std::size_t count) {
                   count, limits::max_nodes));
 }
 
+json::array hosted_parties_json(const mesh_plan& plan) {
+  json::array parties;
+  for (const auto& each : plan.parties) {
+    json::object party{
+        {"party", each.name}, {"tier", to_string(each.tier)}, {"host", each.host}};
+    if (each.key) party["key"] = std::string(public_label) + each.key->hex();
+    parties.push_back(std::move(party));
+  }
+  return parties;
+}
+
 result<founding> read_founding(const json::value& welcome) {
   const auto text_of = [](const json::value& x) {
     return x.is_string() ? std::string(x.get_string().data(), x.get_string().size()) : "";
@@ -159,6 +186,13 @@ result<founding> read_founding(const json::value& welcome) {
   for (const auto& each : list_at(welcome, "founders"))
     TALLYMESH_CHECK(
         out.add_founder(text_of(each), fmt::format("invitation {}", out.founders.size() + 1)));
+  for (const auto& each : list_at(welcome, "parties")) {
+    TALLYMESH_TRY(const auto entry, membership::make_party_entry(
+                                        fmt::format("party {}", out.plan.parties.size() + 1),
+                                        text_at(each, "party"), text_at(each, "tier"),
+                                        text_at(each, "host"), text_at(each, "key")));
+    TALLYMESH_CHECK(add_hosted_party(out.plan, entry));
+  }
   for (const auto& each : list_at(welcome, "contracts"))
     TALLYMESH_CHECK(add_first_contract(
         out.plan, text_of(each), fmt::format("contract {}", out.plan.contracts.size() + 1)));
@@ -242,6 +276,12 @@ void print_founding(const fs::path& mesh, const founding& agreed,
   }
   std::cout << "The mesh " << agreed.plan.name << ":\n\n";
   print_table(std::cout, {{"node"}, {"tier"}, {"address"}, {"keys"}}, lines);
+  lines.clear();
+  for (const auto& each : agreed.plan.parties)
+    lines.push_back({each.name, std::string(to_string(each.tier)), each.host,
+                     each.key ? cell(each.key->hex()) : cell::missing()});
+  if (!lines.empty())
+    print_table(std::cout << '\n', {{"hosted party"}, {"tier"}, {"host"}, {"key"}}, lines);
   const auto voters = agreed.founders.size(), faulty = (voters - 1) / 3;
   std::cout << fmt::format("\nVoters:      {}, of which {} decide and {} may fail\n", voters,
                            voters - faulty, faulty);
@@ -263,6 +303,7 @@ bool founders_agree(const invocation& args) {
 
 struct found_options {
   std::vector<std::string> invitations, contracts;
+  membership::first_parties parties;
   std::string name = "mesh";
 };
 
@@ -277,6 +318,9 @@ result<void> write_welcome(const found_options& options, const invocation& args)
     TALLYMESH_CHECK(agreed.add_founder(text, file));
     founders.emplace_back(text);
   }
+  TALLYMESH_TRY(const auto parties, options.parties.read());
+  for (const auto& each : parties)
+    TALLYMESH_CHECK(agreed.add_party(each));
   for (const auto& each : agreed.plan.contracts)
     sources.emplace_back(each.source);
   TALLYMESH_TRY(const auto chain, agreed.chain());
@@ -285,6 +329,7 @@ result<void> write_welcome(const found_options& options, const invocation& args)
                             {"created", agreed.plan.created},
                             {"chain", chain.hex()},
                             {"founders", founders},
+                            {"parties", hosted_parties_json(agreed.plan)},
                             {"contracts", sources}};
   TALLYMESH_CHECK(configs::replace_file(file, json::serialize(welcome) + "\n"));
   fs::permissions(file, fs::perms(0644));
@@ -315,6 +360,24 @@ result<mesh_plan> plan_mesh(const std::string& name,
     TALLYMESH_CHECK(add_first_contract(plan, source, file));
   }
   return plan;
+}
+
+result<void> add_hosted_party(mesh_plan& plan, const membership::party_entry& entry) {
+  const auto is_node = [&](const std::string& name) {
+    return std::ranges::count(plan.nodes, name, &configs::genesis_node::name) > 0;
+  };
+  if (!contracts::is_party_name(entry.name))
+    return entry.invalid("the name " + entry.name
+                         + " has a meaning in the rights of contracts; choose another one");
+  if (is_node(entry.name)
+      || std::ranges::count(plan.parties, entry.name, &configs::genesis_party::name) > 0)
+    return entry.invalid("another party or node has the name " + entry.name);
+  if (!is_node(entry.host))
+    return entry.invalid("the host " + entry.host + " is not a node of the mesh");
+  if (constexpr auto max = limits::max_members - limits::max_nodes; plan.parties.size() == max)
+    return entry.invalid(fmt::format("a mesh can begin with at most {} hosted parties", max));
+  plan.parties.push_back({entry.name, *entry.tier, entry.host, entry.key});
+  return {};
 }
 
 result<void> write_contracts(const fs::path& mesh, const mesh_plan& plan) {
@@ -438,6 +501,7 @@ result<exit_code> join_as_founder(const fs::path& mesh, const json::value& welco
                 {"chain", chain.hex()},
                 {"fingerprint", computed},
                 {"nodes", nodes},
+                {"parties", hosted_parties_json(agreed.plan)},
                 {"contracts", contract_files},
                 {"joined", has_consent}});
   } else if (has_consent) {
@@ -466,6 +530,10 @@ void add_found(command& node) {
                   "Invitations from `tally node prepare --founder`");
   found.option("--name", options->name, "Name of the mesh; the result is NAME.welcome");
   found.option("--contract", options->contracts, "Contract to install; can be repeated");
+  found.option("--party", options->parties.listed,
+               "NAME:TIER@HOST of a party without a node; can be repeated");
+  found.option("--parties", options->parties.table,
+               "CSV file with the columns name, tier, host and perhaps key");
   found.on_run([options](const invocation& args) {
     const auto written = write_welcome(*options, args);
     return written ? exit_code::ok : report(written.error());

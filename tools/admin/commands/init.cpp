@@ -17,9 +17,13 @@ namespace {
 
 using membership::toml_quoted;
 
+constexpr std::string_view default_nodes =
+    "hq:level1,coop:level2,platform:level3,service:service";
+
 struct init_options {
   std::string directory;
-  std::string nodes = "hq:level1,coop:level2,platform:level3,service:service";
+  std::string nodes;
+  membership::first_parties parties;
   std::string host;
   std::string name;
   std::vector<std::string> contracts;
@@ -33,9 +37,18 @@ struct planned_node {
   std::string host;
 };
 
-result<std::vector<planned_node>> parsed_nodes(std::string_view text) {
+/// Those of `parties` that have no host, and then those of --nodes.
+result<std::vector<planned_node>>
+planned_nodes(std::string_view text, const std::vector<membership::party_entry>& parties) {
   std::vector<planned_node> out;
   std::set<std::string> names;
+  for (const auto& each : parties)
+    if (each.host.empty()) {
+      out.push_back({each.name, *each.tier, 0, 0, {}});
+      names.insert(each.name);
+    }
+  const std::string origin = out.empty() ? "--nodes" : "--parties";
+  if (out.empty() && text.empty()) text = default_nodes;
   while (!text.empty()) {
     const auto item = text.substr(0, text.find(','));
     text.remove_prefix(std::min(item.size() + 1, text.size()));
@@ -53,7 +66,7 @@ result<std::vector<planned_node>> parsed_nodes(std::string_view text) {
     out.push_back(std::move(node));
   }
   if (out.size() == 1 || (out.size() >= 4 && out.size() <= limits::max_nodes)) return out;
-  return make_error(errc::bad_config, "--nodes has " + std::to_string(out.size())
+  return make_error(errc::bad_config, origin + " has " + std::to_string(out.size())
                                           + " nodes, expected 1 (for development) or 4 to "
                                           + std::to_string(limits::max_nodes));
 }
@@ -113,7 +126,8 @@ result<void> refuse_existing(const fs::path& directory) {
 
 result<std::vector<planned_node>> make_mesh(const init_options& options) {
   const fs::path directory = options.directory;
-  TALLYMESH_TRY(auto nodes, parsed_nodes(options.nodes));
+  TALLYMESH_TRY(const auto parties, options.parties.read());
+  TALLYMESH_TRY(auto nodes, planned_nodes(options.nodes, parties));
   TALLYMESH_CHECK(place_on_one_host(options, nodes));
   TALLYMESH_TRY(auto plan, plan_mesh(options.name, options.contracts));
   TALLYMESH_CHECK(write_contracts(directory, plan));
@@ -122,6 +136,12 @@ result<std::vector<planned_node>> make_mesh(const init_options& options) {
   for (const auto& each : nodes) {
     TALLYMESH_TRY(auto node, make_node(options, each, operator_key.public_part()));
     plan.nodes.push_back(std::move(node));
+  }
+  for (const auto& each : parties) {
+    if (each.host.empty()) continue;
+    TALLYMESH_CHECK(add_hosted_party(plan, each));
+    TALLYMESH_CHECK(membership::add_token(directory / each.host,
+                                          membership::first_account + ("@" + each.name)));
   }
   // Written last, so that a directory with a genesis.toml is complete.
   TALLYMESH_CHECK(membership::write_file(directory / "genesis.toml", genesis_text(plan), 0644));
@@ -138,6 +158,22 @@ void take_back(const fs::path& directory, bool existed) {
       fs::remove_all(each.path(), ignored);
 }
 
+void print_hosted_parties(const std::vector<configs::genesis_party>& parties) {
+  constexpr std::size_t max_lines = 20;
+  if (parties.size() > max_lines) {
+    std::cout << '\n'
+              << parties.size() << " hosted parties; act for one with --as admin@"
+              << parties.front().name << '\n';
+  } else if (!parties.empty()) {
+    std::vector<std::vector<cell>> lines;
+    for (const auto& each : parties)
+      lines.push_back(
+          {each.name, std::string(to_string(each.tier)), each.host, "--as admin@" + each.name});
+    std::cout << '\n';
+    print_table(std::cout, {{"hosted party"}, {"tier"}, {"host"}, {"act for it with"}}, lines);
+  }
+}
+
 exit_code run_init(const init_options& options, const invocation& args) {
   const fs::path directory = options.directory;
   std::error_code ignored;
@@ -151,7 +187,10 @@ exit_code run_init(const init_options& options, const invocation& args) {
   const auto mesh = configs::load_genesis(directory / "genesis.toml");
   if (!mesh) return report(mesh.error());
   if (args.json()) {
-    json::array list;
+    json::array list, hosted;
+    for (const auto& each : mesh->parties)
+      hosted.push_back(
+          {{"party", each.name}, {"tier", to_string(each.tier)}, {"host", each.host}});
     for (const auto& each : *nodes)
       list.push_back({{"node", each.name},
                       {"tier", to_string(each.tier)},
@@ -162,7 +201,8 @@ exit_code run_init(const init_options& options, const invocation& args) {
     print_json(json::value{{"mesh", options.name},
                            {"directory", directory.string()},
                            {"chain", mesh->chain.hex()},
-                           {"nodes", std::move(list)}});
+                           {"nodes", std::move(list)},
+                           {"parties", std::move(hosted)}});
     return exit_code::ok;
   }
   std::vector<std::vector<cell>> lines;
@@ -171,6 +211,7 @@ exit_code run_init(const init_options& options, const invocation& args) {
                      configs::endpoint{each.host, each.link_port}.to_text(),
                      "http://127.0.0.1:" + std::to_string(each.gateway_port)});
   print_table(std::cout, {{"node"}, {"tier"}, {"link"}, {"gateway"}}, lines);
+  print_hosted_parties(mesh->parties);
   std::cout << "\nchain " << mesh->chain.hex() << "\n\nNext:\n";
   if (options.contracts.empty())
     std::cout << "  (this mesh has no tables yet: add a contract with `tally contract propose "
@@ -199,6 +240,10 @@ std::string genesis_text(const mesh_plan& plan) {
                + "\nvote_key = " + toml_quoted(node.vote_key.hex())
                + "\n\n[[account]]\nname = " + toml_quoted(membership::first_account)
                + "\nnode = " + toml_quoted(node.name) + "\nrole = \"admin\"\n";
+  for (const auto& party : plan.parties)
+    genesis += "\n[[party]]\nname = " + toml_quoted(party.name) + "\ntier = "
+               + toml_quoted(to_string(party.tier)) + "\nhost = " + toml_quoted(party.host)
+               + "\n" + (party.key ? "key = " + toml_quoted(party.key->hex()) + "\n" : "");
   for (const auto& contract : plan.contracts)
     genesis += "\n[[contract]]\nname = " + toml_quoted(contract.name)
                + "\nfile = " + toml_quoted(contract.file.string())
@@ -216,10 +261,19 @@ void add_init(command& program) {
       "secrets are on this machine. For several hosts or organisations, see `tally node found "
       "--help`.",
       {"tally init mesh --contract contracts/library/divisions.lua",
-       "tally init dev --nodes solo:level1 --contract orders.lua"});
+       "tally init dev --nodes solo:level1 --contract orders.lua",
+       "tally init mesh --party billing:level2@service --party mall:level3@service",
+       "tally init mesh --parties parties.csv"});
   init.argument("DIR", options->directory, "Directory to create");
   init.option("--nodes", options->nodes,
-              "NAME:TIER of each node; tiers: level1, level2, level3, service");
+              "NAME:TIER of each node; tiers: level1, level2, level3, service (default: "
+                  + std::string(default_nodes) + ")");
+  init.option("--party", options->parties.listed,
+              "NAME:TIER@HOST of a party without a node; can be repeated");
+  init.option(
+      "--parties", options->parties.table,
+      "CSV file with the columns name, tier, host and perhaps key; a row without a host "
+      "is a node");
   init.option(
       "--host", options->host,
       "Host name or address where the nodes connect to each other (default: 127.0.0.1)");

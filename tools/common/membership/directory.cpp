@@ -181,9 +181,13 @@ std::string operator_toml(const std::string& name, const public_key& key, bool m
 result<void> make_token(const fs::path& directory) {
   TALLYMESH_CHECK(write_file(directory / "tokens",
                              "# account, hash of its token, perhaps the last day\n", 0600));
+  return add_token(directory, first_account);
+}
+
+result<void> add_token(const fs::path& directory, const std::string& account) {
   TALLYMESH_TRY(const auto token,
-                configs::renew_token(directory / "tokens", first_account, std::nullopt));
-  return write_file(token_file(directory, first_account), token + "\n", 0600);
+                configs::renew_token(directory / "tokens", account, std::nullopt));
+  return write_file(token_file(directory, account), token + "\n", 0600);
 }
 
 std::string with_setting(std::string text, const std::string& table, const std::string& key,

@@ -21,6 +21,8 @@ result<void> write_file(const fs::path& file, std::string_view text, mode_t mode
 result<void> make_directory(const fs::path& directory, fs::perms mode);
 /// Creates the tokens file, with a token for `first_account`.
 result<void> make_token(const fs::path& directory);
+/// Adds a token to that file, and keeps it in the directory for --as.
+result<void> add_token(const fs::path& directory, const std::string& account);
 
 std::string toml_quoted(std::string_view text);
 std::string node_toml(const std::string& name, std::uint16_t gateway_port);

@@ -1,4 +1,4 @@
-// `tally account ...`: the accounts of a node, their tokens and their keys.
+// `tally account ...`: the accounts of a party, their tokens and their keys.
 #include "configs/tokens.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "messages/base/clock.hpp"
@@ -27,11 +27,11 @@ using options_ptr = std::shared_ptr<account_options>;
 /// Explains the codes of the contract `mesh` (contracts/builtin/mesh/accounts.hpp).
 std::string_view advice_on(std::string_view code) {
   static constexpr std::pair<std::string_view, std::string_view> known[] = {
-      {"accounts", "only an administrator of the node can change its accounts"},
+      {"accounts", "only an administrator of the party can change its accounts"},
       {"bad_name", "a name is a lower-case letter, then letters, digits and -"},
       {"name_taken", "this name is in use, or was: names are never reused, because a successor "
                      "would inherit rights and rows"},
-      {"too_many_accounts", "the node has as many accounts as it can have"},
+      {"too_many_accounts", "the party has as many accounts as it can have"},
       {"bad_role", "a role is a lower-case letter, then letters, digits and -; only "
                    "administrators have the role admin"},
       {"bad_display_name",
@@ -47,7 +47,7 @@ std::string_view advice_on(std::string_view code) {
       {"scope_is_included",
        "the account would keep this scope, because it is an administrator, or has a wider "
        "scope; `tally account list` shows its scopes"},
-      {"last_administrator", "the node would have no administrator left"},
+      {"last_administrator", "the party would have no administrator left"},
       {"unknown_node", "there is no such other node"},
       {"no_key",
        "another node accepts only signed operations, so the account needs a key first: "
@@ -58,12 +58,33 @@ std::string_view advice_on(std::string_view code) {
   return {};
 }
 
-/// The account's own node. "li-na@hq" names it; otherwise it is that of --node.
-result<gateway> own_gateway(const account_options& options, std::string& name) {
+/// An account of the caller's party, and the gateway at which the caller changes it.
+struct managed_account {
+  gateway at;
+  std::string name, party;
+
+  std::string full_name() const { return name + "@" + party; }
+};
+
+/// "li-na@hq" names the party; otherwise it is that of --as, or of --node.
+result<managed_account> find_account(const account_options& options) {
   auto where = options.where;
-  name = options.name.substr(0, options.name.find('@'));
-  if (name.size() < options.name.size()) where.node = options.name.substr(name.size() + 1);
-  return find_gateway(where);
+  const auto separator = options.name.find('@');
+  const auto party = separator == std::string::npos ? "" : options.name.substr(separator + 1);
+  if (!party.empty() && where.url.empty() && where.account.find('@') == std::string::npos) {
+    TALLYMESH_TRY(const auto nodes, nodes_here(where.mesh, with_retired::yes));
+    if (std::ranges::count(nodes, party) > 0)
+      where.node = party;
+    else
+      where.account += "@" + party;
+  }
+  TALLYMESH_TRY(auto at, find_gateway(where));
+  TALLYMESH_TRY(const auto caller, client::connection(at.target).whoami());
+  if (!party.empty() && party != caller.home)
+    return make_error(errc::forbidden, "only an administrator of " + party
+                                           + " can change its accounts, not " + caller.account);
+  at.node = caller.node;
+  return managed_account{std::move(at), options.name.substr(0, separator), caller.home};
 }
 
 /// Calls an action of `mesh`. Prints why it was refused.
@@ -103,6 +124,14 @@ exit_code run_key(const account_options& options, const invocation& args) {
 }
 
 // --- tokens
+
+/// As the tokens file of `node` has it: only the node's own accounts have no party. `party` is
+/// for a name without one.
+std::string name_at_node(const std::string& account, const std::string& party,
+                         const std::string& node) {
+  const auto full = account.find('@') == std::string::npos ? account + "@" + party : account;
+  return full.ends_with("@" + node) ? full.substr(0, full.find('@')) : full;
+}
 
 std::optional<configs::token_day> last_day_of(const account_options& options) {
   if (options.days == 0) return std::nullopt;
@@ -179,7 +208,8 @@ void name_invited_accounts(client::connection& client, const std::string& name) 
               << "\nafter a theft, end them with `tally account reset-login`\n";
 }
 
-exit_code run_token(const account_options& options, const invocation& args) {
+exit_code run_token(const account_options& given, const invocation& args) {
+  auto options = given;
   if (!options.tokens_file.empty()) {
     const auto token =
         configs::renew_token(options.tokens_file, options.name, last_day_of(options));
@@ -192,6 +222,9 @@ exit_code run_token(const account_options& options, const invocation& args) {
   if (const auto possible = check_saving(options, *at); !possible)
     return report(possible.error());
   client::connection client(at->target);
+  const auto caller = client.whoami();
+  if (!caller) return report(caller.error());
+  options.name = name_at_node(options.name, caller->home, caller->node);
   name_invited_accounts(client, options.name);
   const auto token = new_token(options, *at, client);
   if (!token) return report(token.error());
@@ -234,12 +267,14 @@ exit_code run_add(const account_options& given, const invocation& args) {
     return report(make_error(errc::bad_config,
                              "an administrator has all scopes; leave out --admin or --scope"));
   auto options = given;
-  const auto at = own_gateway(given, options.name);
-  if (!at) return report(at.error());
+  const auto account = find_account(given);
+  if (!account) return report(account.error());
+  const auto* at = &account->at;
+  options.name = name_at_node(account->name, account->party, at->node);
   if (const auto possible = check_saving(options, *at); !possible)
     return report(possible.error());
   json::object arguments{
-      {"name", options.name}, {"admin", options.admin}, {"roles", roles_of(options)}};
+      {"name", account->name}, {"admin", options.admin}, {"roles", roles_of(options)}};
   if (!options.scopes.empty()) arguments["scopes"] = scopes_of(options);
   if (!options.key_file.empty()) {
     const auto key = public_key_in(options.key_file);
@@ -258,13 +293,11 @@ exit_code run_add(const account_options& given, const invocation& args) {
     return exit_code::failed;
   }
   if (args.json()) {
-    print_json(json::value{{"account", options.name + "@" + at->node},
-                           {"height", receipt->height},
-                           {"token", *token}});
+    print_json(json::value{
+        {"account", account->full_name()}, {"height", receipt->height}, {"token", *token}});
     return confirm_output(options);
   }
-  std::cout << "added " << options.name << '@' << at->node << " at height " << receipt->height
-            << '\n';
+  std::cout << "added " << account->full_name() << " at height " << receipt->height << '\n';
   if (!options.admin && options.scopes.empty())
     std::cerr << "It can only read, without decrypting. For more, see `tally account grant "
                  "--help`.\n";
@@ -276,18 +309,17 @@ exit_code run_add(const account_options& given, const invocation& args) {
 exit_code run_change(const account_options& options, const invocation& args,
                      json::object fields, const std::string& done,
                      std::string_view action = "change_account") {
-  std::string name;
-  const auto at = own_gateway(options, name);
-  if (!at) return report(at.error());
-  client::connection client(at->target);
-  fields["name"] = name;
+  const auto account = find_account(options);
+  if (!account) return report(account.error());
+  client::connection client(account->at.target);
+  fields["name"] = account->name;
   warn_of_unknown_contracts(options, client);
   const auto receipt = change(client, action, std::move(fields));
   if (!receipt) return exit_code::differs;
   if (args.json())
     print_json(*receipt);
   else
-    std::cout << done << ' ' << name << '@' << at->node << " at height " << receipt->height
+    std::cout << done << ' ' << account->full_name() << " at height " << receipt->height
               << '\n';
   return exit_code::ok;
 }
@@ -397,7 +429,7 @@ exit_code run_list(const account_options& options, const invocation& args) {
 void add_account(command& program) {
   auto& group = program.add(
       "account",
-      "Add, change and list the accounts of a node.\nChanges are in force from the "
+      "Add, change and list the accounts of a party.\nChanges are in force from the "
       "next operation on, in the whole mesh, without a restart.",
       {"tally account add li-na", "tally account list", "tally account disable li-na"});
   const auto sub = [&](const char* name, const char* help, std::vector<std::string> examples,
@@ -414,16 +446,17 @@ void add_account(command& program) {
   };
   {
     auto add = sub("add",
-                   "Add an account to a node and print its token.\nWithout --scope, it can "
+                   "Add an account to your party and print its token.\nWithout --scope, it can "
                    "only read, and not decrypt.",
                    {"tally account add li-na --role clerk --scope write:crm,decrypt:crm",
                     "tally account add prometheus --scope metrics",
                     "tally account add importer --scope write --node coop --save",
+                    "tally account add erp --scope write --as admin@mall --save",
                     "tally account add li-na --key li-na.key.pub"},
                    run_add);
     of_account(add);
     add.first.flag("--admin", add.second->admin,
-                   "Let it change the accounts of the node; it has all scopes");
+                   "Let it change the accounts of the party; it has all scopes");
     add.first.option("--scope", add.second->scopes, scope_help);
     add.first.option("--role", add.second->roles,
                      "A role that contracts name; can be repeated");
@@ -435,8 +468,8 @@ void add_account(command& program) {
     add.second->where.declare(add.first, true);
   }
   {
-    auto list = sub("list", "List the accounts of a node.", {"tally account list --node coop"},
-                    run_list);
+    auto list = sub("list", "List the accounts of your party.",
+                    {"tally account list --node coop"}, run_list);
     list.second->where.declare(list.first, true);
   }
   {
@@ -519,6 +552,7 @@ void add_account(command& program) {
             "node can "
             "also use --file, for example if the last administrator has lost the token.",
             {"tally account token li-na --days 90", "tally account token li-na@hq --node coop",
+             "tally account token admin@mall --node service --save",
              "tally account token admin --file /etc/tallymesh/hq/tokens"},
             run_token);
     of_account(token);
