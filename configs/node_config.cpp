@@ -47,7 +47,7 @@ std::string plain_outside(const endpoint& listen) {
 void read_webhook_targets(section& section, webhook_targets& out) {
   constexpr std::size_t max_targets = 256;
   std::vector<std::string> all;
-  section.texts("webhook_targets", all, max_targets);
+  section.texts(out.setting, all, max_targets);
   for (auto& target : all) {
     (out.text += out.text.empty() ? "" : ", ") += target;
     if (const auto read = network::from_text(target)) {
@@ -56,7 +56,7 @@ void read_webhook_targets(section& section, webhook_targets& out) {
     }
     target = to_lower(target);
     if (target.find(':') != target.npos || !endpoint::from_text(target + ":443"))
-      return section.fail("webhook_targets",
+      return section.fail(out.setting,
                           "has " + in_quotes(target)
                               + ", expected host names, addresses and networks such as "
                                 "10.20.0.0/16");
@@ -99,6 +99,7 @@ void read_gateway(section section, gateway_config& out) {
   section.number("max_request_bytes", out.max_request_bytes, 4096, 64 * mebibyte);
   read_duration(section, "max_staleness_ms", out.max_staleness, 0, 86'400'000);
   read_webhook_targets(section, out.webhook_targets);
+  read_webhook_targets(section, out.hosted_webhook_targets);
   read_hosts(section, out.hosts);
   read_trusted_proxies(section, out);
   if (out.tls_certificate.empty() != out.tls_key.empty())
@@ -228,10 +229,10 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
                 "link", "gateway", "mempool", "consensus", "log", "erasure", "operator", "xml",
                 "login", "audit", "archive"});
   auto link = root.table("link", {"listen", "peer_timeout_ms", "queue_bytes", "admit_members"});
-  auto gateway = root.table("gateway", {"listen", "tls_certificate", "tls_key",
-                                        "client_certificates", "tokens_file", "max_connections",
-                                        "max_request_bytes", "max_staleness_ms",
-                                        "webhook_targets", "hosts", "trusted_proxies"});
+  auto gateway = root.table(
+      "gateway", {"listen", "tls_certificate", "tls_key", "client_certificates", "tokens_file",
+                  "max_connections", "max_request_bytes", "max_staleness_ms", "webhook_targets",
+                  "hosted_webhook_targets", "hosts", "trusted_proxies"});
   auto mempool = root.table("mempool", {"queue_bytes", "queue_operations"});
   auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
@@ -456,6 +457,7 @@ std::vector<config_value> values_of(const node_config& config) {
   add("gateway.max_request_bytes", number(config.gateway.max_request_bytes));
   add("gateway.max_staleness_ms", number(config.gateway.max_staleness.count()));
   add("gateway.webhook_targets", config.gateway.webhook_targets.text);
+  add("gateway.hosted_webhook_targets", config.gateway.hosted_webhook_targets.text);
   std::string hosts;
   for (const auto& each : config.gateway.hosts)
     (hosts += hosts.empty() ? "" : ", ") += each;

@@ -29,7 +29,8 @@ struct link_config {
 struct webhook_targets {
   std::vector<std::string> hosts; ///< in lower case
   std::vector<network> networks;
-  std::string text; ///< all of them, for display
+  std::string text;                        ///< all of them, for display
+  std::string setting = "webhook_targets"; ///< that lists them
 };
 
 struct gateway_config {
@@ -41,6 +42,7 @@ struct gateway_config {
   std::size_t max_request_bytes = 8 * 1024 * 1024;
   milliseconds max_staleness{60'000}; ///< S36.3
   configs::webhook_targets webhook_targets;
+  configs::webhook_targets hosted_webhook_targets{.setting = "hosted_webhook_targets"};
   std::vector<std::string> hosts; ///< more names that browsers use for this node, without ports
   std::vector<network> trusted_proxies; ///< whose headers X-Forwarded-* count
   std::string trusted_proxies_text;     ///< for display

@@ -24,6 +24,7 @@ constexpr std::size_t max_token_bytes = 512;
 constexpr std::string_view hashed = "blake2b:";
 constexpr std::string_view pinned = "certificate:";
 constexpr std::string_view voided = "void:";
+constexpr std::string_view moved = "moved:";
 
 bool is_token(std::string_view text) {
   return text.size() >= min_token_bytes && text.size() <= max_token_bytes
@@ -35,7 +36,7 @@ result<void> check_account(std::string_view text) {
   if (!is_name(text.substr(0, at)) || (at < text.size() && !is_name(text.substr(at + 1))))
     return make_error(errc::bad_config, "account: is " + in_quotes(text)
                                             + ", expected a name such as li-na, or li-na@hq "
-                                              "for an account of another node");
+                                              "for an account of another party");
   // Its token could submit verdicts, confirmations and vote keys in the name of the node.
   if (text.substr(0, at) == "node")
     return make_error(
@@ -55,6 +56,19 @@ std::string_view next_word(std::string_view& rest) {
 bool is_void_line(std::string_view line) {
   next_word(line);
   return next_word(line).starts_with(voided);
+}
+
+/// "@mall moved:17"
+result<party_moves::value_type> parse_move(std::string_view line) {
+  const auto party = next_word(line).substr(1), word = next_word(line);
+  const auto digits = word.substr(std::min(moved.size(), word.size()));
+  std::uint64_t height = 0;
+  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), height);
+  if (!is_name(party) || !word.starts_with(moved) || read.ec != std::errc()
+      || read.ptr != digits.data() + digits.size() || !next_word(line).empty())
+    return make_error(errc::bad_config,
+                      "expected an account, or a line such as @mall moved:17");
+  return party_moves::value_type(party, height);
 }
 
 // Errors never contain the token, because they are logged.
@@ -150,9 +164,10 @@ std::filesystem::path behind_links(const std::filesystem::path& file) {
   return std::filesystem::weakly_canonical(std::filesystem::absolute(file), ignored);
 }
 
-result<void> write_tokens(const std::filesystem::path& file, const std::string& text) {
-  if (text.size() > max_config_bytes)
-    return make_error(errc::too_large, file.string() + ": has too many tokens");
+result<void> write_tokens(const std::filesystem::path& file, const std::string& text,
+                          std::size_t max_bytes = max_config_bytes) {
+  if (text.size() > max_bytes)
+    return make_error(errc::too_large, file.filename().string() + ": has too many tokens");
   TALLYMESH_CHECK(token_list::parse(text, file.string()));
   return replace_file(file, text);
 }
@@ -229,6 +244,12 @@ result<token_list> token_list::parse(std::string_view text, const std::string& f
       return make_error(errc::bad_config,
                         file + ":" + std::to_string(number) + ": " + std::string(message));
     };
+    if (auto rest = line; next_word(rest).starts_with('@')) {
+      const auto move = parse_move(line);
+      if (!move) return failed(move.error().context);
+      out.moves_[move->first] = move->second;
+      continue;
+    }
     if (is_void_line(line)) {
       auto replaced = parse_void_line(line);
       if (!replaced) return failed(replaced.error().context);
@@ -280,6 +301,11 @@ std::optional<std::string> token_list::account_of(const token_hash& hash,
   return found->account;
 }
 
+std::uint64_t token_list::moved_height_of(std::string_view party) const {
+  const auto found = moves_.find(party);
+  return found == moves_.end() ? 0 : found->second;
+}
+
 std::vector<std::pair<token_day, std::string>> token_list::last_days() const {
   std::vector<std::pair<token_day, std::string>> out;
   for (const auto& each : entries_)
@@ -290,7 +316,7 @@ std::vector<std::pair<token_day, std::string>> token_list::last_days() const {
 
 result<std::string> renew_token(const std::filesystem::path& tokens_file,
                                 std::string_view account, std::optional<token_day> last_day,
-                                renewed_by renewer) {
+                                renewed_by renewer, std::size_t max_bytes) {
   TALLYMESH_CHECK(check_account(account));
   const auto file = behind_links(tokens_file);
   const auto lock = lock_folder_of(file);
@@ -312,8 +338,32 @@ result<std::string> renew_token(const std::filesystem::path& tokens_file,
   (text += account) += " " + std::string(hashed) + to_hex(hash_token(token));
   if (last_day.value_or(never) != never) text += " " + text_of(*last_day);
   text += '\n' + replaced;
-  TALLYMESH_CHECK(write_tokens(file, text));
+  TALLYMESH_CHECK(write_tokens(file, text, max_bytes));
   return token;
+}
+
+result<void> note_moves(const std::filesystem::path& tokens_file, party_moves moves) {
+  const auto file = behind_links(tokens_file);
+  const auto lock = lock_folder_of(file);
+  TALLYMESH_TRY(const auto before, read_private(file));
+  TALLYMESH_TRY(const auto valid, token_list::parse(before, file.string()));
+  std::erase_if(moves, [&](const auto& move) {
+    return move.second <= valid.moved_height_of(move.first);
+  });
+  if (moves.empty()) return {};
+  std::string text;
+  for (std::string_view rest = before; !rest.empty();) {
+    const auto line = rest.substr(0, rest.find('\n'));
+    rest.remove_prefix(std::min(line.size() + 1, rest.size()));
+    auto words = line;
+    const auto account = next_word(words);
+    const auto at = account.find('@');
+    if (line.starts_with('#') || at == account.npos || !moves.contains(account.substr(at + 1)))
+      (text += line) += '\n';
+  }
+  for (const auto& [party, height] : moves)
+    text += '@' + party + ' ' + std::string(moved) + std::to_string(height) + '\n';
+  return write_tokens(file, text);
 }
 
 result<void> add_void(const std::filesystem::path& tokens_file, std::string_view account,

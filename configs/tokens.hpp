@@ -7,6 +7,7 @@
 
 #include <array>
 #include <chrono>
+#include <map>
 
 namespace tallymesh::configs {
 
@@ -33,6 +34,9 @@ struct void_token {
   token_day day;          ///< when it was replaced
 };
 
+/// By party: the height at which it last got another host.
+using party_moves = std::map<std::string, std::uint64_t, std::less<>>;
+
 /// Like read_bounded, for a file with secrets. Further errors: forbidden, if others can read
 /// it.
 result<std::string> read_private(const std::filesystem::path& file,
@@ -52,7 +56,7 @@ public:
   static result<token_list> parse(std::string_view text, const std::string& file);
 
   /// The account as it is written in the file: "li-na", or "li-na@hq" for an account of another
-  /// node. Nothing for an unknown token, and for one whose last day (UTC) is over.
+  /// party. Nothing for an unknown token, and for one whose last day (UTC) is over.
   std::optional<std::string> account_of(std::string_view token,
                                         std::chrono::system_clock::time_point now,
                                         credential kind = credential::token) const;
@@ -65,6 +69,9 @@ public:
   std::vector<std::pair<token_day, std::string>> last_days() const;
   /// Oldest first. The node records them on the chain.
   const std::vector<void_token>& void_tokens() const { return void_; }
+  /// The party's tokens in this file are younger than its move at this height; 0 if none is
+  /// noted.
+  std::uint64_t moved_height_of(std::string_view party) const;
 
 private:
   static result<entry> parse_line(std::string_view line);
@@ -72,6 +79,7 @@ private:
 
   std::vector<entry> entries_;
   std::vector<void_token> void_;
+  party_moves moves_;
 };
 
 enum class renewed_by {
@@ -79,11 +87,15 @@ enum class renewed_by {
   owner, ///< the new token ends no later than the former one
 };
 /// Gives the account a new token; its former ones become void. Only the caller gets to see the
-/// token. Creates the file if there is none. Errors: forbidden, and those of token_list::load
-/// and replace_file; then the file is unchanged.
+/// token. Creates the file if there is none. Errors: forbidden; too_large, if the file would
+/// exceed `max_bytes`; those of token_list::load and replace_file. Then the file is unchanged.
 result<std::string> renew_token(const std::filesystem::path& file, std::string_view account,
                                 std::optional<token_day> last_day,
-                                renewed_by renewer = renewed_by::administrator);
+                                renewed_by renewer = renewed_by::administrator,
+                                std::size_t max_bytes = max_config_bytes);
+/// Notes the moves that the file does not have yet, and removes all lines of these parties'
+/// accounts. Errors as above.
+result<void> note_moves(const std::filesystem::path& file, party_moves moves);
 /// Lists another secret of the account as void, and leaves its tokens. Errors as above.
 result<void> add_void(const std::filesystem::path& file, std::string_view account,
                       const token_hash& hash);

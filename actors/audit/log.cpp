@@ -55,8 +55,8 @@ std::string sum_key(const api::audit_entry& entry) {
 
 } // namespace
 
-log::log(std::filesystem::path place, configs::audit_config chosen)
-    : directory(std::move(place)), settings(std::move(chosen)) {}
+log::log(std::filesystem::path place, configs::audit_config chosen, const std::string& node)
+    : directory(std::move(place)), settings(std::move(chosen)), own_suffix_("@" + node) {}
 
 result<void> log::write(std::span<const api::audit_entry> entries) {
   const auto text = lines_of(entries);
@@ -79,9 +79,15 @@ result<void> log::write(std::span<const api::audit_entry> entries) {
   return {};
 }
 
+/// The accounts of another party have one share together, because that party can add accounts.
+std::string log::share_of(const std::string& account) const {
+  const auto at = account.find('@');
+  return at == account.npos || account.ends_with(own_suffix_) ? account : account.substr(at);
+}
+
 token_bucket& log::quota_of(const std::string& account) {
   const auto per_day = settings.account_bytes_per_day;
-  return quotas_.try_emplace(account, per_day, per_day * 1000 / day_ms).first->second;
+  return quotas_.try_emplace(share_of(account), per_day, per_day * 1000 / day_ms).first->second;
 }
 
 bool log::has_room_for(const api::audit_entry& sum) {
@@ -89,8 +95,8 @@ bool log::has_room_for(const api::audit_entry& sum) {
     sums_by_account_.clear();
   // Anyone can fail to log in under the name of an account.
   const bool is_stranger = sum.account.empty() || sum.kind == "login";
-  auto& count =
-      sums_by_account_[is_stranger ? std::string(sum.kind) + " by strangers" : sum.account];
+  auto& count = sums_by_account_[is_stranger ? std::string(sum.kind) + " by strangers"
+                                             : share_of(sum.account)];
   count += 1 + sum.selection.size() / usual_line_bytes;
   return count <= (is_stranger ? max_sums_of_strangers : max_sums_of_account)
          && sums_.size() < max_sums;

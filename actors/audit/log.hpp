@@ -17,8 +17,8 @@ namespace tallymesh::audit {
 
 class log {
 public:
-  /// Creates nothing until there is an entry.
-  log(std::filesystem::path place, configs::audit_config chosen);
+  /// Creates nothing until there is an entry. `node`: its name.
+  log(std::filesystem::path place, configs::audit_config chosen, const std::string& node);
 
   const std::filesystem::path directory;
   const configs::audit_config settings;
@@ -47,10 +47,13 @@ private:
   result<void> append(std::string_view& lines);
   result<void> prepare_file(std::size_t more_bytes);
   result<void> open_file(std::int64_t now_ms);
+  std::string share_of(const std::string& account) const;
   token_bucket& quota_of(const std::string& account);
   void add_to_sum(api::audit_entry entry, bool is_limited);
   bool has_room_for(const api::audit_entry& sum);
   void set_problem(std::string problem);
+
+  const std::string own_suffix_; ///< "@node"
 
   std::mutex file_mutex_; // guards the next group
   std::shared_ptr<file_descriptor> file_;
@@ -58,7 +61,7 @@ private:
   std::int64_t opened_ms_ = 0;
   std::uint64_t size_bytes_ = 0, room_bytes_ = 0; ///< room: until free space is checked again
   bool is_dirty_ = false;
-  std::map<std::string, token_bucket> quotas_; ///< bytes, by account
+  std::map<std::string, token_bucket> quotas_; ///< bytes, by share_of
 
   mutable std::mutex sums_mutex_; // guards the rest
   std::unordered_map<std::string, api::audit_entry> sums_;

@@ -91,6 +91,7 @@ add_library(tallymesh_gateway STATIC
   rest/monitoring.cpp
   rest/openapi.cpp
   rest/operations.cpp
+  rest/parties.cpp
   rest/proofs.cpp
   rest/syncs.cpp
   rest/tables.cpp

@@ -35,6 +35,24 @@ screened refuse_url(const route_match& match) {
   return {std::move(refusal)};
 }
 
+result<void> check_audience(const backend& node, const access_rule& access,
+                            const principal& sender) {
+  const auto& party = sender.is_hosted() && !access.is_for_node() ? sender.party : node.name;
+  const auto refused = [&](const std::string& rank, const std::string& advice) {
+    return make_error(errc::forbidden,
+                      sender.full_name() + " is no " + rank + " of " + party
+                          + (sender.is_hosted() && access.is_for_node()
+                                 ? "; this concerns the node, not the parties that it hosts"
+                                 : advice));
+  };
+  if (access.is_for_admins() && !sender.manages(party)) return refused("administrator", "");
+  if (access.is_for_auditors()
+      && (sender.party != party || !sender.roles.contains(contracts::audit::auditor_role)))
+    return refused("auditor",
+                   "; an administrator adds one with `tally account add NAME --role auditor`");
+  return {};
+}
+
 /// S36.2. Also errors get it, because a row that is not found may exist by now.
 answer_function marked_if_stale(const call& handled, answer_function answer) {
   const auto age = handled.api.node.stale_for();
@@ -67,7 +85,7 @@ responder responder_for(const route& found, const call_ptr& handled, workload ki
       return send(
           refusal_at(&found, outcome.error(), *handled, handled->request, &handled->caller));
     if (!offloads || outcome->body.size() <= max_quick_bytes) return send(std::move(*outcome));
-    handled->api.offload(handled->caller.full_name(),
+    handled->api.offload(handled->caller.share_name(),
                          [send, moved = std::make_shared<response>(std::move(*outcome))] {
                            send(std::move(*moved));
                          });
@@ -137,7 +155,9 @@ screened dispatcher::decide(const request& head, route_match& match,
   }
   const bool is_session = token.starts_with(sessions_->prefix);
   trail->identify(sender->full_name(), is_session ? "console" : "");
-  if (const auto allowed = check_sender(*sender, found, is_bootstrapping); !allowed) {
+  auto allowed = check_sender(*sender, found, is_bootstrapping);
+  if (allowed) allowed = count_administration(*sender, found);
+  if (!allowed) {
     trail->fail(allowed.error());
     return refuse(match, head, allowed.error(),
                   allowed.error().code == errc::forbidden ? nullptr : &*sender);
@@ -198,19 +218,24 @@ result<void> dispatcher::check_sender(const principal& sender, const route* foun
                      + "); try again later, or use another node",
                  catching_up};
   if (!sender.barred.empty()) return make_error(errc::forbidden, sender.barred);
-  if (found && found->access.open_to == audience::administrators
-      && !sender.administers(node.name))
-    return make_error(errc::forbidden,
-                      sender.full_name() + " is no administrator of " + node.name);
-  if (found && found->access.open_to == audience::auditors
-      && (sender.party != node.name || !sender.roles.contains(contracts::audit::auditor_role)))
-    return make_error(
-        errc::forbidden,
-        sender.full_name() + " is no auditor of " + node.name
-            + "; an administrator adds one with `tally account add NAME --role auditor`");
-  if (!found || !found->access.needs) return {};
-  return sender.require(*found->access.needs,
-                        found->access.open_to == audience::auditors ? "audit" : "");
+  if (!found) return {};
+  TALLYMESH_CHECK(check_audience(node, found->access, sender));
+  if (!found->access.needs) return {};
+  return sender.require(*found->access.needs, found->access.is_for_auditors() ? "audit" : "");
+}
+
+/// Most of these requests write a file of the node, and a replaced secret costs it an
+/// operation.
+result<void> dispatcher::count_administration(const principal& sender, const route* found) {
+  using namespace std::chrono;
+  constexpr std::int64_t burst = 300, cost_s = 60;
+  if (!sender.is_hosted() || !found || found->audit.kind != "administration") return {};
+  auto& bucket = administrations_.try_emplace(sender.home, burst * cost_s, 1).first->second;
+  if (bucket.take(cost_s, floor<microseconds>(steady_clock::now().time_since_epoch()).count()))
+    return {};
+  return make_error(
+      errc::overloaded,
+      sender.party + " has changed many tokens, logins and webhooks; try again in a minute");
 }
 
 screened dispatcher::refuse_unknown(const route_match& match, const request& head) {
@@ -226,7 +251,7 @@ screened dispatcher::refuse_unknown(const route_match& match, const request& hea
 
 screened dispatcher::accept(const route& found, call accepted) {
   const bool is_open = found.access.open_to == audience::anyone;
-  const auto account = is_open ? std::string() : accepted.caller.full_name();
+  const auto account = is_open ? std::string() : accepted.caller.share_name();
   if (found.protocol.takes_parts) accepted.progress = std::make_shared<std::any>();
   // Before the request counts as in flight, so that a flood of refused ones takes no room.
   auto reserved = api_.reserve(found.runs_on(accepted), account);

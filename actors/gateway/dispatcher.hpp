@@ -35,6 +35,7 @@ private:
   std::optional<principal> certified(const request& head, const route* found) const;
   result<void> check_sender(const principal& sender, const route* found,
                             bool is_bootstrapping) const;
+  result<void> count_administration(const principal& sender, const route* found);
   screened refuse_unknown(const route_match& match, const request& head);
   screened accept(const route& found, call accepted);
 
@@ -43,6 +44,7 @@ private:
   const std::vector<std::string> hosts_;
   const std::vector<route> routes_;
   failure_limiter failures_;
+  std::map<node_index, token_bucket> administrations_; ///< by hosted party
 };
 
 } // namespace tallymesh::gateway

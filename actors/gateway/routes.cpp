@@ -18,13 +18,6 @@ namespace {
 using enum access_rule::audience;
 using session_use = access_rule::session_use;
 
-constexpr access_rule probes{anyone};
-constexpr access_rule strangers{anyone, session_use::starts};
-constexpr access_rule readers{.is_read = true};
-constexpr access_rule writers{accounts, session_use::needs_proof};
-constexpr access_rule programs{accounts, session_use::refused};
-constexpr access_rule admins{administrators, session_use::refused};
-constexpr access_rule systems{.sessions = session_use::refused, .takes_certificates = true};
 constexpr access_rule diagnostic(access_rule rule) {
   rule.is_diagnostic = true;
   rule.is_read = false;
@@ -42,6 +35,20 @@ constexpr access_rule without_scope(access_rule rule) {
   rule.needs = std::nullopt;
   return rule;
 }
+
+constexpr access_rule with_certificates(access_rule rule) {
+  rule.takes_certificates = true;
+  return rule;
+}
+
+constexpr access_rule probes{anyone};
+constexpr access_rule strangers{anyone, session_use::starts};
+constexpr access_rule readers = reading(accounts);
+constexpr access_rule writers{accounts, session_use::needs_proof};
+constexpr access_rule programs{accounts, session_use::refused};
+constexpr access_rule systems = with_certificates(programs);
+constexpr access_rule webhook_owners{party_admins, session_use::refused};
+constexpr access_rule key_holders = reading({node_admins, session_use::refused});
 
 constexpr audit_rule as_read{"read"}, as_search{"search"}, as_export{"export"},
     as_comparison{"comparison"}, as_subscription{"subscription"}, as_login{"login"},
@@ -152,38 +159,40 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"GET", "/v1/session", {}, without_scope(diagnostic(readers)), metadata, quick, get_session,
        "getSession", "The account of this token, and what it takes to sign an operation"},
-      {"GET", "/v1/accounts", {"node"}, readers, metadata, page, get_accounts,
-       "listAccounts", "The accounts of a node"},
+      {"GET", "/v1/parties", {"list"}, readers, metadata, page, get_parties,
+       "listParties", "All present and former parties, and the changes that have votes"},
+      {"GET", "/v1/accounts", {"party"}, readers, metadata, page, get_accounts,
+       "listAccounts", "The accounts of a party"},
       {"POST", "/v1/accounts/{account}/token", {"last_day"}, without_scope(programs), as_administration, page, renew_token,
        "renewToken", "Create a new token for this node"},
 
       {"GET", "/v1/discrepancies", {"ended", "limit", "after"}, readers, as_read, page, get_discrepancies,
-       "listDiscrepancies", "What differs between this node's own data and the chain"},
+       "listDiscrepancies", "What differs between the party's own data and the chain"},
       {"GET", "/v1/discrepancies/{id}", {"after"}, readers, as_read, page, get_one_discrepancy,
        "getDiscrepancy", "One discrepancy, with the values of up to 100 of its rows"},
       {"POST", "/v1/comparisons/{name}", {}, diagnostic(programs), as_comparison, page, post_comparison,
        "recordComparison", "Keep the result of a comparison for the console and the metrics"},
       {"DELETE", "/v1/comparisons/{name}", {}, diagnostic(programs), as_administration, page, delete_comparison,
-       "removeComparison", "Forget a comparison of this account; an administrator, of all"},
+       "removeComparison", "Forget a comparison of this account; an administrator, of its party"},
 
       {"GET", "/v1/audit/entries",
        {"table", "key", "account", "kind", "since_ms", "until_ms", "limit", "before"},
-       {auditors}, as_read, scan, get_audit_entries,
-       "searchAuditLog", "Who has read what at this node"},
-      {"GET", "/v1/audit/verification", {"after"}, reading({auditors}), as_read, scan,
+       party_auditors, as_read, scan, get_audit_entries,
+       "searchAuditLog", "Who has read what at this node; a hosted party sees its own accounts"},
+      {"GET", "/v1/audit/verification", {"after"}, reading(node_auditors), as_read, scan,
        verify_audit_log,
        "verifyAuditLog", "Compare the audit log with its anchors on the chain"},
-      {"GET", "/v1/audit/files", {}, {auditors}, as_read, page, get_audit_files,
+      {"GET", "/v1/audit/files", {}, node_auditors, as_read, page, get_audit_files,
        "listAuditFiles", "The files of the audit log"},
-      {"GET", "/v1/audit/files/{file}", {"start"}, {auditors}, as_read, page, get_audit_file,
+      {"GET", "/v1/audit/files/{file}", {"start"}, node_auditors, as_read, page, get_audit_file,
        "readAuditFile", "A part of one of these files"},
 
       {"GET", "/v1/encryption", {}, readers, monitoring, scan, get_encryption,
        "getEncryption", "Which nodes have the data keys of encrypted fields"},
-      {"GET", "/v1/encryption/readers/{node}", {"all", "after"}, reading(admins), monitoring, page,
+      {"GET", "/v1/encryption/readers/{node}", {"all", "after"}, key_holders, monitoring, page,
        get_share_plan,
        "planSharing", "The next data keys that a reader lacks"},
-      {"POST", "/v1/encryption/readers/{node}", {"all", "after", "reader_key"}, reading(admins),
+      {"POST", "/v1/encryption/readers/{node}", {"all", "after", "reader_key"}, key_holders,
        as_administration, page, post_share,
        "shareKeys", "Give a reader the next data keys that it lacks"},
       {"GET", "/v1/tables/{table}/rows/{key}/disclosure", {"field", "at"}, readers, as_read, page,
@@ -194,11 +203,11 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"GET", "/v1/deliveries", {"after", "limit", "wait_ms", "table"}, readers, polling, page,
        poll_deliveries,
-       "listDeliveries", "Deliveries to this node that are not acknowledged"},
+       "listDeliveries", "Deliveries to the account's party that are not acknowledged"},
       {"POST", "/v1/deliveries/ack", {"timeout_ms"}, programs, submitting, by_body_length,
        taking<api::acknowledgement>(returning<api::operation_status>(acknowledge_deliveries)),
        "acknowledgeDeliveries", "Acknowledge deliveries. Can safely be sent again"},
-      {"GET", "/v1/lateness", {"node"}, readers, as_read, page, get_lateness,
+      {"GET", "/v1/lateness", {"party"}, readers, as_read, page, get_lateness,
        "getLateness", "Late deliveries by recipient"},
       {"GET", "/v1/tables/{table}/rows/{key}/deliveries", {}, readers, as_read, page, get_row_deliveries,
        "listRowDeliveries", "Up to 1,000 deliveries of a row"},
@@ -209,18 +218,18 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/events/page", {"after", "kinds", "contract", "table", "record", "wait_ms"},
        readers, polling, quick, poll_events,
        "listEvents", "The next events, for a client that polls"},
-      {"GET", "/v1/webhooks", {}, admins, monitoring, page, get_webhooks,
-       "listWebhooks", "Webhooks of this node"},
-      {"POST", "/v1/webhooks", {"url", "after", "kinds", "contract", "table", "record"}, admins,
+      {"GET", "/v1/webhooks", {}, webhook_owners, monitoring, page, get_webhooks,
+       "listWebhooks", "Webhooks of the account's party"},
+      {"POST", "/v1/webhooks", {"url", "after", "kinds", "contract", "table", "record"}, webhook_owners,
        as_administration, page, returning<api::webhook>(post_webhook, 201),
        "addWebhook", "Add a webhook"},
-      {"DELETE", "/v1/webhooks/{id}", {}, admins, as_administration, page, delete_webhook,
+      {"DELETE", "/v1/webhooks/{id}", {}, webhook_owners, as_administration, page, delete_webhook,
        "removeWebhook", "Remove a webhook"},
-      {"POST", "/v1/webhooks/{id}/replay", {"from"}, admins, as_administration, page, replay,
+      {"POST", "/v1/webhooks/{id}/replay", {"from"}, webhook_owners, as_administration, page, replay,
        "replayWebhook", "Send events again, and enable the webhook if it is disabled"},
-      {"POST", "/v1/webhooks/{id}/rotation", {}, admins, as_administration, page, rotate_key,
+      {"POST", "/v1/webhooks/{id}/rotation", {}, webhook_owners, as_administration, page, rotate_key,
        "rotateWebhookKey", "Replace secret and key. For 24 hours, the former ones sign, too"},
-      {"POST", "/v1/webhooks/{id}/test", {}, admins, as_administration, page, send_test,
+      {"POST", "/v1/webhooks/{id}/test", {}, webhook_owners, as_administration, page, send_test,
        "testWebhook", "Send a test event"},
 
       {"GET", "/v1/syncs", {}, diagnostic(readers), monitoring, page, get_syncs,
@@ -230,7 +239,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), as_administration, quick, delete_sync,
        "removeSync", "Forget a synchronisation of this account"},
       {"POST", "/v1/syncs/{name}/decisions", {},
-       {administrators, session_use::needs_proof}, as_administration, by_body_length,
+       {party_admins, session_use::needs_proof}, as_administration, by_body_length,
        returning<api::nothing>(post_sync_decision, 202),
        "decideSyncEntry", "Ask a synchronisation to retry, overwrite or discard an entry"},
 
@@ -260,7 +269,7 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
       {"GET", "/v1/nodes", {}, for_monitors(diagnostic(readers)), monitoring, quick,
        returning<api::member_list>(part_of_health(&console::health_responses::nodes)),
        "listNodes", "All present, joining and former nodes"},
-      {"GET", "/v1/why", {}, diagnostic({administrators}), monitoring, quick,
+      {"GET", "/v1/why", {}, diagnostic(node_admins), monitoring, quick,
        returning<api::diagnosis>(part_of_health(&console::health_responses::why)),
        "getWhy", "What holds this node back; for its administrators"},
 
@@ -284,16 +293,16 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        bind_front(console::note_activity, sessions),
        "noteActivity", "Report that the person of a session is not idle"},
       {"POST", "/v1/accounts/{account}/invitation", {},
-       {administrators, session_use::needs_proof}, as_administration, page,
+       {party_admins, session_use::needs_proof}, as_administration, page,
        bind_front(console::invite, sessions),
        "inviteAccount", "A link that sets a password once. The former password and sessions end"},
       {"DELETE", "/v1/accounts/{account}/login", {},
-       {administrators, session_use::needs_proof}, as_administration, page,
+       {party_admins, session_use::needs_proof}, as_administration, page,
        bind_front(console::reset_login, sessions),
        "resetLogin", "End the password, the invitation and the sessions of an account"},
-      {"GET", "/v1/credentials", {}, reading({administrators}), monitoring, page,
+      {"GET", "/v1/credentials", {}, reading(party_admins), monitoring, page,
        bind_front(console::get_credentials, sessions),
-       "listCredentials", "Age and last use of this node's tokens, passwords and invitations"},
+       "listCredentials", "Age and last use of the party's tokens, passwords and invitations"},
 
       {"GET", "/soap/{contract}", {"wsdl", "WSDL"}, systems, metadata, page,
        bind_front(&soap::adapter::get_wsdl, soap),

@@ -70,10 +70,11 @@ hello_report hello(const node::context& context, const configs::node_operator& i
   out.role = to_string(identity.role);
   const auto rules = context.in_force.look();
   for (const auto& each : rules->mesh().parties)
-    out.nodes.push_back({.name = each.name,
-                         .role = std::string(to_string(each.role)),
-                         .address = each.address,
-                         .link_key = each.link_key.hex()});
+    if (each.has_node())
+      out.nodes.push_back({.name = each.name,
+                           .role = std::string(to_string(each.role)),
+                           .address = each.address,
+                           .link_key = each.link_key.hex()});
   out.height = context.registry.look().height;
   if (const auto& plans = context.genesis().recoveries; !plans.empty())
     out.recovery = plans.back().fingerprint();
@@ -173,10 +174,11 @@ tree_report tree(const node::context& context) {
     return static_cast<std::int64_t>(std::min<std::uint64_t>(reported, INT64_MAX));
   };
   for (const auto& sync : context.syncs.all())
-    out.syncs.push_back({sync.name, sync.account, sync.state,
-                         sync.is_silent() ? sync.age().count() : 0,
-                         count(sync.oldest_pending_ms), count(sync.refused),
-                         count(sync.conflicts), count(sync.rejected), count(sync.unverified)});
+    if (sync.hosted_party.empty())
+      out.syncs.push_back(
+          {sync.name, sync.account, sync.state, sync.is_silent() ? sync.age().count() : 0,
+           count(sync.oldest_pending_ms), count(sync.refused), count(sync.conflicts),
+           count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
   out.erasure = context.reports.erasures.get();
   out.upgrade = context.upgrade();

@@ -427,8 +427,8 @@ result<context_ptr> open_context(configs::node_config config) {
   auto created = context_ptr(new context{
       config, keys.link, std::move(*keyring), std::move(executor), std::move(*ledger),
       std::move(*batches), std::move(votes.log), std::move(evidence),
-      std::make_shared<audit::log>(config.data_directory / "audit", config.audit), now(),
-      vote_keys(config), operators(config)});
+      std::make_shared<audit::log>(config.data_directory / "audit", config.audit, config.node),
+      now(), vote_keys(config), operators(config)});
   created->is_bootstrapping = is_bootstrapping;
   created->may_join = head->height == 0;
   if (!votes.lost.empty()) TALLYMESH_CHECK(begin_bootstrap(*created));

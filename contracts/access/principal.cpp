@@ -30,6 +30,7 @@ principal principal_named(const mesh_facts& mesh, const std::string& here,
   named.scopes = known->scopes();
   named.times_disabled = known->times_disabled;
   named.party_must_sign = mesh.parties[*home].must_sign();
+  if (named.party != here) named.moved_height = mesh.parties[*home].moved_height;
   const auto& host = mesh.parties[mesh.host_of(*home)].name;
   if (!known->is_active)
     named.barred = full_name + " is disabled";

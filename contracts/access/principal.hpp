@@ -29,8 +29,11 @@ struct principal {
   scope_set scopes = {};
   std::uint32_t times_disabled = 0;
   contracts::standing standing = standing::own;
-  bool party_must_sign =
-      false; ///< in `mesh` and `settlement`, and to settle in other contracts
+  /// In `mesh` and `settlement`, and to settle in other contracts.
+  bool party_must_sign = false;
+  /// When its party last got another host. Its tokens, passwords, sessions and webhooks from
+  /// before are void. 0 at the party's own node.
+  block_height moved_height = 0;
 
   std::string full_name() const { return name + "@" + party; }
   contracts::actor actor() const { return {name, party, tier, {}, &roles, is_admin, &scopes}; }
@@ -40,10 +43,28 @@ struct principal {
   }
   /// Errors: forbidden, with the reason missing_scope. `contract`: empty for any.
   result<void> require(permission kind, std::string_view contract = {}) const;
-  bool administers(std::string_view party_name) const {
-    return is_admin && party == party_name;
+  bool is_hosted() const { return standing == standing::hosted; }
+  /// This node serves its party, and vouches for it.
+  bool is_at_home() const { return standing == standing::own || is_hosted(); }
+  /// Whether it administers what this node keeps for the party: tokens, logins, webhooks and
+  /// reports. Neither the host's administrators do, nor guests.
+  bool manages(std::string_view party_name) const {
+    return is_admin && party == party_name && is_at_home();
   }
+  /// Under this name it gets a share of the node's requests, memory and workers. A hosted party
+  /// has one share, "@party", or else it could get more by adding accounts.
+  std::string share_name() const { return is_hosted() ? "@" + party : full_name(); }
 };
+
+/// The party of "li-na@hq"; empty if there is no at sign.
+inline std::string_view party_of(std::string_view account) {
+  const auto at = account.find('@');
+  return at == account.npos ? std::string_view() : account.substr(at + 1);
+}
+/// Adds "@party", unless the name has a party.
+inline std::string qualified(const std::string& account, const std::string& party) {
+  return account.find('@') == account.npos ? account + "@" + party : account;
+}
 
 /// What an account such as "li-na@hq" may do at the node `here`.
 principal principal_named(const mesh_facts& mesh, const std::string& here,

@@ -6,6 +6,15 @@
 
 namespace tallymesh::contracts::audit {
 
+/// An edited line can have any text as its account, and must not keep its file from being
+/// anchored.
+static std::string party_in_log(const mesh_facts& mesh, const std::string& account,
+                                const std::string& node) {
+  const auto at = account.find('@');
+  return at != account.npos && mesh.index_of(account.substr(at + 1)) ? account.substr(at + 1)
+                                                                     : node;
+}
+
 static result<void, refusal> anchor(transaction& tx, std::string_view action,
                                     const value_map& arguments) {
   const auto& facts = tx.facts();
@@ -32,6 +41,7 @@ static result<void, refusal> anchor(transaction& tx, std::string_view action,
   for (const auto& sum : *find(arguments, "activity")->as<value_list>()) {
     row = *sum.as<value_map>();
     put(row, "node", node);
+    put(row, "party", party_in_log(tx.rules().mesh(), text_in(row, "account"), node));
     put(row, "time", std::max(text_in(row, "time"), earliest));
     put(row, "file", file);
     put(row, "start", start);

@@ -841,7 +841,7 @@ public:
     if ((part_of_ || order_) && !steps_)
       return make_error(errc::malformed, "\"part_of\" and \"order\" need \"steps\"");
     out_.author = rules_.author.name;
-    if (is_guest()) out_.home = rules_.author.home;
+    if (rules_.author.home != rules_.lane) out_.home = rules_.author.home;
     TALLYMESH_CHECK(check_validity());
     TALLYMESH_CHECK(steps_ ? read_steps() : read_arguments(only_step_));
     if (has_encrypted_fields_) TALLYMESH_CHECK(check_encrypted_values());
@@ -995,7 +995,10 @@ private:
 
   result<void> read_arguments(step_reader& reader) {
     TALLYMESH_CHECK(reader.read_arguments());
-    if (reader.contract().author_signs) signed_contract_ = &reader.contract();
+    if (reader.contract().author_signs
+        || (rules_.author.party_must_sign
+            && is_signed_by_keyed_parties(reader.contract().name)))
+      signed_contract_ = &reader.contract();
     has_encrypted_fields_ = has_encrypted_fields_ || reader.contract().has_encrypted_fields();
     return {};
   }
@@ -1027,18 +1030,23 @@ private:
     return {};
   }
 
-  bool is_guest() const { return rules_.author.home != rules_.lane; }
-
   result<void> check_signature() const {
     if (!out_.author_signature) {
       if (rules_.is_before_signing) return {};
-      if (is_guest())
+      if (rules_.author.standing == standing::guest)
         return make_refusal(
             outcome::unsigned_operation,
             rules_.author.full_name()
                 + " is an account of another node, so it must sign its operations "
                   "here");
       if (signed_contract_ == nullptr) return {};
+      if (!signed_contract_->author_signs)
+        return make_refusal(outcome::unsigned_operation,
+                            rules_.author.party
+                                + " was admitted with a key, so its accounts must sign in "
+                                + in_quotes(signed_contract_->name)
+                                + "; use `tally` with --key, or a client library with the "
+                                  "account's key");
       return make_refusal(outcome::unsigned_operation,
                           "contract " + in_quotes(signed_contract_->name)
                               + " requires the author's signature");

@@ -17,21 +17,30 @@ BOOST_DESCRIBE_STRUCT(recovery, (), (kept_height, fingerprint, lossless))
 struct session {
   std::string account; ///< name@home
   std::string name;
-  std::string home; ///< The account's own node
+  std::string home; ///< The account's party
   std::uint16_t home_index = 0;
-  std::string tier; ///< Of its own node
+  std::string tier; ///< Of its party
   bool admin = false;
   std::vector<std::string> roles;
   std::vector<std::string> scopes; ///< Such as read or write:crm. They cap what contracts allow
-  std::string node;                ///< This node. A guest has another home
+  std::string node;                ///< This node
   std::string chain;               ///< Digest of genesis
   std::optional<std::string> node_tier; ///< Of this node, once it is a member
   std::vector<recovery> recoveries;     ///< Of the mesh, the oldest first
   std::uint16_t mesh_version = 0;       ///< In force at this node
+  /// own: its party runs this node. hosted: this node hosts its party. A guest must sign all
+  /// its operations here
+  one_of<"own", "hosted", "guest"> standing;
+  std::string host; ///< The node that serves its party: its own, or its host
+  /// Its party was admitted with a key. So it must sign in the contracts mesh and settlement,
+  /// and actions that settle
+  bool must_sign = false;
+
+  bool is_guest() const { return standing == "guest"; }
 };
 BOOST_DESCRIBE_STRUCT(session, (),
                       (account, name, home, home_index, tier, admin, roles, scopes, node, chain,
-                       node_tier, recoveries, mesh_version))
+                       node_tier, recoveries, mesh_version, standing, host, must_sign))
 
 struct login {
   std::string proof; ///< Operations of the session need it in the header Tallymesh-Proof
@@ -45,8 +54,8 @@ struct login_link {
 BOOST_DESCRIBE_STRUCT(login_link, (), (account, path, valid_s))
 
 struct account_summary {
-  std::string account; ///< name@node
-  bool admin = false;  ///< May add and change accounts of its node
+  std::string account; ///< name@party
+  bool admin = false;  ///< May add and change accounts of its party
   bool active = false;
   nullable<std::string> key; ///< Public key of its own signatures
   std::vector<std::string> roles;
@@ -62,6 +71,49 @@ BOOST_DESCRIBE_STRUCT(account_summary, (),
                        gas_per_second, display_name))
 
 using account_list = std::vector<account_summary>;
+
+struct party_summary {
+  std::string party;
+  std::int64_t number = 0;
+  std::string tier;
+  /// joining: its node has not started yet. suspended: its host is no longer in the mesh
+  one_of<"active", "joining", "suspended", "left"> state;
+  std::optional<std::string> host; ///< The node that hosts it
+  std::optional<std::string> role; ///< Of its own node, if it has one; as in /v1/nodes
+  std::optional<std::string> key;  ///< With which a hosted party was admitted, hexadecimal
+  std::optional<std::int64_t> bytes_per_day;  ///< If its host has set a limit
+  std::optional<std::int64_t> gas_per_second; ///< If its host has set a limit
+  /// Chosen by its administrators, and not unique. Show it only beside `party`
+  std::optional<std::string> display_name;
+};
+BOOST_DESCRIBE_STRUCT(party_summary, (),
+                      (party, number, tier, state, host, role, key, bytes_per_day,
+                       gas_per_second, display_name))
+
+/// A list of mesh.set_parties that has votes, and is not decided.
+struct party_change {
+  struct entry {
+    std::string name;
+    std::optional<std::string> tier, host;
+    std::optional<std::string> key; ///< Hexadecimal
+    std::optional<bool> leave, force;
+  };
+
+  std::string list;               ///< Its digest, hexadecimal
+  std::vector<entry> parties;     ///< To vote for it, send this as the argument `parties`
+  std::vector<std::string> votes; ///< The nodes whose votes count
+  std::int64_t time_ms = 0;       ///< Of the newest vote
+};
+BOOST_DESCRIBE_STRUCT(party_change::entry, (), (name, tier, host, key, leave, force))
+BOOST_DESCRIBE_STRUCT(party_change, (), (list, parties, votes, time_ms))
+
+struct party_list {
+  std::vector<party_summary> parties; ///< By number
+  std::int64_t quorum = 0;            ///< So many votes decide a list
+  std::vector<party_change> changes;  ///< Up to 20, the newest first
+  bool complete = false;              ///< False: there are more changes; select one with `list`
+};
+BOOST_DESCRIBE_STRUCT(party_list, (), (parties, quorum, changes, complete))
 
 struct new_token {
   std::string account;

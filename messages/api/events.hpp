@@ -53,7 +53,7 @@ BOOST_DESCRIBE_STRUCT(erase_event, (),
                        anonymised))
 
 struct delivery_event {
-  std::int64_t number = 0; ///< In this node's inbox
+  std::int64_t number = 0; ///< In the inbox of the account's party
   std::string table;
   key_or_null key;
   std::string author;
@@ -150,7 +150,7 @@ struct webhook_test {
 BOOST_DESCRIBE_STRUCT(webhook_test, (), (accepted, status, problem))
 
 struct delivery {
-  std::int64_t number = 0; ///< In this node's inbox, ascending
+  std::int64_t number = 0; ///< In the inbox of the account's party, ascending
   std::string table;
   key_values key;
   row_or_null row;         ///< The current row; null if it was deleted
@@ -186,7 +186,7 @@ BOOST_DESCRIBE_STRUCT(acknowledgement, (), (id, numbers, first, last, table, onl
 
 struct lateness {
   struct recipient {
-    std::string node;
+    std::string party;
     std::uint64_t open = 0;
     std::uint64_t late = 0; ///< Open after the deadline
     std::int64_t max_delay_ms = 0;
@@ -195,14 +195,14 @@ struct lateness {
     bool taken_late_complete = false;
   };
 
-  std::vector<recipient> nodes;
+  std::vector<recipient> parties;
   /// The 100 rows of distribution.deliveries that are most overdue; null for a hidden one
   std::vector<row_or_null> deliveries;
 };
 BOOST_DESCRIBE_STRUCT(lateness::recipient, (),
-                      (node, open, late, max_delay_ms, complete, taken_late,
+                      (party, open, late, max_delay_ms, complete, taken_late,
                        taken_late_complete))
-BOOST_DESCRIBE_STRUCT(lateness, (), (nodes, deliveries))
+BOOST_DESCRIBE_STRUCT(lateness, (), (parties, deliveries))
 
 struct row_deliveries {
   /// Rows of distribution.deliveries; null for a hidden one

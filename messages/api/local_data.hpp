@@ -37,7 +37,7 @@ struct discrepancy_page {
   /// Rows of reconciliation.discrepancies, without the keys that they name
   std::vector<row_fields> discrepancies;
   nullable<std::string> next; ///< For `after`; null on the last page
-  /// Those of this account, and those whose table it may read as a whole
+  /// Those of this account, and those of its party whose table it may read as a whole
   std::vector<comparison> comparisons;
 };
 BOOST_DESCRIBE_STRUCT(discrepancy_page, (), (discrepancies, next, comparisons))
@@ -50,7 +50,7 @@ struct discrepancy_details {
     row_or_null compared;
     row_or_null current;             ///< The same at the newest height
     std::vector<std::string> hidden; ///< Fields that the account may not read in this row
-    row_fields attached;             ///< The values of the node that asks, if it has sent them
+    row_fields attached;             ///< The values of the party that asks, if it has sent them
   };
 
   row_fields discrepancy; ///< A row of reconciliation.discrepancies

@@ -44,7 +44,7 @@ struct oidc_return {
 BOOST_DESCRIBE_STRUCT(oidc_return, (), (ticket, state, code, error))
 
 struct credential {
-  std::string account; ///< name@node
+  std::string account; ///< name@party
   std::string kind;    ///< token, certificate, password or invitation
   /// For a token or a certificate: when the node first saw it
   std::int64_t created_ms = 0;

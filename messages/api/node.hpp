@@ -49,7 +49,7 @@ BOOST_DESCRIBE_STRUCT(rates, (), (gas_per_second, bytes_per_second, deferred))
 
 struct usage {
   struct of_account : rates {
-    std::string account;
+    std::string account; ///< name@node, or @party for all accounts of a hosted party
   };
   struct of_node : rates {
     std::string node;

@@ -55,6 +55,7 @@ public:
   entry_search(const filter& wanted, std::size_t limit) : wanted_(wanted), limit_(limit) {
     for (const auto& text : {wanted.key, wanted.table, wanted.account, wanted.kind})
       if (text) needles_.emplace_back(api::to_json(*text)).pop_back(); // the last quote
+    if (wanted.party) needles_.push_back('@' + *wanted.party + '"');
   }
 
   api::audit_page page;
@@ -99,6 +100,7 @@ private:
     return fits(wanted_.table, entry.table)
            && (fits(wanted_.account, entry.account)
                || entry.account.starts_with(*wanted_.account + '@'))
+           && (!wanted_.party || entry.account.ends_with('@' + *wanted_.party))
            && fits(wanted_.kind, entry.kind) && entry.time_ms >= wanted_.since_ms
            && entry.time_ms < wanted_.until_ms
            && (!wanted_.key

@@ -35,6 +35,7 @@ struct filter {
   std::optional<std::string> table{}, account{}, kind{};
   std::optional<std::string> key{}; ///< that was decrypted; the entries then list only this one
   std::int64_t since_ms = 0, until_ms = INT64_MAX; ///< the second one is excluded
+  std::optional<std::string> party{};              ///< of the account
 };
 /// Reads up to 64 MiB. `before`: `next` of the previous page. Errors: malformed, storage.
 result<api::audit_page> search(const std::filesystem::path& directory, const filter& wanted,

@@ -476,6 +476,10 @@ result<api::member_list> connection::nodes() { return diagnose<api::member_list>
 
 result<api::usage> connection::usage() { return read<api::usage>("/v1/usage"); }
 
+result<api::party_list> connection::parties(const std::string& list) {
+  return read<api::party_list>("/v1/parties", {{"list", unless_empty(list)}});
+}
+
 result<api::account_list> connection::accounts() {
   return read<api::account_list>("/v1/accounts");
 }

@@ -87,7 +87,10 @@ public:
   result<api::diagnosis> why();
   result<api::member_list> nodes();
   result<api::usage> usage();
+  /// Those of the account's party.
   result<api::account_list> accounts();
+  /// `list`: of the undecided changes, only those whose digest begins like this.
+  result<api::party_list> parties(const std::string& list = {});
   result<api::table_list> tables();
   result<api::epoch_page> epochs(std::uint64_t after);
   result<api::block_page> blocks(const parameters& query);

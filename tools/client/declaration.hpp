@@ -16,7 +16,11 @@ inline contracts::principal principal_of(const session& self) {
           .tier = contracts::tier_named(self.tier).value_or(contracts::tier::service),
           .is_admin = self.admin,
           .roles = {self.roles.begin(), self.roles.end()},
-          .scopes = contracts::scope_set::from_texts(self.scopes)};
+          .scopes = contracts::scope_set::from_texts(self.scopes),
+          .standing = self.is_guest()             ? contracts::standing::guest
+                      : self.standing == "hosted" ? contracts::standing::hosted
+                                                  : contracts::standing::own,
+          .party_must_sign = self.must_sign};
 }
 
 /// Errors: those of connection and contracts::parse.

@@ -38,7 +38,7 @@ result<void> check_host(const session& guest,
       return make_error(errc::forbidden, guest.node + " is no reader of "
                                              + each.table->full_name + "." + each.type().name
                                              + ", so it must not see this value; use "
-                                             + guest.home);
+                                             + guest.host);
   return {};
 }
 
@@ -171,7 +171,7 @@ result<void> request_signer::encrypt(connection& node, std::vector<draft>& draft
   TALLYMESH_TRY(const auto session, node.whoami());
   std::string lines;
   for (auto& each : drafts) {
-    if (session.node != session.home && is_confidential(each)) {
+    if (session.is_guest() && is_confidential(each)) {
       if (each.refusal) return *each.refusal;
       TALLYMESH_CHECK(check_host(session, each.arguments()));
     }

@@ -59,7 +59,7 @@ assembly::assembly(gateway_settings chosen, backend node)
   // import need no room, see node_api::offload.
   for (std::size_t i = 0; i < workloads.size(); ++i)
     pools.emplace_back(settings.workers_per_workload,
-                       2 * settings.front.connections + max_webhooks);
+                       2 * settings.front.connections + max_webhooks + max_hosted_webhooks);
 }
 
 /// The tasks refer to the other members.

@@ -24,8 +24,62 @@ bool is_void(const node::context& context, const configs::token_hash& hash) {
   return node::value_or_end(context.is_token_void(configs::void_digest(hash)), "ledger");
 }
 
+/// The tokens file names the node's own accounts without their party.
+std::string name_in_file(const node::context& context, const std::string& account) {
+  return party_of(account) == context.config.node ? account.substr(0, account.find('@'))
+                                                  : account;
+}
+
+/// The node's operator cannot renew the tokens of such an account.
+bool is_of_hosted_party(const node::context& context, const std::string& account) {
+  const auto mesh = context.mesh();
+  const auto party = mesh->index_of(party_of(account));
+  return party && mesh->parties[*party].host == context.self();
+}
+
+/// A party that returns must not find its former tokens valid again, even if this node has
+/// missed its absence. So the file notes the last move of each party that may have tokens.
+result<void> forget_moved_tokens(const node::context_ptr& context, const tokens_ptr& tokens) {
+  refresh_or_log(*tokens);
+  const auto listed = tokens->current();
+  const auto mesh = context->mesh();
+  const auto& here = context->config.node;
+  std::set<std::string_view> with_tokens;
+  for (const auto& entry : listed->entries())
+    with_tokens.insert(party_of(entry.account));
+  const auto is_admitted = [&](const auto& account) {
+    return account.second.admitted.contains(here);
+  };
+  configs::party_moves moves;
+  for (const auto& party : mesh->parties)
+    if (party.name != here && party.moved_height > listed->moved_height_of(party.name)
+        && (party.host == context->self() || with_tokens.contains(party.name)
+            || std::ranges::any_of(*party.accounts, is_admitted)))
+      moves.emplace(party.name, party.moved_height);
+  if (moves.empty()) return {};
+  TALLYMESH_CHECK(configs::note_moves(context->config.gateway.tokens_file, moves));
+  for (const auto& [party, height] : moves)
+    if (with_tokens.contains(party))
+      spdlog::info("gateway: deleted the tokens of {}, whose host has changed at height {}",
+                   party, height);
+  return {};
+}
+
+result<std::string> renew_token(const node::context_ptr& context, const tokens_ptr& tokens,
+                                const std::string& account,
+                                std::optional<configs::token_day> last_day,
+                                configs::renewed_by renewer) {
+  TALLYMESH_CHECK(forget_moved_tokens(context, tokens)); // or that would delete the new one
+  // Hosted parties must leave the node room to replace its own tokens.
+  const auto max_bytes = is_of_hosted_party(*context, account)
+                             ? configs::max_config_bytes / 4 * 3
+                             : configs::max_config_bytes;
+  return tokens->renew(name_in_file(*context, account), last_day, renewer, max_bytes);
+}
+
 bool has_recorded_void_tokens(const node::context_ptr& context, const tokens_ptr& tokens,
-                              std::string_view name) {
+                              const std::string& account) {
+  const auto name = name_in_file(*context, account);
   refresh_or_log(*tokens);
   const auto current = tokens->current();
   return std::ranges::all_of(current->void_tokens(), [&](const configs::void_token& each) {
@@ -38,17 +92,21 @@ std::optional<principal> authenticate(const node::context_ptr& context,
                                       const tokens_ptr& tokens, configs::credential kind,
                                       std::string_view token) {
   refresh_or_log(*tokens);
-  const auto name = tokens->account_of(token, kind);
+  const auto listed = tokens->current();
+  const auto name = listed->account_of(token, wall_clock(), kind);
   if (!name) return std::nullopt;
   const auto shown = configs::hash_token(token);
   if (is_void(*context, shown)) return std::nullopt;
   const auto& here = context->config.node;
-  auto owner = principal_named(*context->mesh(), here,
-                               name->find('@') == name->npos ? *name + "@" + here : *name);
+  auto owner = principal_named(*context->mesh(), here, qualified(*name, here));
   owner.token_hash = shown;
   // With two spellings, a new token for one would not end that of the other.
   if (name->ends_with("@" + here))
     owner.barred = "the tokens file must name " + *name + " without its node";
+  if (owner.barred.empty() && owner.moved_height > listed->moved_height_of(owner.party))
+    owner.barred = "this token is from before " + owner.party
+                   + " got its present host, at height " + std::to_string(owner.moved_height)
+                   + "; ask for a new one";
   if (owner.barred.empty()) tokens->history.note_use(shown, wall_clock_ms());
   return owner;
 }
@@ -61,12 +119,11 @@ std::vector<node::token_use> token_uses(const node::context& context, live_token
   for (const auto& entry : current->entries()) {
     const auto times = tokens.history.times_of(entry.hash);
     if (!times || is_void(context, entry.hash)) continue;
-    node::token_use use{entry.account,
+    node::token_use use{qualified(entry.account, context.config.node),
                         entry.kind == configs::credential::certificate,
                         times->first_seen_ms,
                         times->last_used_ms,
                         {}};
-    if (use.account.find('@') == std::string::npos) use.account += "@" + context.config.node;
     if (entry.last_day)
       use.expires_ms =
           milliseconds(sys_days(*entry.last_day).time_since_epoch() + days(1)).count();
@@ -80,7 +137,7 @@ login::password_settings password_settings_of(const node::context_ptr& context,
   login::password_settings settings{context->config.passwords_file()};
   settings.make_void = [context, tokens](const std::string& account, const auto& hash) {
     auto added = configs::add_void(context->config.gateway.tokens_file,
-                                   account.substr(0, account.find('@')), hash);
+                                   name_in_file(*context, account), hash);
     refresh_or_log(*tokens); // tells `maintenance`
     return added;
   };
@@ -125,7 +182,8 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
            && !is_void(*context, hash);
   };
   node.token_uses = [context, tokens] { return token_uses(*context, *tokens); };
-  node.renew_token = std::bind_front(&live_tokens::renew, tokens);
+  node.renew_token = std::bind_front(renew_token, context, tokens);
+  node.forget_moved_parties = std::bind_front(forget_moved_tokens, context, tokens);
   node.has_recorded_void_tokens = std::bind_front(has_recorded_void_tokens, context, tokens);
   node.status = [context] { return context->status(); };
   node.inspect = std::bind_front(ask_introspector, context);
@@ -150,14 +208,20 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
 
 void publish_expiries(node::context& context, const tokens_ptr& tokens,
                       const http_front& front) {
-  context.token_uses.set([&context, tokens] { return token_uses(context, *tokens); });
-  context.expiries.set([tokens, tls = front.certificate_expiry()] {
+  context.token_uses.set([&context, tokens] {
+    auto uses = token_uses(context, *tokens);
+    std::erase_if(uses,
+                  [&](const auto& use) { return is_of_hosted_party(context, use.account); });
+    return uses;
+  });
+  context.expiries.set([&context, tokens, tls = front.certificate_expiry()] {
     using namespace std::chrono;
     std::vector<node::expiry> all;
     if (tls) all.push_back({"", *tls});
     refresh_or_log(*tokens);
     for (const auto& [day, name] : tokens->current()->last_days())
-      if (const node::expiry end{name, sys_days(day) + days(1) - seconds(1)}; !end.has_passed())
+      if (const node::expiry end{name, sys_days(day) + days(1) - seconds(1)};
+          !end.has_passed() && !is_of_hosted_party(context, name))
         all.push_back(end);
     return all;
   });
@@ -198,8 +262,8 @@ gateway_settings settings_of(const node::context_ptr& context, const tokens_ptr&
   settings.limits.submissions.waiting_operations =
       std::max(config.mempool.queue_operations, min_waiting_operations);
   settings.limits.max_staleness = gateway_config.max_staleness;
-  settings.webhooks = {config.webhooks_file(), config.mesh.mesh,
-                       gateway_config.webhook_targets};
+  settings.webhooks = {config.webhooks_file(), config.mesh.mesh, gateway_config.webhook_targets,
+                       gateway_config.hosted_webhook_targets};
   settings.hosts = gateway_config.hosts;
   settings.hosts.push_back(gateway_config.listen.host);
   settings.messages = config.xml;

@@ -35,15 +35,10 @@ std::shared_ptr<const configs::token_list> live_tokens::current() const {
   return tokens_;
 }
 
-std::optional<std::string> live_tokens::account_of(std::string_view token,
-                                                   configs::credential kind) const {
-  return current()->account_of(token, wall_clock(), kind);
-}
-
 result<std::string> live_tokens::renew(std::string_view account,
                                        std::optional<configs::token_day> last_day,
-                                       configs::renewed_by renewer) {
-  return configs::renew_token(file_, account, last_day, renewer);
+                                       configs::renewed_by renewer, std::size_t max_bytes) {
+  return configs::renew_token(file_, account, last_day, renewer, max_bytes);
 }
 
 } // namespace tallymesh::gateway

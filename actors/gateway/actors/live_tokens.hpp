@@ -26,12 +26,10 @@ public:
   /// the error is returned once. Errors: those of token_list::load.
   result<void> refresh();
   std::shared_ptr<const configs::token_list> current() const;
-  /// As in token_list::account_of.
-  std::optional<std::string> account_of(std::string_view token, configs::credential kind) const;
   /// As in configs::renew_token.
   result<std::string> renew(std::string_view account,
                             std::optional<configs::token_day> last_day,
-                            configs::renewed_by renewer);
+                            configs::renewed_by renewer, std::size_t max_bytes);
 
   login::token_history history;
 

@@ -1,5 +1,6 @@
 // The actors `submissions` and `subscriptions`, at which clients wait for blocks.
 #include "actors/gateway/actors/messages.hpp"
+#include "actors/runtime/log.hpp"
 #include "storage/ledger/ledger.hpp"
 
 #include <numeric>
@@ -164,6 +165,18 @@ struct subscriptions_state {
   caf::actor consensus;
   node::alarm alarm;
   std::optional<subscriptions> waiting;
+  contracts::contract_set_ptr rules; ///< after the last block
+
+  /// Parties move only when the rules change.
+  void follow_moves() {
+    auto& api = parts->api;
+    if (const auto now = api.node.rules(); std::exchange(rules, now) == now) return;
+    api.run(workload::login, "(moves)", callback<void>(), [&node = api.node] {
+      if (const auto done = node.forget_moved_parties(); !done)
+        spdlog::error("gateway: cannot delete the credentials of parties that have moved: {}",
+                      done.error().context);
+    });
+  }
 };
 value_map describe(const subscriptions_state& state) {
   value_map out;
@@ -196,6 +209,7 @@ caf::behavior subscriptions_behavior(introspector::inspected_actor<subscriptions
       [&state](const node::execution_ptr& block) {
         state.parts->api.events.executed(block);
         state.waiting->executed(*block);
+        state.follow_moves();
       },
       [self](node::alarm_atom, std::int64_t alarm_ms) { expire(self, alarm_ms); },
       [&state](release_atom) { state.waiting->stop_waiting(); },

@@ -53,7 +53,7 @@ void node_api::encrypt(const requester& author,
 void node_api::continue_encrypting(const std::shared_ptr<encryption_job>& job,
                                    const callback<encrypted_operations>& done) {
   const auto resume = [=, this](const auto&) {
-    run(workload::bulk, job->author.full_name(), done,
+    run(workload::bulk, job->author.share_name(), done,
         [=, this] { continue_encrypting(job, done); });
   };
   const auto height = node.height();

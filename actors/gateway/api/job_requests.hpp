@@ -30,11 +30,12 @@ inline constexpr std::array<job_kind, 6> job_kinds{
 /// The client's connection owns it. The job is cancelled when it is destroyed.
 struct job_ticket {
   job_kind kind;
-  std::string account;
-  std::string token; ///< of the client; the job never gets it
+  std::string account; ///< its principal::share_name
+  std::string token;   ///< of the client; the job never gets it
   std::chrono::milliseconds time_limit;
   std::string client_address{};
   bool gets_masked_values = false;
+  bool is_hosted = false;
 };
 
 struct job_request {

@@ -83,8 +83,7 @@ std::vector<webhook_counts> api_counters::webhooks() const {
 
 node_api::node_api(backend backing, api_limits chosen, api_ports ports)
     : node(std::move(backing)), limits(chosen), ports_(std::move(ports)),
-      pages_(std::max<std::size_t>(limits.requests_in_flight / 2, 1)),
-      scans_(std::max<std::size_t>(limits.requests_in_flight / 3, 1)) {}
+      of_node_(limits.requests_in_flight), of_hosted_(limits.requests_in_flight) {}
 
 contracts::operation_reader node_api::make_reader(const principal& author,
                                                   bool blank_is_missing,
@@ -186,7 +185,7 @@ void node_api::hand_over(const requester& caller, const waiting_client_ptr& clie
                          wait_options wait, callback<submission_result> done) {
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
-  client->account = caller.full_name();
+  client->account = caller.share_name();
   client->checked_height = head->height;
   client->until = wait.until;
   client->deadline = std::chrono::steady_clock::now() + wait.timeout;
@@ -234,7 +233,7 @@ void node_api::await_receipts(const requester& caller, const waiting_client_ptr&
         done(std::move(*moved));
       });
     };
-    is_long ? offload(caller.full_name(), answer, kind) : answer();
+    is_long ? offload(caller.share_name(), answer, kind) : answer();
   };
   for (std::size_t i = 0; i < client->requests.size(); ++i)
     if (client->is_open(i)) return ports_.submissions(client);
@@ -356,20 +355,20 @@ void node_api::read_events(const std::shared_ptr<event_subscription>& subscripti
     if (!batch.events.empty() || batch.blocks_behind > 0 || at.height <= head.height)
       done(std::move(batch));
     else
-      ports_.subscriptions({subscriber.full_name(), poll_for.has_value(), at.height,
+      ports_.subscriptions({subscriber.share_name(), poll_for.has_value(), at.height,
                             std::bind_front(&event_filter::may_match, filter), heartbeat,
                             on_wakeup});
     return {};
   };
-  const auto account = subscription->subscriber.full_name();
+  const auto account = subscription->subscriber.share_name();
   run(workload::page, account, done, [=, this] { read(account, done, read_batch); });
 }
 
 /// Each reading has the rights of its time: the subscriber can lose them while it waits.
 void node_api::poll_inbox(const requester& subscriber, const inbox_query& query,
                           time_point deadline, callback<inbox_page> done) {
-  const auto account = subscriber.full_name();
-  const auto present = principal_named(node.rules()->mesh(), node.name, account);
+  const auto account = subscriber.share_name();
+  const auto present = principal_named(node.rules()->mesh(), node.name, subscriber.full_name());
   if (!present.barred.empty()) return done(make_error(errc::forbidden, present.barred));
   const auto head = node.ledger.head();
   if (!head) return done(head.error());
@@ -404,7 +403,9 @@ result<std::shared_ptr<fair_quota::share>> node_api::reserve(workload kind,
                                                              const std::string& account) {
   if (kind != workload::page && kind != workload::scan) return nullptr;
   auto place = std::make_shared<fair_quota::share>();
-  if (!(kind == workload::page ? pages_ : scans_).take(*place, account, 1)) return too_busy();
+  auto& places = account.starts_with('@') ? of_hosted_ : of_node_; // principal::share_name
+  if (!(kind == workload::page ? places.pages : places.scans).take(*place, account, 1))
+    return too_busy();
   return place;
 }
 

@@ -148,7 +148,7 @@ public:
   /// Any thread.
   void manage_job(job_request request) { ports_.jobs(std::move(request)); }
 
-  // --- workers; any thread
+  // --- workers; any thread. `account` is a principal::share_name.
 
   /// A place among the slow requests, so that these leave room for quick ones. Null if the
   /// workload needs none. Errors: too_busy.
@@ -203,7 +203,14 @@ private:
                    time_point heartbeat, const callback<event_batch>& done);
 
   const api_ports ports_;
-  fair_quota pages_, scans_;
+  struct slow_places {
+    explicit slow_places(std::size_t requests)
+        : pages(std::max<std::size_t>(requests / 2, 1)),
+          scans(std::max<std::size_t>(requests / 3, 1)) {}
+    fair_quota pages, scans;
+  };
+  /// Apart, because a few hosted parties could take all places.
+  slow_places of_node_, of_hosted_;
   author_keys author_keys_;
 };
 

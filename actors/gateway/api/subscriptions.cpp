@@ -18,7 +18,9 @@ bool subscriptions::has_room_for_poll(const std::string& account) const {
     all += each.is_poll ? 1 : 0;
     of_account += each.is_poll && each.account == account ? 1 : 0;
   }
-  return all < limits_.polls && of_account < limits_.polls_per_account;
+  // Hosted parties (principal::share_name) leave the last quarter to the node's own accounts.
+  const auto limit = account.starts_with('@') ? limits_.polls / 4 * 3 : limits_.polls;
+  return all < limit && of_account < limits_.polls_per_account;
 }
 
 void subscriptions::enter(waiting_subscriber subscriber) {

@@ -25,7 +25,10 @@ struct webhook_answer {
   bool is_ok() const { return status >= 200 && status < 300; }
 };
 
+// `party`: the caller's. A request finds only the webhooks of its accounts.
+
 struct list_webhooks {
+  std::string party;
   callback<std::vector<webhook_status>> done;
 };
 struct add_webhook {
@@ -36,7 +39,7 @@ struct add_webhook {
   callback<webhook_status> done;
 };
 struct remove_webhook {
-  std::string id;
+  std::string party, id;
   callback<webhook_status> done;
 };
 /// Enables it, and continues at `first`, or at the first event that was not delivered.
@@ -47,11 +50,11 @@ struct replay_webhook {
   callback<webhook_status> done;
 };
 struct rotate_webhook_key {
-  std::string id;
+  std::string party, id;
   callback<webhook_status> done;
 };
 struct test_webhook {
-  std::string id;
+  std::string party, id;
   callback<webhook_answer> done;
 };
 using webhook_request = std::variant<list_webhooks, add_webhook, remove_webhook, replay_webhook,
@@ -59,7 +62,7 @@ using webhook_request = std::variant<list_webhooks, add_webhook, remove_webhook,
 
 /// For the metrics.
 struct webhook_counts {
-  std::string id;
+  std::string id, account;
   std::uint64_t delivered = 0, failed = 0; ///< since the start
   std::int64_t oldest_undelivered_ms = 0;
 };

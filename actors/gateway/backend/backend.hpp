@@ -30,7 +30,9 @@ class ledger;
 
 namespace tallymesh::gateway {
 
+using contracts::party_of;
 using contracts::principal;
+using contracts::qualified;
 
 using report_ptr = std::shared_ptr<const introspection::node_report>;
 
@@ -71,14 +73,18 @@ struct backend {
   std::function<bool(const configs::token_hash&)> is_token_valid = [](const auto&) {
     return true;
   };
-  /// Gives an account a new token for this gateway; its former ones end. `name` as in the
-  /// tokens file. Errors: those of configs::renew_token.
-  std::function<result<std::string>(
-      std::string_view name, std::optional<configs::token_day> last_day, configs::renewed_by)>
+  /// Gives an account a new token for this gateway; its former ones end. Errors: those of
+  /// configs::renew_token.
+  std::function<result<std::string>(const std::string& account,
+                                    std::optional<configs::token_day> last_day,
+                                    configs::renewed_by)>
       renew_token;
+  /// Deletes the tokens and passwords that are older than their party's last move. They are
+  /// void before, so this can come late. It writes files.
+  std::function<result<void>()> forget_moved_parties = [] { return result<void>(); };
   node::token_use_source token_uses = [] { return std::vector<node::token_use>(); };
   /// Whether the chain has all tokens that the tokens file lists as void for this account.
-  std::function<bool(std::string_view name)> has_recorded_void_tokens = [](auto) {
+  std::function<bool(const std::string& account)> has_recorded_void_tokens = [](const auto&) {
     return true;
   };
 
@@ -113,6 +119,17 @@ struct backend {
   /// True while the tables may lack what clients were told, because the node is new or has lost
   /// data (S16.7).
   std::function<bool()> is_bootstrapping = [] { return false; };
+
+  /// Whether this node is the host of another party with this name.
+  bool hosts(std::string_view party) const {
+    const auto in_force = rules();
+    const auto number = in_force->mesh().index_of(party);
+    return number && in_force->mesh().parties[*number].host == lane;
+  }
+  /// The principal::moved_height of an account.
+  block_height moved_height_of(const std::string& account) const {
+    return principal_named(rules()->mesh(), name, account).moved_height;
+  }
 };
 
 } // namespace tallymesh::gateway

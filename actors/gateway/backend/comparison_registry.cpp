@@ -1,38 +1,46 @@
 #include "actors/gateway/backend/comparison_registry.hpp"
 
 #include "configs/document.hpp"
+#include "contracts/access/principal.hpp"
 #include "messages/api/json.hpp"
 #include "messages/base/clock.hpp"
 
 namespace tallymesh::gateway {
 
 comparison_registry::comparison_registry(std::filesystem::path file) : file_(std::move(file)) {
-  constexpr std::size_t max_file_bytes = 2 * max_comparisons * api::comparison::max_bytes;
+  constexpr std::size_t max_file_bytes =
+      2 * (max_of_node + max_with_hosted) * api::comparison::max_bytes;
   if (const auto text = configs::read_bounded(file_, max_file_bytes))
     if (auto stored = api::parse<std::vector<api::comparison>>(*text))
       all_ = std::move(*stored);
 }
 
-result<void> comparison_registry::record(api::comparison finished) {
+result<void> comparison_registry::record(api::comparison finished, bool is_hosted) {
   return change([&](list& next) -> result<void> {
     std::erase_if(next, [&](const api::comparison& earlier) {
       return earlier.account == finished.account && earlier.name == finished.name;
     });
-    if (next.size() >= max_comparisons
+    const auto of_party = std::ranges::count_if(next, [&](const api::comparison& other) {
+      return contracts::party_of(other.account) == contracts::party_of(finished.account);
+    });
+    if ((is_hosted ? of_party >= max_per_account || next.size() >= max_with_hosted
+                   : of_party >= max_of_node)
         || std::ranges::count(next, finished.account, &api::comparison::account)
                >= max_per_account)
-      return make_error(errc::too_large,
-                        "an account can record 32 comparisons, and a node keeps 256; remove "
-                        "one with DELETE /v1/comparisons/NAME");
+      return make_error(errc::too_large, "an account or a hosted party can record 32 "
+                                         "comparisons, and a node keeps 256 of its own; remove "
+                                         "one with DELETE /v1/comparisons/NAME");
     next.push_back(std::move(finished));
     return {};
   });
 }
 
-result<void> comparison_registry::remove(const std::string& name, const std::string& account) {
+result<void> comparison_registry::remove(const std::string& name, const std::string& owner) {
   return change([&](list& next) {
     std::erase_if(next, [&](const api::comparison& last) {
-      return last.name == name && (account.empty() || last.account == account);
+      return last.name == name
+             && (owner.starts_with('@') ? last.account.ends_with(owner)
+                                        : last.account == owner);
     });
     return result<void>();
   });

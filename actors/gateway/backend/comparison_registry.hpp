@@ -15,7 +15,9 @@ namespace tallymesh::gateway {
 class comparison_registry {
 public:
   static constexpr std::ptrdiff_t max_per_account = 32;
-  static constexpr std::size_t max_comparisons = 256;
+  static constexpr std::ptrdiff_t max_of_node = 256;
+  /// A hosted party counts as one account, and gets no room beyond this total.
+  static constexpr std::size_t max_with_hosted = 1024;
   /// Longer than a month, so that a monthly comparison stays.
   static constexpr std::chrono::days lifetime{40};
 
@@ -23,9 +25,9 @@ public:
   explicit comparison_registry(std::filesystem::path file = {});
 
   /// Replaces the one with the same account and name. Errors: too_large, storage, overloaded.
-  result<void> record(api::comparison finished);
-  /// `account`: empty for all. Errors: storage, overloaded.
-  result<void> remove(const std::string& name, const std::string& account);
+  result<void> record(api::comparison finished, bool is_hosted);
+  /// `owner`: account@party, or "@party" for all its accounts. Errors: storage, overloaded.
+  result<void> remove(const std::string& name, const std::string& owner);
   std::vector<api::comparison> all() const;
 
 private:

@@ -11,9 +11,10 @@ namespace tallymesh::gateway::console {
 
 struct console_state {
   bool logged_in = false, oidc = false, tokens = false;
+  bool passwords = false; ///< with `oidc`: for the accounts of hosted parties
   std::int64_t idle_ms = 0;
 };
-BOOST_DESCRIBE_STRUCT(console_state, (), (logged_in, oidc, tokens, idle_ms))
+BOOST_DESCRIBE_STRUCT(console_state, (), (logged_in, oidc, tokens, passwords, idle_ms))
 
 namespace {
 
@@ -54,8 +55,12 @@ bool is_for_programs(const access_rule& access) {
 /// Lets the page choose its first screen without a request that fails.
 response session_state(const backend& node, const sessions& known, const request& head) {
   const auto caller = node.authenticate(known.prefix + secret_in(node, head));
-  return json_response(console_state{caller && caller->barred.empty(), known.config.uses_oidc(),
-                                     known.config.accepts_tokens, known.config.idle.count()});
+  const auto rules = node.rules();
+  const auto is_hosted = [&](const auto& party) { return party.host == node.lane; };
+  return json_response(console_state{
+      caller && caller->barred.empty(), known.config.uses_oidc(), known.config.accepts_tokens,
+      !known.config.uses_oidc() || std::ranges::any_of(rules->mesh().parties, is_hosted),
+      known.config.idle.count()});
 }
 
 result<void> require_token_logins(const sessions& known) {
@@ -97,11 +102,20 @@ backend with_sessions(backend node, sessions_ptr known) {
     if (caller && caller->barred.empty()) caller.reset();
     return caller;
   };
-  node.renew_token = [known, here = node.name, renew = std::move(node.renew_token)](
-                         std::string_view name, auto... more) {
-    auto token = renew(name, more...);
-    if (token) known->passwords.cancel_invitations_by(std::string(name) + "@" + here);
+  node.renew_token = [known, renew = std::move(node.renew_token)](const std::string& account,
+                                                                  auto... more) {
+    auto token = renew(account, more...);
+    if (token) known->passwords.cancel_invitations_by(account);
     return token;
+  };
+  node.forget_moved_parties = [known, rules = node.rules, here = node.name,
+                               forget_tokens = std::move(node.forget_moved_parties)] {
+    const auto in_force = rules();
+    const auto of_passwords = known->passwords.forget_moved([&](const std::string& account) {
+      return principal_named(in_force->mesh(), here, qualified(account, here)).moved_height;
+    });
+    const auto of_tokens = forget_tokens();
+    return of_tokens ? of_passwords : of_tokens;
   };
   return node;
 }
@@ -181,7 +195,7 @@ result<response> start_session(sessions& known, const call& handled, const princ
   const auto& node = handled.api.node;
   known.cookies.take(secret_in(node, handled.request)); // the new cookie replaces it
   const auto secret =
-      known.cookies.add(account.full_name(), token, {account.times_disabled, highest});
+      known.cookies.add(account.full_name(), token, login_basis::of(account, highest));
   if (!secret) return too_many_sessions();
   auto started = with_cookie(node, handled.request, *secret);
   started.body = api::to_json(api::login{proof_of(known, *secret)});
@@ -203,7 +217,7 @@ result<api::nothing> note_activity(const sessions_ptr& known, const call& handle
 result<api::login_link> log_in_link(const sessions_ptr& known, const call& handled) {
   TALLYMESH_CHECK(require_token_logins(*known));
   const auto account = handled.caller.full_name();
-  const auto secret = known->links.add(account, handled.token, {handled.caller.times_disabled});
+  const auto secret = known->links.add(account, handled.token, login_basis::of(handled.caller));
   if (!secret) return too_many_sessions();
   // Browsers do not send the fragment, so neither logs nor previews of the link get the secret.
   return api::login_link{account, "/#/login/" + *secret, sessions::link_lifetime.count()};

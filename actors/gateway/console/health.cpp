@@ -64,7 +64,7 @@ public:
     out.vm = mesh_->newest.vm.version;
     if (mesh_->next_vm) out.next_vm = mesh_->next_vm->version;
     for (node_index i = 0; i < partners_.size(); ++i)
-      out.nodes.push_back(member_at(i));
+      if (mesh_->parties[i].has_node()) out.nodes.push_back(member_at(i));
     out.vote_lifetime_ms = contracts::membership::vote_lifetime_ms;
     out.min_voters = contracts::membership::min_voters;
     const auto left = std::ranges::count_if(
@@ -75,8 +75,9 @@ public:
     out.upgrade = upgrade();
     const auto& history = report_.ledger.history;
     for (const auto& [node, first, last] : history.last_copies)
-      if (const auto number = mesh_->index_of(node))
-        out.nodes[*number].last_copy = api::block_range{first, last};
+      if (const auto holder = std::ranges::find(out.nodes, node, &api::mesh_member::node);
+          holder != out.nodes.end())
+        holder->last_copy = api::block_range{first, last};
     if (history.scarce_last > 0 && history.copies == 0)
       out.lost_blocks = api::block_range{history.scarce_first, history.scarce_last};
     return out;

@@ -20,9 +20,10 @@ result<ticket_ptr> ticket_of(const call& handled) {
   const auto max_ms = static_cast<std::uint64_t>(kind->max_time.count()) * 1000;
   TALLYMESH_TRY(const auto timeout_ms, handled.number("timeout_ms", max_ms, 1, max_ms));
   handled.caller.trail->select(kind->name);
-  return std::make_shared<const job_ticket>(job_ticket{
-      *kind, handled.caller.full_name(), handled.token, std::chrono::milliseconds(timeout_ms),
-      handled.request.client_address, handled.caller.gets_masked_values});
+  return std::make_shared<const job_ticket>(
+      job_ticket{*kind, handled.caller.share_name(), handled.token,
+                 std::chrono::milliseconds(timeout_ms), handled.request.client_address,
+                 handled.caller.gets_masked_values, handled.caller.is_hosted()});
 }
 
 response output_of(node_api& api, const ticket_ptr& ticket) {

@@ -2,18 +2,20 @@
 
 #include "actors/gateway/login/id_token.hpp"
 #include "actors/gateway/login/totp.hpp"
+#include "actors/gateway/rest/handlers.hpp"
 
 namespace tallymesh::gateway::console {
 
 namespace {
 
-/// `name`: with or without this node. None for guests, and for the node's own software.
-std::optional<principal> local_account(const backend& node, const std::string& name) {
-  const auto full_name = name.find('@') == name.npos ? name + "@" + node.name : name;
+/// An account of this node, or of a party that it hosts. None for guests, and for the node's
+/// own software.
+std::optional<principal> local_account(const backend& node, const std::string& full_name) {
   const auto rules = node.rules();
   if (rules->mesh().find_account(full_name) == nullptr) return std::nullopt;
   auto account = principal_named(rules->mesh(), node.name, full_name);
-  if (account.party != node.name || account.name == contracts::node_account)
+  if ((account.party != node.name && !node.hosts(account.party))
+      || account.name == contracts::node_account)
     return std::nullopt;
   return account;
 }
@@ -31,9 +33,11 @@ result<principal> enabled_account(const call& handled, const std::string& name) 
   return *account;
 }
 
-/// A password would bypass the provider's rules and its list of staff.
-result<void> require_passwords(const sessions& known) {
-  if (!known.config.uses_oidc()) return {};
+/// A password would bypass the provider's rules and its list of staff. But the provider knows
+/// only the node's own party.
+result<void> require_passwords(const sessions& known, const backend& node,
+                               const std::string& account) {
+  if (!known.config.uses_oidc() || node.hosts(party_of(account))) return {};
   return error{errc::conflict, "this node has no passwords; log in through its provider",
                "other_login_method"};
 }
@@ -54,7 +58,8 @@ result<principal> invitee_of(sessions& known, const call& handled, const std::st
   TALLYMESH_TRY(const auto terms, known.passwords.terms_of(secret, wall_clock_ms()));
   TALLYMESH_TRY(auto account, enabled_account(handled, terms.account));
   const auto inviter = local_account(handled.api.node, terms.inviter);
-  if (!inviter || !inviter->is_admin || inviter->times_disabled != terms.inviter_times_disabled
+  if (!inviter || !inviter->manages(account.party) || account.moved_height != terms.moved_height
+      || inviter->times_disabled != terms.inviter_times_disabled
       || account.times_disabled != terms.account_times_disabled
       || (terms.is_by_session && account.is_admin))
     return login::invalid_invitation();
@@ -64,7 +69,7 @@ result<principal> invitee_of(sessions& known, const call& handled, const std::st
 result<response> start_password_session(sessions& known, const call& handled,
                                         const principal& account) {
   const auto password = known.passwords.find(account.full_name());
-  if (!password) return login::wrong_login();
+  if (!password || password->moved_height != account.moved_height) return login::wrong_login();
   if (password->invited_by_session && account.is_admin)
     return error{errc::forbidden,
                  "this password is from before the account became an administrator; an "
@@ -81,10 +86,12 @@ result<response> start_password_session(sessions& known, const call& handled,
 
 /// The account in the path. Limits what a stolen session can do.
 result<principal> managed_account(sessions& known, const call& handled) {
-  const auto account = local_account(handled.api.node, handled.path[0]);
-  if (!account)
-    return make_error(errc::not_found, handled.api.node.name + " has no account "
-                                           + configs::in_quotes(handled.path[0]));
+  const auto& caller = handled.caller;
+  const auto account =
+      local_account(handled.api.node, qualified(handled.path[0], caller.party));
+  if (!account || !caller.manages(account->party))
+    return make_error(errc::not_found,
+                      caller.party + " has no account " + configs::in_quotes(handled.path[0]));
   handled.caller.trail->select(account->full_name());
   if (!handled.token.starts_with(known.prefix)) return *account;
   if (account->is_admin)
@@ -149,7 +156,9 @@ result<response> finish_oidc(sessions& known, const call& handled) {
       const auto claims,
       known.provider.finish(returned, redirect_uri_of(handled.request), wall_clock_ms()));
   TALLYMESH_TRY(const auto mapped, login::map_claims(known.config.oidc, claims));
-  TALLYMESH_TRY(const auto account, enabled_account(handled, mapped.name));
+  // The provider never speaks for a hosted party.
+  TALLYMESH_TRY(const auto account,
+                enabled_account(handled, mapped.name + "@" + handled.api.node.name));
   // Most providers have a user "admin" of their own.
   const auto highest =
       mapped.is_by_pattern ? login_basis::rank::user : login_basis::rank::administrator;
@@ -176,9 +185,11 @@ result<response> accept_invitation(sessions& known, const call& handled) {
 }
 
 result<response> check_password(sessions& known, const call& handled) {
-  TALLYMESH_CHECK(require_passwords(known));
+  const auto& node = handled.api.node;
   TALLYMESH_TRY(auto attempt, api::parse<api::password_login>(handled.request.body));
-  const auto account = local_account(handled.api.node, attempt.account);
+  const auto name = qualified(attempt.account, node.name);
+  TALLYMESH_CHECK(require_passwords(known, node, name));
+  const auto account = local_account(node, name);
   attempt.account = account ? account->full_name() : "";
   if (account) handled.caller.trail->identify(attempt.account);
   TALLYMESH_CHECK(known.passwords.verify(attempt, wall_clock_ms()));
@@ -187,12 +198,13 @@ result<response> check_password(sessions& known, const call& handled) {
 }
 
 result<api::login_link> invite(const sessions_ptr& known, const call& handled) {
-  TALLYMESH_CHECK(require_passwords(*known));
+  TALLYMESH_CHECK(require_passwords(*known, handled.api.node, handled.caller.full_name()));
   TALLYMESH_TRY(const auto invitee, managed_account(*known, handled));
   const auto account = invitee.full_name(), secret = new_secret();
   const auto invited = known->passwords.invite(
       {account, handled.caller.full_name(), invitee.times_disabled,
-       handled.caller.times_disabled, handled.token.starts_with(known->prefix)},
+       handled.caller.times_disabled, handled.token.starts_with(known->prefix),
+       invitee.moved_height, handled.caller.is_hosted()},
       secret, wall_clock_ms());
   end_sessions(*known, account);
   TALLYMESH_CHECK(invited);
@@ -211,13 +223,17 @@ result<api::nothing> reset_login(const sessions_ptr& known, const call& handled)
 result<api::credential_list> get_credentials(const sessions_ptr& known, const call& handled) {
   const auto& node = handled.api.node;
   auto listed = known->passwords.list(wall_clock_ms());
+  std::erase_if(listed, [&](const auto& each) {
+    return !handled.caller.manages(party_of(each.account));
+  });
   for (const auto& token : node.token_uses())
-    listed.push_back({.account = token.account,
-                      .kind = token.is_certificate ? "certificate" : "token",
-                      .created_ms = token.first_seen_ms,
-                      .last_used_ms = token.last_used_ms,
-                      .expires_ms = token.expires_ms,
-                      .stale = token.is_stale()});
+    if (rest::issues_tokens_of(node, handled.caller, token.account))
+      listed.push_back({.account = token.account,
+                        .kind = token.is_certificate ? "certificate" : "token",
+                        .created_ms = token.first_seen_ms,
+                        .last_used_ms = token.last_used_ms,
+                        .expires_ms = token.expires_ms,
+                        .stale = token.is_stale()});
   std::ranges::stable_sort(listed, {}, &api::credential::account);
   return listed;
 }

@@ -30,14 +30,21 @@ std::optional<std::string> secrets::add(const std::string& account, std::string 
   auto secret = new_secret();
   const std::lock_guard lock(mutex_);
   std::erase_if(all_, [&](const auto& each) { return has_ended(each.second, now); });
-  std::size_t of_account = 0;
-  auto oldest = all_.end();
-  for (auto at = all_.begin(); at != all_.end(); ++at)
-    if (at->second.account == account
-        && (of_account++ == 0 || at->second.used < oldest->second.used))
-      oldest = at;
-  if (of_account >= max_per_account) all_.erase(oldest);
-  if (all_.size() >= max_secrets) return std::nullopt;
+  const auto make_room = [&](std::size_t limit, auto is_counted) {
+    std::size_t count = 0;
+    auto oldest = all_.end();
+    for (auto at = all_.begin(); at != all_.end(); ++at)
+      if (is_counted(at->second.account)
+          && (count++ == 0 || at->second.used < oldest->second.used))
+        oldest = at;
+    if (count >= limit) all_.erase(oldest);
+  };
+  make_room(max_per_account, [&](const std::string& other) { return other == account; });
+  if (basis.is_hosted)
+    make_room(max_per_party, [&](const std::string& other) {
+      return contracts::party_of(other) == contracts::party_of(account);
+    });
+  if (all_.size() >= max_secrets / (basis.is_hosted ? 2 : 1)) return std::nullopt;
   all_[digest_of_secret(secret)] = {account, std::move(token), basis, now, now};
   return secret;
 }

@@ -26,19 +26,25 @@ struct login_basis {
 
   std::uint32_t times_disabled = 0;
   rank highest = rank::administrator; ///< for which this way to log in is good enough
+  block_height moved_height = 0;
+  bool is_hosted = false;
 
+  static login_basis of(const contracts::principal& account,
+                        rank highest = rank::administrator) {
+    return {account.times_disabled, highest, account.moved_height, account.is_hosted()};
+  }
   static rank rank_of(const contracts::principal& account);
-  /// False if the account was disabled or promoted since.
+  /// False if the account was disabled or promoted since, or its party has moved.
   bool holds_for(const contracts::principal& account) const {
     return account.barred.empty() && account.times_disabled == times_disabled
-           && rank_of(account) <= highest;
+           && account.moved_height == moved_height && rank_of(account) <= highest;
   }
 };
 
 class secrets {
 public:
   using clock = std::chrono::steady_clock;
-  static constexpr std::size_t max_secrets = 10'000, max_per_account = 32;
+  static constexpr std::size_t max_secrets = 10'000, max_per_account = 32, max_per_party = 256;
   struct entry {
     std::string account;
     std::string token; ///< empty after a login by password or provider
@@ -51,7 +57,8 @@ public:
       : idle_(idle), max_length_(max_length) {}
 
   /// A new secret; none if there are `max_secrets`. If the account has
-  /// `max_per_account`, the one that was not used for the longest time ends.
+  /// `max_per_account`, the one that was not used for the longest time ends. A hosted party
+  /// has at most `max_per_party` in the same way, and leaves half of `max_secrets` to others.
   std::optional<std::string> add(const std::string& account, std::string token,
                                  login_basis basis, clock::time_point now = clock::now());
   /// None if the secret is unknown or has ended. It does not count as a use, because an open

@@ -137,7 +137,8 @@ result<void> job_runner::open(const std::shared_ptr<const job_ticket>& ticket) {
                  ticket->account + " has " + std::to_string(settings_.max_jobs_per_account)
                      + " jobs already; wait for one, or cancel it",
                  "too_many_jobs"};
-  if (std::cmp_greater_equal(std::ranges::count_if(jobs_, has_place), settings_.max_jobs))
+  if (std::cmp_greater_equal(std::ranges::count_if(jobs_, has_place),
+                             settings_.max_jobs / (ticket->is_hosted ? 2 : 1)))
     return error{errc::overloaded, "this node has too many jobs; try again later",
                  "too_many_jobs"};
   const auto directory = fs::absolute(settings_.directory) / std::to_string(++opened_);
@@ -149,6 +150,7 @@ result<void> job_runner::open(const std::shared_ptr<const job_ticket>& ticket) {
   auto& added = jobs_.emplace_back();
   added.ticket = ticket;
   added.account = ticket->account;
+  added.is_hosted = ticket->is_hosted;
   added.directory = directory;
   added.deadline = clock::now() + settings_.max_wait;
   added.input.open(directory / "request");
@@ -170,7 +172,7 @@ result<void> job_runner::write(job& receiver, std::string_view bytes) {
   std::size_t all_bytes = 0;
   for (const auto& each : jobs_)
     all_bytes += each.input_bytes;
-  if (all_bytes > settings_.max_input_bytes)
+  if (all_bytes > settings_.max_input_bytes / (receiver.is_hosted ? 2 : 1))
     return error{errc::overloaded, "this node holds too many files of jobs; try again later",
                  "too_many_jobs"};
   TALLYMESH_CHECK(check_disk());
@@ -232,7 +234,10 @@ void job_runner::start_waiting_jobs() {
     const auto blocks = [&](const job& other) {
       return other.at == phase::running && other.account == next.account;
     };
+    const auto of_hosted = std::ranges::count_if(
+        jobs_, [](const job& other) { return other.at == phase::running && other.is_hosted; });
     if (next.at != phase::waiting || running() >= settings_.max_running
+        || (next.is_hosted && std::cmp_greater_equal(of_hosted + 1, settings_.max_running))
         || std::ranges::any_of(jobs_, blocks))
       continue;
     if (const auto started = start(next); !started) fail(next, started.error());

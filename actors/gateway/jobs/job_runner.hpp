@@ -12,6 +12,8 @@
 
 namespace tallymesh::gateway {
 
+/// Hosted parties leave the node's own accounts half of the jobs and of the input, and one of
+/// the running jobs.
 struct job_settings {
   std::filesystem::path program{};   ///< `tally`
   std::filesystem::path directory{}; ///< belongs to the runner, which empties it
@@ -53,6 +55,7 @@ private:
     std::string account;
     std::filesystem::path directory;
     clock::time_point deadline;
+    bool is_hosted = false;
     phase at = phase::request;
     std::ofstream input{};
     std::size_t input_bytes = 0, output_bytes = 0; ///< input: of the present file

@@ -94,6 +94,16 @@ result<void> password_store::remove(const std::string& account) {
   return erase(account);
 }
 
+result<void> password_store::forget_moved(
+    const std::function<std::uint64_t(const std::string&)>& moved_height_of) {
+  const auto has_moved = [&](const auto& entry) {
+    return moved_height_of(entry.second.account) > entry.second.moved_height;
+  };
+  const std::lock_guard lock(mutex_);
+  std::erase_if(invitations_, has_moved);
+  return std::erase_if(passwords_, has_moved) > 0 ? save() : result<void>();
+}
+
 void password_store::cancel_invitations_by(const std::string& inviter) {
   const std::lock_guard lock(mutex_);
   std::erase_if(invitations_,
@@ -104,9 +114,11 @@ result<void> password_store::invite(const invitation_terms& terms, std::string_v
                                     std::int64_t now_ms) {
   const std::lock_guard lock(mutex_);
   TALLYMESH_CHECK(erase(terms.account));
-  if (passwords_.size() + invitations_.size() >= max_accounts)
-    return make_error(errc::too_large, "a node keeps 10000 passwords and invitations; remove "
-                                       "one with `tally account reset-login`");
+  if (passwords_.size() + invitations_.size() >= max_accounts / (terms.is_hosted ? 2 : 1))
+    return make_error(
+        errc::too_large,
+        "a node keeps 10000 passwords and invitations, 5000 with hosted parties; remove "
+        "one with `tally account reset-login`");
   invitations_[configs::hash_token(secret)] = {terms, new_totp_key(), now_ms};
   return {};
 }
@@ -147,7 +159,7 @@ result<void> password_store::enrol(const api::enrolment& request, std::int64_t n
                  "the code is wrong; check the key in the app and the clock of its device",
                  "wrong_code"};
   passwords_[account] = {{account, encoded, invited->totp_key, invited->inviter, now_ms, now_ms,
-                          *step, invited->is_by_session}};
+                          *step, invited->is_by_session, invited->moved_height}};
   auto saved = save();
   if (saved)
     invitations_.erase(configs::hash_token(request.secret));

@@ -23,7 +23,9 @@ struct password_settings {
 struct invitation_terms {
   std::string account, inviter;
   std::uint32_t account_times_disabled = 0, inviter_times_disabled = 0;
-  bool is_by_session = false; ///< which may have been stolen
+  bool is_by_session = false;     ///< which may have been stolen
+  std::uint64_t moved_height = 0; ///< of the account
+  bool is_hosted = false;
 };
 
 /// An entry of the file.
@@ -32,16 +34,17 @@ struct stored_password {
   std::int64_t created_ms = 0, last_used_ms = 0;
   std::int64_t last_step = 0; ///< codes up to this step are used up
   bool invited_by_session = false;
+  std::uint64_t moved_height = 0; ///< of the account; the password is void when that grows
 };
 BOOST_DESCRIBE_STRUCT(stored_password, (),
                       (account, hash, totp_key, invited_by, created_ms, last_used_ms, last_step,
-                       invited_by_session))
+                       invited_by_session, moved_height))
 
 class password_store {
 public:
   static constexpr std::int64_t invitation_lifetime_ms = 86'400'000, first_lock_ms = 60'000;
   static constexpr int max_failures = 5;
-  static constexpr std::size_t max_accounts = 10'000;
+  static constexpr std::size_t max_accounts = 10'000; ///< hosted parties leave half of it free
 
   explicit password_store(password_settings settings) : settings_(std::move(settings)) {}
 
@@ -53,6 +56,9 @@ public:
                       std::int64_t now_ms);
   /// Removes both. Errors: storage, and those of `make_void`.
   result<void> remove(const std::string& account);
+  /// Removes both where the account's party has moved since. Errors: storage.
+  result<void>
+  forget_moved(const std::function<std::uint64_t(const std::string&)>& moved_height_of);
   /// They may be those of a thief.
   void cancel_invitations_by(const std::string& inviter);
 

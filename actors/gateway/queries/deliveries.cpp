@@ -84,11 +84,11 @@ result<open_delivery> with_row(const query_context& context, value_map delivery)
 using by_deadline = std::multimap<std::int64_t, storage::index_entry>;
 
 /// Keeps the deliveries that are most overdue in `overdue`.
-result<node_lateness> count_late(const query_context& context, const contracts::table& table,
-                                 const std::string& name, std::size_t limit,
-                                 by_deadline& overdue) {
+result<party_lateness> count_late(const query_context& context, const contracts::table& table,
+                                  const std::string& name, std::size_t limit,
+                                  by_deadline& overdue) {
   const auto now_ms = wall_clock_ms();
-  node_lateness counts{name};
+  party_lateness counts{name};
   TALLYMESH_TRY(auto found, scan_deliveries(context, table, by_state, {name, "open"}, limit));
   counts.is_complete = found.next.empty();
   counts.open = found.entries.size();
@@ -149,17 +149,17 @@ result<inbox_page> read_inbox(const query_context& context, const inbox_query& q
 }
 
 result<lateness_report> measure_lateness(const query_context& context,
-                                         const std::optional<std::string>& only_node) {
+                                         const std::optional<std::string>& only_party) {
   TALLYMESH_TRY(const auto* table, context.readable_table(deliveries_table));
   std::vector<std::string> names;
   for (const auto& each : context.mesh().parties)
-    if (each.runs_node() && each.name == only_node.value_or(each.name))
+    if (each.is_member() && each.name == only_party.value_or(each.name))
       names.push_back(each.name);
-  if (names.empty()) return make_error(errc::not_found, "there is no such node");
+  if (names.empty()) return make_error(errc::not_found, "there is no such party");
   lateness_report report;
   by_deadline overdue;
   for (const auto& name : names) {
-    TALLYMESH_TRY(report.nodes.emplace_back(),
+    TALLYMESH_TRY(report.parties.emplace_back(),
                   count_late(context, *table, name, max_counted / names.size(), overdue));
   }
   contracts::visible_rows visible(context.rights, *table);

@@ -162,12 +162,13 @@ result<discrepancy_page> list_discrepancies(const query_context& context, bool e
   page.comparisons = context.node.comparisons->all();
   std::erase_if(page.comparisons, [&](const api::comparison& each) {
     if (each.account == context.reader.full_name()) return false;
+    if (party_of(each.account) != context.reader.party) return true;
     const auto* compared = context.rules->find_table(each.table);
     return compared == nullptr || !context.rights.may_read_as_node(*compared);
   });
   for (auto& last : page.comparisons) // a failure can quote local data
     if (last.account != context.reader.full_name()
-        && !context.reader.administers(context.node.name))
+        && !context.reader.manages(party_of(last.account)))
       last.failure.clear();
   return page;
 }

@@ -44,14 +44,16 @@ public:
       return make_error(errc::unsupported, "only single stores can be tried");
     if (gas_left_ == 0)
       return make_error(errc::too_large, "the dry run needs too much work; send fewer rows");
-    contracts::transaction tx(*context_.rules, newer_, below_,
-                              {.author = context_.reader.actor(),
-                               .caller = {},
-                               .operation = tried.id,
-                               .height = head_.height + 1,
-                               .time_ms = head_.time_ms,
-                               .epoch = context_.mesh().newest.epoch},
-                              std::min(gas_left_, contracts::default_operation_gas));
+    contracts::transaction tx(
+        *context_.rules, newer_, below_,
+        {.author = context_.reader.actor(),
+         .caller = {},
+         .operation = tried.id,
+         .height = head_.height + 1,
+         .time_ms = head_.time_ms,
+         .epoch = context_.mesh().newest.epoch,
+         .lacks_signature = context_.reader.party_must_sign && !tried.author_signature},
+        std::min(gas_left_, contracts::default_operation_gas));
     tx.set_code_runner(&engine_);
     const auto effect = execute(tx, tried);
     gas_left_ -= std::min(gas_left_, tx.gas_used());

@@ -231,7 +231,7 @@ result<bytes> compare_rows(const query_context& context, const std::string& tabl
 
 struct discrepancy_page {
   std::vector<value_map>
-      discrepancies; ///< of the reader's node, without the keys of their rows
+      discrepancies; ///< of the reader's party, without the keys of their rows
   std::string next;
   std::vector<api::comparison> comparisons;
 };
@@ -273,8 +273,8 @@ struct inbox_page {
 };
 result<inbox_page> read_inbox(const query_context& context, const inbox_query& query);
 
-struct node_lateness {
-  std::string node;
+struct party_lateness {
+  std::string party;
   std::size_t open = 0, late = 0, taken_late = 0;
   std::int64_t max_delay_ms = 0;
   bool is_complete = true, is_taken_late_complete = true; ///< false: there are more
@@ -285,12 +285,12 @@ struct delivery_list {
   bool is_complete = true;
 };
 struct lateness_report {
-  std::vector<node_lateness> nodes;
+  std::vector<party_lateness> parties;
   delivery_list most_overdue;
 };
 /// Errors: not_found.
 result<lateness_report> measure_lateness(const query_context& context,
-                                         const std::optional<std::string>& only_node);
+                                         const std::optional<std::string>& only_party);
 /// Errors: not_found, if the reader cannot see the row.
 result<delivery_list> list_row_deliveries(const query_context& context, const row_name& name);
 

@@ -1,4 +1,4 @@
-// The accounts of a node, and new tokens for this gateway. Accounts are changed by operations
+// The accounts of a party, and new tokens for this gateway. Accounts are changed by operations
 // of the contract `mesh`.
 #include "actors/gateway/backend/display_names.hpp"
 #include "actors/gateway/rest/forms.hpp"
@@ -17,9 +17,16 @@ result<api::session> get_session(const call& handled) {
                        .roles = texts_of(caller.roles),
                        .scopes = caller.scopes.texts(),
                        .node = node.name,
-                       .chain = node.chain.hex()};
-  if (const auto rules = node.rules(); node.lane < rules->mesh().parties.size())
-    session.node_tier = to_string(rules->mesh().parties[node.lane].at);
+                       .chain = node.chain.hex(),
+                       .standing = caller.is_hosted()    ? "hosted"
+                                   : caller.is_at_home() ? "own"
+                                                         : "guest",
+                       .must_sign = caller.party_must_sign};
+  const auto rules = node.rules();
+  const auto& mesh = rules->mesh();
+  session.host = caller.is_at_home() ? node.name : party_name(mesh, mesh.host_of(caller.home));
+  if (node.lane < mesh.parties.size())
+    session.node_tier = to_string(mesh.parties[node.lane].at);
   for (const auto& recovery : node.recoveries)
     session.recoveries.push_back(
         {recovery.base_height(), recovery.fingerprint(), recovery.terms.is_lossless});
@@ -29,14 +36,14 @@ result<api::session> get_session(const call& handled) {
 
 result<api::account_list> get_accounts(const call& handled) {
   const auto rules = handled.api.node.rules();
-  const auto node = handled.find("node").value_or(handled.api.node.name);
-  const auto home = rules->mesh().index_of(node);
+  const auto party = handled.find("party").value_or(handled.caller.party);
+  const auto home = rules->mesh().index_of(party);
   if (!home)
     return make_error(errc::not_found,
-                      "there is no node '" + node.substr(0, limits::max_name_bytes) + "'");
+                      "there is no party '" + party.substr(0, limits::max_name_bytes) + "'");
   api::account_list accounts;
   for (const auto& [name, account] : *rules->mesh().parties[*home].accounts)
-    accounts.push_back({.account = name + "@" + node,
+    accounts.push_back({.account = name + "@" + party,
                         .admin = account.is_admin,
                         .active = account.is_active,
                         .key = if_set(account.key ? account.key->hex() : ""),
@@ -45,26 +52,32 @@ result<api::account_list> get_accounts(const call& handled) {
                         .admitted = texts_of(account.admitted),
                         .bytes_per_day = account.limits.bytes_per_day,
                         .gas_per_second = account.limits.gas_per_second,
-                        .display_name = display_name_of(handled.api.node, node, name)});
+                        .display_name = display_name_of(handled.api.node, party, name)});
   return accounts;
 }
 
+bool issues_tokens_of(const backend& node, const principal& caller,
+                      const std::string& account) {
+  const auto party = party_of(account);
+  if (caller.manages(party)) return true;
+  // The host gives a party its first token, and replaces a lost one.
+  return caller.manages(node.name) && (!node.hosts(party) || account.starts_with("admin@"));
+}
+
 /// The token is in force already, so the client gets it even if the mesh has no quorum.
-static void answer_when_recorded(const call_ptr& handled, const std::string& name,
-                                 const api::new_token& renewed,
+static void answer_when_recorded(const call_ptr& handled, const api::new_token& renewed,
                                  std::chrono::steady_clock::time_point deadline,
                                  const callback<api::new_token>& respond) {
   const auto next_height = handled->api.node.height() + 1;
-  if (handled->api.node.has_recorded_void_tokens(name))
+  if (handled->api.node.has_recorded_void_tokens(renewed.account))
     return respond(api::new_token{renewed.account, renewed.token});
   const auto left =
       std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
   if (left.count() <= 0) return respond(renewed);
   handled->api.await_tables({consistency::local, next_height, left}, [=](result<void> woken) {
     if (!woken) return respond(renewed);
-    handled->api.offload(renewed.account, [=] {
-      answer_when_recorded(handled, name, renewed, deadline, respond);
-    });
+    handled->api.offload(handled->caller.share_name(),
+                         [=] { answer_when_recorded(handled, renewed, deadline, respond); });
   });
 }
 
@@ -73,18 +86,21 @@ result<void> renew_token(const call_ptr& started, const callback<api::new_token>
   const auto& handled = *started;
   const auto& node = handled.api.node;
   const auto& account_name = handled.path[0];
-  const auto account = account_name.find('@') == account_name.npos
-                           ? account_name + "@" + node.name
-                           : account_name;
-  const bool is_admin = handled.caller.administers(node.name);
-  if (!is_admin && account != handled.caller.full_name())
-    return make_error(errc::forbidden,
-                      handled.caller.full_name() + " is no administrator of " + node.name);
+  const auto& caller = handled.caller;
+  const auto account = qualified(account_name, caller.party);
+  const std::string party(party_of(account).substr(0, limits::max_name_bytes));
+  const bool is_admin = issues_tokens_of(node, caller, account);
+  const bool is_served = party == node.name || node.hosts(party);
+  if (!is_admin && account != caller.full_name())
+    return make_error(
+        errc::forbidden,
+        caller.full_name() + " is no administrator of " + (is_served ? party : node.name)
+            + (caller.manages(node.name) ? "; its host issues only the token of admin@" + party
+                                         : ""));
   const auto rules = node.rules();
   const auto* known = rules->mesh().find_account(account);
-  const bool is_local = account.ends_with("@" + node.name);
   if (known == nullptr || account.starts_with(std::string(contracts::node_account) + "@")
-      || !(is_local || known->admitted.contains(node.name)))
+      || !(is_served || known->admitted.contains(node.name)))
     return make_error(errc::not_found,
                       node.name + " has no account '" + account_name.substr(0, 130)
                           + "', and no other node's account of this name is admitted");
@@ -93,11 +109,10 @@ result<void> renew_token(const call_ptr& started, const callback<api::new_token>
   const auto last_day = day_text ? configs::day_from_text(*day_text) : std::nullopt;
   if (day_text && !last_day)
     return make_error(errc::malformed, "last_day must be a date such as 2027-01-31");
-  const auto name = is_local ? account.substr(0, account.find('@')) : account;
-  TALLYMESH_TRY(const auto token, node.renew_token(name, last_day,
+  TALLYMESH_TRY(const auto token, node.renew_token(account, last_day,
                                                    is_admin ? configs::renewed_by::administrator
                                                             : configs::renewed_by::owner));
-  answer_when_recorded(started, name, {.account = account, .token = token, .unrecorded = true},
+  answer_when_recorded(started, {.account = account, .token = token, .unrecorded = true},
                        std::chrono::steady_clock::now() + recording_time, respond);
   return {};
 }

@@ -1,4 +1,5 @@
-// The audit log, for the auditors of this node. No route changes it.
+// The audit log, for the auditors of this node. Those of a hosted party can search the entries
+// of its accounts. No route changes the log.
 #include "contracts/builtin/audit.hpp"
 #include "actors/gateway/rest/forms.hpp"
 #include "messages/base/clock.hpp"
@@ -12,9 +13,8 @@ namespace {
 /// answer must not come from a question that no entry can match.
 result<void> check_unanswered(const query_context& context, const audit::filter& wanted) {
   if (const auto& name = wanted.account;
-      name && !context.mesh().find_account(*name)
-      && !context.mesh().find_account(*name + "@" + context.node.name))
-    return make_error(errc::not_found, "the mesh has no such account; write account@node");
+      name && !context.mesh().find_account(qualified(*name, context.reader.party)))
+    return make_error(errc::not_found, "the mesh has no such account; write account@party");
   if (!wanted.table) return {};
   TALLYMESH_TRY(const auto* table, context.table(*wanted.table));
   if (!wanted.key) return {};
@@ -41,6 +41,11 @@ result<audit::filter> audit_filter_in(const call& handled, const query_context& 
                       "login, refusal, administration or shell");
   if (wanted.since_ms >= wanted.until_ms)
     return make_error(errc::malformed, "the period ends before it begins");
+  if (handled.caller.is_hosted()) wanted.party = handled.caller.party;
+  if (wanted.party && wanted.account
+      && party_of(qualified(*wanted.account, *wanted.party)) != *wanted.party)
+    return make_error(errc::forbidden,
+                      "an auditor of " + *wanted.party + " sees only its accounts");
   if (!wanted.key) return wanted;
   if (!wanted.table) return make_error(errc::malformed, "a key needs its table");
   if (const auto* table = context.rules->find_table(*wanted.table)) {

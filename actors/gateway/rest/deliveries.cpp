@@ -1,4 +1,4 @@
-// The node's inbox, which subscribers poll and acknowledge, and late deliveries.
+// A party's inbox, which subscribers poll and acknowledge, and late deliveries.
 #include "actors/gateway/rest/forms.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/execution/builtin_rows.hpp"
@@ -118,16 +118,16 @@ result<void> acknowledge_deliveries(const call_ptr& handled, const responder& re
 }
 
 result<api::lateness> get_lateness(const call& handled) {
-  TALLYMESH_TRY(const auto report, measure_lateness(handled.context(), handled.find("node")));
+  TALLYMESH_TRY(const auto report, measure_lateness(handled.context(), handled.find("party")));
   api::lateness lateness{.deliveries = published_rows(report.most_overdue)};
-  for (const auto& node : report.nodes)
-    lateness.nodes.push_back({.node = node.node,
-                              .open = node.open,
-                              .late = node.late,
-                              .max_delay_ms = node.max_delay_ms,
-                              .complete = node.is_complete,
-                              .taken_late = node.taken_late,
-                              .taken_late_complete = node.is_taken_late_complete});
+  for (const auto& counts : report.parties)
+    lateness.parties.push_back({.party = counts.party,
+                                .open = counts.open,
+                                .late = counts.late,
+                                .max_delay_ms = counts.max_delay_ms,
+                                .complete = counts.is_complete,
+                                .taken_late = counts.taken_late,
+                                .taken_late_complete = counts.is_taken_late_complete});
   return lateness;
 }
 

@@ -33,9 +33,11 @@ result<api::discrepancy_details> get_one_discrepancy(const call& handled) {
 result<api::nothing> post_comparison(const call& handled, api::comparison_report report) {
   using std::chrono::milliseconds;
   const auto& node = handled.api.node;
-  if (handled.caller.party != node.name)
+  const auto& caller = handled.caller;
+  if (const auto rules = node.rules(); !caller.is_at_home())
     return make_error(errc::forbidden,
-                      "record it at the account's own node, " + handled.caller.party);
+                      "record it at the account's own node, "
+                          + party_name(rules->mesh(), rules->mesh().host_of(caller.home)));
   if (!is_name(handled.path[0], true))
     return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
   const auto is_long = [](const std::string& text) {
@@ -54,14 +56,15 @@ result<api::nothing> post_comparison(const call& handled, api::comparison_report
                                                 milliseconds(std::chrono::days(7)).count());
   const auto started_ms = wall_clock_ms() - report.duration_ms;
   TALLYMESH_CHECK(node.comparisons->record(
-      {std::move(report), handled.path[0], handled.caller.full_name(), started_ms}));
+      {std::move(report), handled.path[0], caller.full_name(), started_ms},
+      caller.is_hosted()));
   return api::nothing();
 }
 
 result<api::nothing> delete_comparison(const call& handled) {
-  const auto& node = handled.api.node;
-  const auto account = handled.caller.administers(node.name) ? "" : handled.caller.full_name();
-  TALLYMESH_CHECK(node.comparisons->remove(handled.path[0], account));
+  const auto& caller = handled.caller;
+  const auto owner = caller.manages(caller.party) ? "@" + caller.party : caller.full_name();
+  TALLYMESH_CHECK(handled.api.node.comparisons->remove(handled.path[0], owner));
   return api::nothing();
 }
 

@@ -118,13 +118,15 @@ result<void> poll_events(const call_ptr& handled, const callback<api::event_page
 }
 
 result<void> get_webhooks(const call_ptr& handled, const callback<api::webhook_list>& respond) {
-  handled->api.manage_webhooks(list_webhooks{respond.after<std::vector<webhook_status>>(
-      [&node = handled->api.node](const std::vector<webhook_status>& hooks) {
-        api::webhook_list list;
-        for (const auto& hook : hooks)
-          list.push_back(published_webhook(node, hook));
-        return list;
-      })});
+  handled->api.manage_webhooks(
+      list_webhooks{handled->caller.party,
+                    respond.after<std::vector<webhook_status>>(
+                        [&node = handled->api.node](const std::vector<webhook_status>& hooks) {
+                          api::webhook_list list;
+                          for (const auto& hook : hooks)
+                            list.push_back(published_webhook(node, hook));
+                          return list;
+                        })});
   return {};
 }
 
@@ -144,8 +146,8 @@ result<void> post_webhook(const call_ptr& handled, const responder& respond) {
 }
 
 result<void> delete_webhook(const call_ptr& handled, const callback<api::webhook>& respond) {
-  handled->api.manage_webhooks(
-      remove_webhook{handled->path[0], sending_webhook(*handled, respond)});
+  handled->api.manage_webhooks(remove_webhook{handled->caller.party, handled->path[0],
+                                              sending_webhook(*handled, respond)});
   return {};
 }
 
@@ -160,16 +162,17 @@ result<void> replay(const call_ptr& handled, const callback<api::webhook>& respo
 }
 
 result<void> rotate_key(const call_ptr& handled, const callback<api::webhook>& respond) {
-  handled->api.manage_webhooks(
-      rotate_webhook_key{handled->path[0], sending_webhook(*handled, respond)});
+  handled->api.manage_webhooks(rotate_webhook_key{handled->caller.party, handled->path[0],
+                                                  sending_webhook(*handled, respond)});
   return {};
 }
 
 result<void> send_test(const call_ptr& handled, const callback<api::webhook_test>& respond) {
-  handled->api.manage_webhooks(test_webhook{
-      handled->path[0], respond.after<webhook_answer>([](const webhook_answer& answer) {
-        return api::webhook_test{answer.is_ok(), answer.status, answer.failure};
-      })});
+  handled->api.manage_webhooks(
+      test_webhook{handled->caller.party, handled->path[0],
+                   respond.after<webhook_answer>([](const webhook_answer& answer) {
+                     return api::webhook_test{answer.is_ok(), answer.status, answer.failure};
+                   })});
   return {};
 }
 

@@ -23,7 +23,7 @@ result<std::optional<account_id>> author_in(const call& handled) {
   const auto home =
       handled.api.node.rules()->mesh().index_of(text->substr(separator).erase(0, 1));
   if (separator == 0 || !home)
-    return make_error(errc::malformed, "author must be an account, written account@node");
+    return make_error(errc::malformed, "author must be an account, written account@party");
   return std::optional(account_id{text->substr(0, separator), *home});
 }
 

@@ -10,7 +10,7 @@ namespace tallymesh::gateway::rest {
 /// The first variable segment of the path, and the query keys `author` and `height`. Errors:
 /// malformed.
 result<operation_name> operation_in(const call& handled);
-/// The query key `author`, written account@node. Errors: malformed.
+/// The query key `author`, written account@party. Errors: malformed.
 result<std::optional<account_id>> author_in(const call& handled);
 /// The query key `limit`, and the one with the cursor. Errors: malformed.
 result<page_request> page_in(const call& handled, std::string_view cursor_name,

@@ -95,7 +95,7 @@ private:
         return respond(report.to_response(make_error(
             errc::unavailable, "the mesh is busy or makes no progress; send the lines from "
                                    + std::to_string(report.lines + 1) + " on again")));
-      part->api.offload(part->caller.full_name(), [self, part, respond] {
+      part->api.offload(part->caller.share_name(), [self, part, respond] {
         respond.guard([&] { self->advance(part, respond); });
       });
     };

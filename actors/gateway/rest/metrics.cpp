@@ -201,11 +201,20 @@ result<response> get_metrics(const call& handled) {
     if (const auto count = counters.responses[i].load())
       out.sample("http_requests_total", std::to_string(count),
                  "code=\"" + std::to_string(i) + "\"");
-  write_webhooks(out, counters.webhooks());
-  write_comparisons(out, node.comparisons->all());
-  write_syncs(out, node.syncs->all());
+  // What the node keeps for a hosted party is shown to that party alone, and nothing else is.
+  const auto& caller = handled.caller;
+  const auto visible = [&](auto all) {
+    std::erase_if(all, [&](const auto& each) {
+      const auto party = party_of(each.account);
+      return party != caller.party && (caller.is_hosted() || node.hosts(party));
+    });
+    return all;
+  };
+  write_webhooks(out, visible(counters.webhooks()));
+  write_comparisons(out, visible(node.comparisons->all()));
+  write_syncs(out, visible(node.syncs->all()));
   write_usage(out, node.usage());
-  write_expiries(out, node.expiries());
+  if (!caller.is_hosted()) write_expiries(out, node.expiries());
   if (const auto entries = node.ledger.unmerged_entries())
     out.gauge("unmerged_index_entries", *entries,
               "Entries of new indexes that are still in sorted runs.");

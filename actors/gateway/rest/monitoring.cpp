@@ -66,7 +66,7 @@ result<api::usage> get_usage(const call& handled) {
                            node.reserve_left_bytes});
     for (const auto& account : node.accounts)
       usage.nodes.back().accounts.push_back(
-          {rates_of(account), account.name + "@" + node.node});
+          {rates_of(account), qualified(account.name, node.node)});
   }
   return usage;
 }

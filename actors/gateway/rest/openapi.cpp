@@ -399,10 +399,11 @@ json::object describe_operation(const route& described, json::object details,
   const auto allowed = described.access.open_to;
   if (allowed != access_rule::audience::anyone)
     responses.emplace("401", "Missing or invalid token");
-  if (allowed == access_rule::audience::administrators)
-    responses.emplace("403", "The account is no administrator of this node");
-  if (allowed == access_rule::audience::auditors)
-    responses.emplace("403", "The account is no auditor of this node");
+  if (const auto& access = described.access; access.is_for_admins() || access.is_for_auditors())
+    responses.emplace(
+        "403", std::string("The account is no ")
+                   + (access.is_for_admins() ? "administrator" : "auditor") + " of this node"
+                   + (access.is_for_node() ? "" : " or of a party that it hosts"));
   if (described.access.is_read)
     responses.emplace(
         "503", "The node is busy, or its data is not fresh enough: stale, behind or no_quorum");

@@ -128,6 +128,7 @@ result<node::sync_state> sync_state_of(const call& handled, const api::sync_repo
                          .retained_log_bytes = report.retained_log_bytes,
                          .instance = name_or_empty(report.instance),
                          .location = name_or_empty(report.location)};
+  if (handled.caller.is_hosted()) state.hosted_party = handled.caller.party;
   const auto context = handled.context();
   for (const auto& entry : report.entries) {
     if (state.entries.size() == node::sync_state::max_entries) break;
@@ -213,7 +214,8 @@ result<api::sync_list> get_syncs(const call& handled) {
   const auto& viewer = handled.caller;
   api::sync_list list;
   for (const auto& sync : context.node.syncs->all())
-    if (viewer.administers(context.node.name) || sync.account == viewer.full_name())
+    if (viewer.manages(sync.hosted_party.empty() ? context.node.name : sync.hosted_party)
+        || sync.account == viewer.full_name())
       list.push_back(published_sync(context, sync));
   return list;
 }
@@ -222,8 +224,8 @@ result<api::sync_requests> post_sync(const call& handled, api::sync_report repor
   TALLYMESH_TRY(auto state, sync_state_of(handled, report));
   const auto pending = handled.api.node.syncs->set(std::move(state));
   if (!pending)
-    return make_error(errc::too_large,
-                      "an account can report 8 synchronisations, and a node keeps 256");
+    return make_error(errc::too_large, "an account or a hosted party can report 8 "
+                                       "synchronisations, and a node keeps 256 of its own");
   api::sync_requests requests;
   for (const auto& decision : *pending)
     requests.decisions.push_back({choice_of(decision), decision.author});
@@ -233,12 +235,13 @@ result<api::sync_requests> post_sync(const call& handled, api::sync_report repor
 result<response> post_sync_decision(const call& handled, api::sync_decision_request request) {
   const auto& node = handled.api.node;
   TALLYMESH_TRY(auto decision, sync_decision_of(request));
-  if (!request.account.ends_with("@" + node.name))
+  const auto account = qualified(request.account, handled.caller.party);
+  if (!handled.caller.manages(party_of(account)))
     return make_error(errc::forbidden,
-                      "account must be one of this node, such as erp@" + node.name
+                      "account must be one of your party, such as erp@" + handled.caller.party
                           + "; for others, use `tally sync retry` or `discard`");
   decision.author = handled.caller.full_name();
-  TALLYMESH_CHECK(node.syncs->decide(request.account, handled.path[0], std::move(decision)));
+  TALLYMESH_CHECK(node.syncs->decide(account, handled.path[0], std::move(decision)));
   return json_response(api::nothing(), 202);
 }
 

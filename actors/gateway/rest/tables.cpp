@@ -94,8 +94,8 @@ result<response> stream_rows(const call& handled) {
       if (!part) stream->has_ended = true;
       take(part ? std::move(*part) : problem(part.error()).body + '\n');
     };
-    stream->api.run(workload::page, stream->caller.full_name(), send, [stream, send] {
-      stream->api.read(stream->caller.full_name(), send, [stream, send]() -> result<void> {
+    stream->api.run(workload::page, stream->caller.share_name(), send, [stream, send] {
+      stream->api.read(stream->caller.share_name(), send, [stream, send]() -> result<void> {
         TALLYMESH_TRY(auto part, stream->next_part());
         send(std::move(part));
         return {};

@@ -70,7 +70,7 @@ workload by_body_length(const call& handled) {
 
 void continue_on(workload kind, const call_ptr& handled, const responder& respond,
                  std::function<result<void>()> step) {
-  const auto account = handled->caller.full_name();
+  const auto account = handled->caller.share_name();
   auto place = handled->api.reserve(kind, account);
   if (!place) return respond(place.error());
   handled->api.run(kind, account, respond,

@@ -146,13 +146,37 @@ route_handler taking(route_handler handler) {
   return handler;
 }
 
+/// Who may use a route. The audience has no default, so each route must choose.
 struct access_rule {
-  enum class audience : std::uint8_t { anyone, accounts, administrators, auditors };
+  enum class audience : std::uint8_t {
+    anyone,
+    accounts, ///< also guests
+    // Of the node's own party, or of one that it hosts. The handler keeps to the caller's
+    // party.
+    party_admins,
+    party_auditors,
+    // Only of the party that runs the node.
+    node_admins,
+    node_auditors,
+  };
   /// What a session of the console may do. Tokens, links and webhooks would outlast it.
   enum class session_use : std::uint8_t { refused, allowed, needs_proof, starts };
 
-  audience open_to = audience::accounts;
-  session_use sessions = session_use::allowed;
+  constexpr access_rule(audience allowed, session_use use = session_use::allowed)
+      : open_to(allowed), sessions(use) {}
+
+  bool is_for_admins() const {
+    return open_to == audience::party_admins || open_to == audience::node_admins;
+  }
+  bool is_for_auditors() const {
+    return open_to == audience::party_auditors || open_to == audience::node_auditors;
+  }
+  bool is_for_node() const {
+    return open_to == audience::node_admins || open_to == audience::node_auditors;
+  }
+
+  audience open_to;
+  session_use sessions;
   bool takes_certificates = false; ///< for systems that cannot send a bearer token
   bool is_diagnostic = false;      ///< also works while the node bootstraps
   bool is_read = false; ///< its handler runs when the tables are as fresh as the query asks

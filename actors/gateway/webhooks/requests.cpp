@@ -16,6 +16,7 @@ static webhook_status status_of_webhook(const webhook& hook, const std::string& 
 }
 
 void webhooks::handle(const webhook_request& request) {
+  drop_moved();
   for (const auto& each : all_)
     disable_if_revoked(*each);
   std::visit(overload{[&](const test_webhook& asked) { test(asked); },
@@ -23,9 +24,10 @@ void webhooks::handle(const webhook_request& request) {
              request);
 }
 
-result<webhooks::entry_ptr> webhooks::find(const std::string& id) const {
+result<webhooks::entry_ptr> webhooks::find(const std::string& party,
+                                           const std::string& id) const {
   for (const auto& each : all_)
-    if (each->kept.id == id) return each;
+    if (each->kept.id == id && party_of(each->kept.account) == party) return each;
   return make_error(errc::not_found, "there is no webhook '" + id.substr(0, 64) + "'");
 }
 
@@ -36,11 +38,28 @@ result<void> webhooks::replace(entry& hook, webhook changed) {
   return saved;
 }
 
-result<std::vector<webhook_status>> webhooks::perform(const list_webhooks&) const {
+result<std::vector<webhook_status>> webhooks::perform(const list_webhooks& request) const {
   std::vector<webhook_status> statuses;
   for (const auto& each : all_)
-    statuses.push_back(status_of_webhook(each->kept, each->problem));
+    if (party_of(each->kept.account) == request.party)
+      statuses.push_back(status_of_webhook(each->kept, each->problem));
   return statuses;
+}
+
+result<void> webhooks::check_room(const principal& owner) const {
+  std::size_t of_party = 0, of_hosted = 0;
+  for (const auto& each : all_) {
+    of_party += party_of(each->kept.account) == owner.party;
+    of_hosted += party_of(each->kept.account) != node_.name;
+  }
+  if (of_party >= (owner.is_hosted() ? max_party_webhooks : max_webhooks))
+    return make_error(errc::conflict, owner.party + " has " + std::to_string(of_party)
+                                          + " webhooks; remove one first");
+  if (owner.is_hosted() && of_hosted >= max_hosted_webhooks)
+    return make_error(errc::conflict, "the parties at this node have "
+                                          + std::to_string(of_hosted)
+                                          + " webhooks; read /v1/events instead");
+  return {};
 }
 
 result<webhook_status> webhooks::perform(const add_webhook& request) {
@@ -50,11 +69,12 @@ result<webhook_status> webhooks::perform(const add_webhook& request) {
                                        "without a user and without a fragment");
   // A name is looked up for each connection, an address can be checked now.
   const auto address = configs::ip_address_from_text(target->address.host);
-  if (const auto reason = address ? why_refused(*target, *address, settings_.allowed) : "";
+  if (const auto reason =
+          address ? why_refused(*target, *address, tools_for(request.owner.full_name()).allowed)
+                  : "";
       !reason.empty())
     return make_error(errc::forbidden, reason);
-  if (all_.size() >= max_webhooks)
-    return make_error(errc::conflict, "this node has 64 webhooks; remove one first");
+  TALLYMESH_CHECK(check_room(request.owner));
   std::array<std::uint8_t, 6> id;
   random_bytes(id);
   auto& added = all_.emplace_back(std::make_shared<entry>())->kept;
@@ -62,6 +82,7 @@ result<webhook_status> webhooks::perform(const add_webhook& request) {
   added.url = request.url;
   added.account = request.owner.full_name();
   added.token_hash = request.owner.token_hash;
+  added.moved_height = request.owner.moved_height;
   added.filter = request.filter;
   added.at = request.after;
   added.keys = {{signing_key::generate()}};
@@ -74,20 +95,19 @@ result<webhook_status> webhooks::perform(const add_webhook& request) {
 }
 
 result<webhook_status> webhooks::perform(const remove_webhook& request) {
-  TALLYMESH_TRY(const auto hook, find(request.id));
+  TALLYMESH_TRY(const auto hook, find(request.party, request.id));
   const auto before = all_;
   std::erase(all_, hook);
   if (const auto saved = save(); !saved) {
     all_ = before;
     return saved.error();
   }
-  ++hook->turn;
-  hook->kept.disabled = "removed"; // for what is under way
+  drop(hook);
   return status_of_webhook(hook->kept, {});
 }
 
 result<webhook_status> webhooks::perform(const replay_webhook& request) {
-  TALLYMESH_TRY(const auto hook, find(request.id));
+  TALLYMESH_TRY(const auto hook, find(request.caller.party, request.id));
   auto changed = hook->kept;
   if (changed.account == request.caller.full_name())
     changed.token_hash = request.caller.token_hash;
@@ -113,7 +133,7 @@ result<webhook_status> webhooks::perform(const replay_webhook& request) {
 
 result<webhook_status> webhooks::perform(const rotate_webhook_key& request) {
   constexpr std::chrono::milliseconds overlap = std::chrono::hours(24);
-  TALLYMESH_TRY(const auto hook, find(request.id));
+  TALLYMESH_TRY(const auto hook, find(request.party, request.id));
   auto changed = hook->kept;
   changed.keys = {{signing_key::generate()}, changed.keys.front()};
   changed.former_key_until_ms = wall_clock_ms() + overlap.count();
@@ -123,11 +143,11 @@ result<webhook_status> webhooks::perform(const rotate_webhook_key& request) {
 
 /// Over a connection of its own, so that it does not wait for an event that hangs.
 void webhooks::test(const test_webhook& request) const {
-  const auto hook = find(request.id);
+  const auto hook = find(request.party, request.id);
   if (!hook) return request.done(hook.error());
   const auto& kept = (*hook)->kept;
   const auto now_ms = wall_clock_ms();
-  webhook_sender(tools_, *webhook_target::from_url(kept.url))
+  webhook_sender(tools_for(kept.account), *webhook_target::from_url(kept.url))
       .send(make_message(kept, source_uri(), {{}, now_ms}, now_ms), request.done);
 }
 

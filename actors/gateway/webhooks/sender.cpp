@@ -28,8 +28,8 @@ static configs::ip_address bytes_of(const net::ip::address& x) {
 
 struct webhook_sender::state : std::enable_shared_from_this<state> {
   state(const sender_tools& with, webhook_target target)
-      : api(with.api), io(with.io), tls(with.tls), allowed(with.allowed), to(std::move(target)),
-        lookup_timer(*with.io) {}
+      : api(with.api), io(with.io), tls(with.tls), allowed(with.allowed), share(with.share),
+        to(std::move(target)), lookup_timer(*with.io) {}
 
   void begin();
   void look_up();
@@ -44,6 +44,7 @@ struct webhook_sender::state : std::enable_shared_from_this<state> {
   const std::weak_ptr<net::io_context> io;
   const std::shared_ptr<net::ssl::context> tls;
   const configs::webhook_targets allowed;
+  const std::string share;
   const webhook_target to;
   net::steady_timer lookup_timer; ///< keeps this object alive while a worker asks
   std::optional<http::client_connection> stream;
@@ -84,12 +85,13 @@ void webhook_sender::state::look_up() {
     });
   };
   // Hosts take turns like accounts, so one slow name cannot occupy all workers.
-  api.run(workload::lookup, to.address.host, resolved, [resolved, address = to.address] {
-    error_code failure;
-    auto found = http::addresses_of(address.host, address.port, failure);
-    if (failure) return resolved(make_error(errc::unavailable, failure.message()));
-    resolved(std::move(found));
-  });
+  api.run(workload::lookup, share.empty() ? to.address.host : share, resolved,
+          [resolved, address = to.address] {
+            error_code failure;
+            auto found = http::addresses_of(address.host, address.port, failure);
+            if (failure) return resolved(make_error(errc::unavailable, failure.message()));
+            resolved(std::move(found));
+          });
 }
 
 /// Connects to an address that was checked, so that a second lookup cannot lead elsewhere.

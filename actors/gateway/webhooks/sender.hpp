@@ -23,6 +23,7 @@ struct sender_tools {
   std::shared_ptr<boost::asio::io_context> io;
   std::shared_ptr<boost::asio::ssl::context> tls; ///< trusts the system's authorities
   configs::webhook_targets allowed;
+  std::string share{}; ///< under which lookups take turns; empty: the name that is looked up
 
   static sender_tools make(node_api& api, std::shared_ptr<boost::asio::io_context> io,
                            configs::webhook_targets allowed);

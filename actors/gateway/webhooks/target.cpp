@@ -88,7 +88,7 @@ std::string why_refused(const webhook_target& target, const ip_address& to,
   if (std::ranges::find(allowed.hosts, target.address.host) != allowed.hosts.end()
       || std::ranges::any_of(allowed.networks, allows))
     return {};
-  constexpr auto advice = "; to allow it, add it to gateway.webhook_targets in node.toml";
+  const auto advice = "; to allow it, add it to gateway." + allowed.setting + " in node.toml";
   if (!target.tls) return target.address.host + " would get events in plain text" + advice;
   if (!is_public(to) || is_of_this_machine(to))
     return target.address.host + " is an address of this machine or of a private network"

@@ -10,7 +10,8 @@ namespace tallymesh::gateway {
 
 namespace {
 
-constexpr std::uint8_t file_format = 3;
+constexpr std::uint8_t file_format = 4;
+constexpr std::size_t max_file_bytes = 64 << 20;
 
 struct webhook_file {
   std::uint8_t format = file_format;
@@ -42,7 +43,7 @@ retry_count::failed(double jitter, std::optional<std::chrono::seconds> asked_for
 
 result<std::vector<webhook>> load_webhooks(const std::filesystem::path& file) {
   if (!std::filesystem::exists(file)) return std::vector<webhook>{};
-  TALLYMESH_TRY(const auto raw, configs::read_bounded(file));
+  TALLYMESH_TRY(const auto raw, configs::read_bounded(file, max_file_bytes));
   auto read = decode<webhook_file>(as_bytes(raw));
   const auto is_usable = [](const webhook& each) {
     return webhook_target::from_url(each.url) && !each.keys.empty();

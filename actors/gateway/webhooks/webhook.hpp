@@ -55,12 +55,13 @@ struct webhook {
   std::vector<webhook_key> keys;        ///< the newest first; the second one is the former one
   std::int64_t former_key_until_ms = 0; ///< until when both sign
   retry_count retries;
-  std::string disabled; ///< why it gets no events any more; empty: it does
+  std::string disabled;          ///< why it gets no events any more; empty: it does
+  block_height moved_height = 0; ///< of its account; it is removed when that grows
 
   template <class Archive>
   void serialize(Archive& a) {
     a(id, url, account, token_hash, filter, at, last_recovery, oldest_ms, keys,
-      former_key_until_ms, retries, disabled);
+      former_key_until_ms, retries, disabled, moved_height);
   }
 };
 

@@ -58,6 +58,7 @@ void webhooks::wake() {
   if (all_.empty() || std::exchange(is_woken_, true)) return;
   net::post(*tools_.io, [this] {
     is_woken_ = false;
+    drop_moved();
     for (const auto& each : all_)
       advance(each);
   });
@@ -116,7 +117,8 @@ void webhooks::read(const entry_ptr& hook) {
       turn == still->turn ? take(still, *waited) : advance_soon(still);
     });
   };
-  api_.run(workload::archive, hook->kept.account, done,
+  const auto owner = principal_named(node_.rules()->mesh(), node_.name, hook->kept.account);
+  api_.run(workload::archive, owner.share_name(), done,
            [&api = api_, kept = hook->kept, done] { done(read_events(api, kept)); });
 }
 
@@ -148,7 +150,9 @@ bool webhooks::has_erased_since(block_height erased_through) const {
 
 void webhooks::send(const entry_ptr& hook) {
   hook->is_sending = true;
-  if (!hook->sender) hook->sender.emplace(tools_, *webhook_target::from_url(hook->kept.url));
+  if (!hook->sender)
+    hook->sender.emplace(tools_for(hook->kept.account),
+                         *webhook_target::from_url(hook->kept.url));
   hook->sender->send(
       make_message(hook->kept, source_uri(), hook->ready[hook->next], wall_clock_ms(),
                    node_.recoveries),
@@ -222,7 +226,8 @@ void webhooks::disable(entry& hook, const std::string& reason) {
 std::string webhooks::why_revoked(const webhook& hook) const {
   const auto owner = principal_named(node_.rules()->mesh(), node_.name, hook.account);
   if (!owner.barred.empty()) return owner.barred;
-  if (!owner.is_admin) return hook.account + " is no longer an administrator";
+  if (owner.moved_height > hook.moved_height) return owner.party + " has moved";
+  if (!owner.manages(owner.party)) return hook.account + " is no longer an administrator";
   if (!node_.is_token_valid(hook.token_hash))
     return "the token of " + hook.account + " that added it was replaced or has expired";
   return {};
@@ -235,6 +240,35 @@ void webhooks::disable_if_revoked(entry& hook) {
   if (reason.empty()) return;
   disable(hook, reason);
   save_soon();
+}
+
+/// Ends what is under way for a webhook that is no longer in `all_`.
+void webhooks::drop(const entry_ptr& hook) {
+  ++hook->turn;
+  hook->kept.disabled = "removed";
+}
+
+/// Webhooks do not move with their party, and must not resume when it returns.
+void webhooks::drop_moved() {
+  if (const auto now = node_.rules(); std::exchange(checked_rules_, now) == now) return;
+  for (const auto& hook : std::vector(all_)) {
+    if (node_.moved_height_of(hook->kept.account) <= hook->kept.moved_height) continue;
+    spdlog::info("webhooks: removed {}, because the party of {} has moved or left",
+                 hook->kept.id, hook->kept.account);
+    std::erase(all_, hook);
+    drop(hook);
+    save_soon();
+  }
+}
+
+/// A hosted party must not reach what the node's operator has opened for its own party.
+sender_tools webhooks::tools_for(const std::string& account) const {
+  auto tools = tools_;
+  if (const std::string party(party_of(account)); party != node_.name) {
+    tools.allowed = settings_.allowed_for_hosted;
+    tools.share = "@" + party;
+  }
+  return tools;
 }
 
 void webhooks::save_soon() {
@@ -264,7 +298,8 @@ std::string webhooks::source_uri() const {
 std::vector<webhook_counts> webhooks::counts() const {
   std::vector<webhook_counts> out;
   for (const auto& each : all_)
-    out.push_back({each->kept.id, each->delivered, each->failed, each->kept.oldest_ms});
+    out.push_back({each->kept.id, each->kept.account, each->delivered, each->failed,
+                   each->kept.oldest_ms});
   return out;
 }
 

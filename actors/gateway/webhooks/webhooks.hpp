@@ -8,12 +8,14 @@
 
 namespace tallymesh::gateway {
 
-inline constexpr std::size_t max_webhooks = 64;
+/// Of the node's own party, of one that it hosts, and of all that it hosts.
+inline constexpr std::size_t max_webhooks = 64, max_party_webhooks = 4,
+                             max_hosted_webhooks = 256;
 
 struct webhook_settings {
   std::filesystem::path file; ///< where they are kept
   std::string mesh;           ///< its name
-  configs::webhook_targets allowed{};
+  configs::webhook_targets allowed{}, allowed_for_hosted{};
 };
 
 class webhooks {
@@ -72,18 +74,22 @@ private:
   void disable(entry& hook, const std::string& reason);
   std::string why_revoked(const webhook& hook) const;
   void disable_if_revoked(entry& hook);
+  void drop(const entry_ptr& hook);
+  void drop_moved();
+  sender_tools tools_for(const std::string& account) const;
   void save_soon();
   result<void> save();
   std::string source_uri() const;
 
   // requests.cpp
-  result<std::vector<webhook_status>> perform(const list_webhooks&) const;
+  result<std::vector<webhook_status>> perform(const list_webhooks& request) const;
   result<webhook_status> perform(const add_webhook& request);
   result<webhook_status> perform(const remove_webhook& request);
   result<webhook_status> perform(const replay_webhook& request);
   result<webhook_status> perform(const rotate_webhook_key& request);
   void test(const test_webhook& request) const;
-  result<entry_ptr> find(const std::string& id) const;
+  result<entry_ptr> find(const std::string& party, const std::string& id) const;
+  result<void> check_room(const principal& owner) const;
   /// Changes nothing if the file cannot be written.
   result<void> replace(entry& hook, webhook changed);
 
@@ -92,6 +98,7 @@ private:
   const webhook_settings settings_;
   const sender_tools tools_;
   std::vector<entry_ptr> all_;
+  contracts::contract_set_ptr checked_rules_; ///< by drop_moved
   bool is_woken_ = false, is_save_due_ = false, has_save_failed_ = false;
 };
 

@@ -57,6 +57,7 @@ struct sync_state {
   std::vector<stuck_entry> entries;
   std::vector<sync_decision> decisions; ///< at most max_entries, the oldest first
   std::chrono::steady_clock::time_point reported = std::chrono::steady_clock::now();
+  std::string hosted_party{}; ///< of `account`, if this node hosts it
 
   std::chrono::milliseconds age() const {
     return std::chrono::floor<std::chrono::milliseconds>(std::chrono::steady_clock::now()
@@ -69,17 +70,15 @@ struct sync_state {
 class sync_registry {
 public:
   static constexpr std::ptrdiff_t max_per_account = 8;
-  static constexpr std::size_t max_syncs = 256;
+  /// A hosted party counts as one account. Hosted parties have their own total.
+  static constexpr std::ptrdiff_t max_syncs = 256, max_hosted_syncs = 1024;
 
   /// `report.decisions` has the outcomes of earlier ones. Returns those that are still pending;
   /// nothing if there are too many synchronisations.
   std::optional<std::vector<sync_decision>> set(sync_state report) {
     const std::lock_guard guard(lock_);
     const std::pair key{report.account, report.name};
-    const auto is_own = [&](const auto& each) { return each.first.first == key.first; };
-    if (!all_.contains(key)
-        && (all_.size() >= max_syncs || std::ranges::count_if(all_, is_own) >= max_per_account))
-      return std::nullopt;
+    if (!all_.contains(key) && !has_room_for(report)) return std::nullopt;
     auto& known = all_[key];
     const auto outcomes = std::exchange(report.decisions, std::move(known.decisions));
     known = std::move(report);
@@ -151,6 +150,17 @@ public:
   }
 
 private:
+  bool has_room_for(const sync_state& added) const {
+    const bool is_hosted = !added.hosted_party.empty();
+    std::ptrdiff_t of_kind = 0, of_owner = 0;
+    for (const auto& [key, sync] : all_) {
+      of_kind += sync.hosted_party.empty() != is_hosted;
+      of_owner +=
+          is_hosted ? sync.hosted_party == added.hosted_party : sync.account == added.account;
+    }
+    return of_kind < (is_hosted ? max_hosted_syncs : max_syncs) && of_owner < max_per_account;
+  }
+
   /// The entries of a silent process are dropped, because their rows may have been erased.
   static void expire(sync_state& sync) {
     if (sync.is_silent()) sync.entries.clear();

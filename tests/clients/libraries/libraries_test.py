@@ -290,7 +290,7 @@ class Faults(WithProbe):
 
     def test_values_of_encrypted_fields_go_only_to_the_own_node(self):
         home, guest = self.gateway(problem(503, "catching_up")), self.gateway(reply(RECEIPT))
-        guest.published["session"] = {**VECTORS["session"], "node": "coop"}
+        guest.published["session"] = {**VECTORS["session"], "node": "coop", "standing": "guest"}
         for gateways, error in ((home, guest), "Unavailable"), ((guest, home), "InvalidValue"):
             self.connect(*gateways, signs=True)
             self.assertFails(self.ask("submit", operation=SECRET), error)

@@ -230,7 +230,7 @@ public:
 
   storage::testing::temporary_directory directory;
   const std::shared_ptr<audit::log> audit_log =
-      std::make_shared<audit::log>(directory / "audit", configs::audit_config());
+      std::make_shared<audit::log>(directory / "audit", configs::audit_config(), "hq");
   std::unique_ptr<storage::ledger> ledger;
   std::unique_ptr<storage::batch_store> batches;
   contracts::contract_set_ptr rules;

@@ -64,8 +64,8 @@ result<void> own_account::prepare(const place& administrator, const std::string&
   if (!at || (new_name.empty() && chain.self.admin)) return {};
   client::connection node(at->target);
   const auto caller = node.whoami();
-  if (!caller || !caller->admin || caller->node != caller->home
-      || caller->chain != chain.self.chain || caller->home != chain.self.home)
+  if (!caller || !caller->admin || caller->is_guest() || caller->chain != chain.self.chain
+      || caller->home != chain.self.home)
     return {};
   auto future = chain.self;
   if (new_name.empty()) {

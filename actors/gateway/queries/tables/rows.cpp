@@ -175,7 +175,7 @@ result<access_report> explain_access(const query_context& context, const row_nam
   if (account && known == nullptr)
     return contracts::make_refusal(outcome::unknown_account, "the mesh has no account '"
                                                                  + account->substr(0, 130)
-                                                                 + "'; write it account@node");
+                                                                 + "'; write it account@party");
   const auto subject =
       account ? *contracts::actor_named(context.mesh(), *account) : context.reader.actor();
   bool is_author = false;

@@ -56,8 +56,8 @@ def _next_cursor(page: Any, cursor: str | None) -> str | None:
 
 def _require_home(endpoint: Endpoint, why: str) -> None:
     session = endpoint.request("/v1/session")
-    if session["node"] != session["home"]:
-        raise InvalidValueError("bad_config", f"only {session['home']} {why}; make it the first gateway")
+    if session["standing"] == "guest":
+        raise InvalidValueError("bad_config", f"only {session['host']} {why}; make it the first gateway")
 
 
 class Client:

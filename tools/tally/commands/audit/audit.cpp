@@ -132,8 +132,10 @@ private:
   std::map<std::array<std::string, 5>, json::value> totals_;
 };
 
-/// Those whose activity is wanted, and visible to the account.
+/// Those whose activity is wanted, and visible to the account. A hosted party sees only its own
+/// part, also at its former hosts; then this sets `only_party`.
 result<std::vector<std::string>> logging_nodes(const audit_options& options,
+                                               std::optional<std::string>& only_party,
                                                client::connection& node) {
   TALLYMESH_TRY(const auto tables, node.tables());
   const auto table =
@@ -141,13 +143,15 @@ result<std::vector<std::string>> logging_nodes(const audit_options& options,
   if (table == tables.end())
     return make_error(errc::forbidden, "only auditors and administrators see the activity");
   TALLYMESH_TRY(const auto members, node.nodes());
-  TALLYMESH_TRY(const auto rights, node.access(table->table, {}, {}));
+  TALLYMESH_TRY(const auto self, node.whoami());
+  if (!table->all_rows && self.host != self.home) only_party = self.home;
   std::vector<std::string> names;
   for (const auto& member : members.nodes)
-    if (table->all_rows || rights.account.ends_with("@" + member.node))
-      names.push_back(member.node);
+    if (table->all_rows || only_party || member.node == self.home) names.push_back(member.node);
   if (options.logging_node.empty()) {
-    if (!table->all_rows) std::cerr << "only of your own node; level 1 sees all nodes\n";
+    if (!table->all_rows)
+      std::cerr << "only of your own " << (only_party ? "party" : "node")
+                << "; level 1 sees all nodes\n";
     return names;
   }
   if (std::ranges::count(names, options.logging_node) > 0)
@@ -162,7 +166,8 @@ result<json::value> read_activity(const audit_options& options, client::connecti
       && std::ranges::count(std::span(api::audit_kind::choices).first(6), options.kind) == 0)
     return make_error(errc::bad_config,
                       "--kind must be read, search, sql, export, comparison or subscription");
-  TALLYMESH_TRY(const auto names, logging_nodes(options, node));
+  std::optional<std::string> only_party;
+  TALLYMESH_TRY(const auto names, logging_nodes(options, only_party, node));
   activity_totals totals;
   progress bar("rows read", 0);
   std::uint64_t rows = 0;
@@ -181,8 +186,9 @@ result<json::value> read_activity(const audit_options& options, client::connecti
   };
   const auto first_file = audit::file_name_at(since_ms.value_or(0) - audit::day_ms);
   for (const auto& name : names)
-    TALLYMESH_CHECK(node.each_row(contracts::audit::activity_table,
-                                  {{"node", name}, {"file.gte", first_file}}, add));
+    TALLYMESH_CHECK(
+        node.each_row(contracts::audit::activity_table,
+                      {{"node", name}, {"party", only_party}, {"file.gte", first_file}}, add));
   auto list = totals.list();
   // A misspelt table must not look like one that nobody has read.
   if (list_of(list).empty() && !options.table.empty())

@@ -360,8 +360,8 @@ public final class Client implements AutoCloseable {
 
   private static Void requireHome(Endpoint endpoint, String why) {
     Object there = endpoint.request("/v1/session", null);
-    if (Json.text(there, "node").equals(Json.text(there, "home"))) return null;
-    throw new InvalidValueException("bad_config", "only " + Json.text(there, "home") + " " + why + "; make it the first gateway");
+    if (!Json.text(there, "standing").equals("guest")) return null;
+    throw new InvalidValueException("bad_config", "only " + Json.text(there, "host") + " " + why + "; make it the first gateway");
   }
 
   static long nowMs() { return System.nanoTime() / 1_000_000; }
