@@ -9,6 +9,11 @@ using configs::xml::exchange;
 using configs::xml::verdict;
 using configs::xml::verdict_of;
 
+/// As `senders` of a mapping has it. Any party can add an account with a name that it lists.
+static std::string sender_name(const principal& sender) {
+  return sender.standing == contracts::standing::own ? sender.name : sender.full_name();
+}
+
 static response answer(const exchange& message, verdict given,
                        std::int64_t time_ms = wall_clock_ms()) {
   given.time_ms = time_ms;
@@ -30,8 +35,9 @@ static response answer(const backend& node, const exchange& message,
 result<void> take_message(const mapping_ptr& mapping, const call_ptr& handled,
                           const responder& respond) {
   auto& api = handled->api;
-  const auto message = std::make_shared<const exchange>(
-      mapping, handled->caller.name, handled->request.content_type, handled->request.body);
+  const auto message =
+      std::make_shared<const exchange>(mapping, sender_name(handled->caller),
+                                       handled->request.content_type, handled->request.body);
   if (message->refused())
     respond(answer(*message, *message->refused()));
   else
@@ -47,7 +53,7 @@ result<void> take_message(const mapping_ptr& mapping, const call_ptr& handled,
 response refuse(const mapping_ptr& mapping, const error& failure, const url_parameters&,
                 const request&, const principal* sender) {
   if (sender == nullptr) return problem(failure);
-  auto envelope = answer(exchange(mapping, sender->name, {}, {}), verdict_of(failure));
+  auto envelope = answer(exchange(mapping, sender_name(*sender), {}, {}), verdict_of(failure));
   // A load balancer must see that this node cannot be used.
   if (failure.reason == catching_up) envelope.status = status_of(failure);
   return with_status_headers(std::move(envelope));

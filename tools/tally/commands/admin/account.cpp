@@ -49,6 +49,10 @@ std::string_view advice_on(std::string_view code) {
        "scope; `tally account list` shows its scopes"},
       {"last_administrator", "the party would have no administrator left"},
       {"unknown_node", "there is no such other node"},
+      {"moving", "the party's own node is starting; admit the account elsewhere when it runs"},
+      {"hosted",
+       "the accounts of a hosted party have no limits of their own; its host can limit "
+       "the whole party"},
       {"no_key",
        "another node accepts only signed operations, so the account needs a key first: "
        "tally account rekey NAME --key FILE.pub"},
