@@ -147,6 +147,9 @@ result<std::string> rules_version(chain_view& chain, const std::vector<std::stri
   std::vector parts{account_identity(chain.self), std::to_string(chain.self.recoveries.size())};
   TALLYMESH_TRY(parts.emplace_back(),
                 last_change_height(chain, "mesh.accounts", {chain.self.home, chain.self.name}));
+  for (const auto* table : tier_tables) {
+    TALLYMESH_TRY(parts.emplace_back(), last_change_height(chain, table, {chain.self.home}));
+  }
   std::set<std::string> seen;
   for (const auto& table : tables) {
     TALLYMESH_TRY(const auto contract, chain.contract_of(table));

@@ -36,7 +36,12 @@ private:
   std::vector<chain_event> unfinished_;
 };
 
-/// F4: changes with the account, and with the contracts of these tables. It refreshes `chain`.
+/// The tier of a party is in the first one while it is hosted, and in the second one if it has
+/// a node. The key is its name.
+inline constexpr std::array tier_tables{"mesh.parties", "mesh.members"};
+
+/// F4: changes with the account, with its party, and with the contracts of these tables. It
+/// refreshes `chain`.
 result<std::string> rules_version(chain_view& chain, const std::vector<std::string>& tables);
 
 /// The id from which change_feed::read goes on with the next block.

@@ -283,7 +283,7 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
         table.way = direction::both;
         if (!is_new) changes.push_back(table.local + ": send the changes of the application");
       }
-      if (is_adopted && !file.has_state_file() && has_other_writers(*declared, account.node)
+      if (is_adopted && !file.has_state_file() && has_other_writers(*declared, account.party)
           && std::exchange(table.way, direction::both) != direction::both && !is_new)
         changes.push_back(table.local + ": receive the changes of other nodes");
       TALLYMESH_CHECK(follower.follow_table(table, *declared, is_new));
@@ -293,7 +293,7 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
     }
     file.tables.push_back(std::move(table));
   }
-  if (const auto range = range_of(contract, account.node);
+  if (const auto range = range_of(contract, account.party);
       range && range->step > 1 && std::exchange(file.range, *range) != *range)
     changes.push_back("generate only keys that are " + std::to_string(range->offset)
                       + " plus a multiple of " + std::to_string(range->step));

@@ -126,7 +126,7 @@ void declare_columns(command& to, column_choices& choices) {
             "TABLE.COLUMN=int64, float64 or decimal:SCALE, if its type leaves that open; "
             "numeric=decimal:4 applies to all such columns");
   to.option("--owner", choices.owner,
-            "In tables with this column, its value says which node writes the row");
+            "In tables with this column, its value says which party writes the row");
 }
 
 /// The options of adopt and join.
@@ -394,7 +394,7 @@ private:
         || choices_.counters.has(name))
       return;
     if (const auto content = private_content_of(column); !content.empty())
-      lists_["every node could read these " + content
+      lists_["every party could read these " + content
              + ". No later version can encrypt them, so consider --encrypt or --except for"]
           .push_back(name);
     const auto is_called = [&](std::string_view word) {
@@ -417,7 +417,7 @@ std::string misfit_of(const table_binding& binding, const row_image& row) {
   constexpr std::size_t operation_overhead_bytes = 512, ciphertext_bytes = 112;
   if (!row.problem.empty()) return row.problem + " (--as-text or --except can help)";
   if (!may_store(*binding.declared, binding.account.actor(), row.values))
-    return "it belongs to no value that --writers gives this node";
+    return "it belongs to no value that --writers gives this party";
   const auto size =
       encode(row.values).size() + ciphertext_bytes * binding.declared->encrypted.size();
   if (size + operation_overhead_bytes <= limits::max_operation_bytes) return {};
@@ -707,7 +707,7 @@ result<void> check_table(const table_binding& binding, local_database& local, na
   if (has_rows && binding.settings.sends() && !binding.sends_by_log) filled.push_back(name);
   if (has_rows && binding.sends_by_log)
     found.notes.push_back(name
-                          + ": it has rows. Those of this node are sent, and `status` will "
+                          + ": it has rows. Those of this party are sent, and `status` will "
                             "name the others if they differ");
   if (has_rows && !binding.settings.sends())
     found.notes.push_back(name
@@ -735,7 +735,7 @@ result<std::string> why_contract_needs_triggers(std::span<const table_settings> 
           }));
       if (has_rows)
         return table.chain
-               + " has rows of this node already, which only triggers can bring into this "
+               + " has rows of this party already, which only triggers can bring into this "
                  "database";
     }
   }
@@ -1023,7 +1023,7 @@ void add_adoption(command& parent) {
                        "Nodes or tiers that may read (default: anyone)");
   adopt_command.option(
       "--writers", adopting->writers.given,
-      "NODE, or NODE=VALUE of --owner: it may write too (default: only this node)");
+      "PARTY, or PARTY=VALUE of --owner: it may write too (default: only yours)");
   declare_columns(adopt_command, adopting->choices);
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");

@@ -188,6 +188,7 @@ applier_driver::applier_driver(const settings& file, const plan& planned, local_
 
 std::set<std::string> applier_driver::tables() const {
   std::set<std::string> names{accounts_table, transaction_ends_table};
+  names.insert(tier_tables.begin(), tier_tables.end());
   for (const auto& binding : plan_.tables)
     if (binding.receives) names.insert(binding.settings.chain);
   return names;
@@ -522,12 +523,19 @@ result<void> applier_driver::take(std::span<const chain_event> events, const fee
 
 /// No event says which rows an account gains or loses.
 result<void> applier_driver::check_for_new_rights(std::span<const chain_event> events) {
-  const json::array own_account{chain_.self.home, chain_.self.name};
+  const json::array own_account{chain_.self.home, chain_.self.name},
+      own_party{chain_.self.home};
   bool has_changed = false;
   for (const auto& event : events) {
     if (event.height() <= mirror_height_) continue;
-    const bool is_account = event.table == accounts_table && event.key.json == own_account;
+    const bool is_party =
+        std::ranges::count(tier_tables, event.table) > 0 && event.key.json == own_party;
     for (const auto& binding : plan_.tables) {
+      // These rows also change with a move or a new epoch, which need no new load.
+      const bool is_account =
+          is_party
+              ? contracts::tier_named(text_at(event.after.json, "tier")) != binding.account.tier
+              : event.table == accounts_table && event.key.json == own_account;
       const bool is_other_version = event.contract == binding.contract->name
                                     && event.version != binding.contract->version;
       if (!binding.receives || (!is_account && !is_other_version)) continue;

@@ -296,7 +296,7 @@ field_names opaque_fields(const contracts::table& declared, const contracts::pri
                           const value_map& key) {
   field_names opaque;
   for (const auto& encrypted : declared.encrypted)
-    if (!encrypted.has_reader(account.node, account.tier, key))
+    if (!encrypted.has_reader(account.party, account.tier, key))
       opaque.insert(declared.fields[encrypted.number].name);
   for (const auto& [number, readers] : declared.hidden)
     if (!covered(readers, account.actor(), key)) opaque.insert(declared.fields[number].name);

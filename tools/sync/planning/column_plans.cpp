@@ -226,7 +226,7 @@ private:
     };
     const bool is_write_only = is_never_decrypted(declared_, field, builder_.account);
     if (binding_.receives && is_write_only)
-      return refusal(" is encrypted, and " + builder_.account.node
+      return refusal(" is encrypted, and " + builder_.account.party
                      + " is no reader; do not share it, or set direction = \"capture\"");
     if (binding_.receives && field.is_encrypted && shared.column.name.empty())
       return refusal(

@@ -34,7 +34,7 @@ first_problem check_writers(const table_binding& binding) {
     return problem{log_unusable,
                    "it sends and receives, so the contract must give each row one writer, as "
                    "`adopt --owner` does if every writer has a value"};
-  if (has_other_writers(*binding.declared, binding.account.node)
+  if (has_other_writers(*binding.declared, binding.account.party)
       && binding.settings.on_conflict != conflict_rule::local)
     return problem{log_unusable,
                    "other nodes may write its rows, and the log has no old values to find "

@@ -21,7 +21,7 @@ public:
                         && may_read_some(*binding_.declared, builder.account);
     binding_.sends_by_log = table.sends() && builder.file.reads_log();
     if (binding_.sends_by_log && binding_.declared != nullptr)
-      binding_.own_values = owned_values(*binding_.declared, builder.account.node);
+      binding_.own_values = owned_values(*binding_.declared, builder.account.party);
   }
 
   void run() {
@@ -403,7 +403,7 @@ private:
   /// R7.4
   first_problem plan_serials() {
     const auto& declared = *binding_.declared;
-    const auto& node = builder_.account.node;
+    const auto& node = builder_.account.party;
     const bool is_contested = binding_.settings.sends()
                               && covered_in_part(declared.storers, builder_.account.actor())
                               && has_other_writers(declared, node);
