@@ -32,7 +32,7 @@ struct delivery {
 
   /// Handed over after the deadline, or still open after it.
   bool late(std::int64_t now) const {
-    if (deadline_ms == 0 || state == "superseded" || state == "node_removed") return false;
+    if (deadline_ms == 0 || state == "superseded" || state == "party_left") return false;
     return (state == "handed_over" ? ended_ms : now) > deadline_ms;
   }
 };
@@ -55,11 +55,11 @@ class matrix {
 public:
   explicit matrix(const delivery_options& options) : options_(options) {}
 
-  /// Nobody waits for an open delivery to a node that has left.
+  /// Nobody waits for an open delivery to a party that has left.
   std::string state_of(const json::value& row) const {
-    const auto state = text_at(row, "state"), node = text_at(row, "party");
-    if (state != "handed_over" && retired.contains(node)) return "node_removed";
-    const auto inbox = applied.find(node);
+    const auto state = text_at(row, "state"), party = text_at(row, "party");
+    if (state != "handed_over" && departed.contains(party)) return "party_left";
+    const auto inbox = applied.find(party);
     return contracts::distribution::state_of(state, number_at(row, "number"),
                                              inbox == applied.end() ? 0 : inbox->second);
   }
@@ -91,7 +91,7 @@ public:
 
   std::map<record, by_recipient> records;
   std::set<std::string> recipients;
-  std::set<std::string> retired;               ///< nodes
+  std::set<std::string> departed;              ///< parties that have left
   std::map<std::string, std::int64_t> applied; ///< of each inbox
   bool cut = false;                            ///< some rows were left out
 
@@ -116,20 +116,20 @@ private:
 
 using contracts::distribution::deliveries_table;
 
-result<void> read_nodes(client::connection& client, matrix& into) {
+result<void> read_recipients(client::connection& client, matrix& into) {
   TALLYMESH_TRY(const auto inboxes, list_table(client, contracts::distribution::inboxes_table));
   for (const auto& inbox : inboxes)
     into.applied[text_at(inbox, "party")] = number_at(inbox, "applied");
-  return client.each_row("mesh.members", {}, [&](const client::row& row) {
-    if (row.text("role") == "retired") into.retired.insert(row.text("name"));
-    return true;
-  });
+  TALLYMESH_TRY(const auto all, client.parties());
+  for (const auto& each : all.parties)
+    if (each.state == "left") into.departed.insert(each.party);
+  return {};
 }
 
-/// Reads deliveries by node or by table if an index allows it, otherwise all.
+/// Reads deliveries by party or by table if an index allows it, otherwise all.
 result<void> read_all(client::connection& client, const delivery_options& options,
                       matrix& into) {
-  TALLYMESH_CHECK(read_nodes(client, into));
+  TALLYMESH_CHECK(read_recipients(client, into));
   client::parameters conditions;
   if (!options.recipient.empty())
     conditions.emplace_back("party", options.recipient.substr(options.recipient.find('@') + 1));
@@ -143,7 +143,7 @@ result<void> read_all(client::connection& client, const delivery_options& option
 
 /// Reads late deliveries by indexes, so the time does not depend on the total number.
 result<void> read_late(client::connection& client, std::int64_t now, matrix& into) {
-  TALLYMESH_CHECK(read_nodes(client, into));
+  TALLYMESH_CHECK(read_recipients(client, into));
   const auto add_if_late = [&](const client::row& stored) {
     const auto& row = stored.fields;
     const delivery x{into.state_of(row), number_at(row, "number"),
@@ -152,15 +152,15 @@ result<void> read_late(client::connection& client, std::int64_t now, matrix& int
     return true;
   };
   TALLYMESH_CHECK(client.each_row(deliveries_table, {{"late", "true"}}, add_if_late));
-  for (const auto& [node, applied] : into.applied)
+  for (const auto& [party, applied] : into.applied)
     TALLYMESH_CHECK(
-        client.each_row(deliveries_table, {{"party", node}, {"state", "open"}}, add_if_late));
+        client.each_row(deliveries_table, {{"party", party}, {"state", "open"}}, add_if_late));
   return {};
 }
 
 cell cell_of(const delivery& x, std::int64_t now) {
   static const std::map<std::string, std::string> words = {{"handed_over", "handed over"},
-                                                           {"node_removed", "node removed"}};
+                                                           {"party_left", "party left"}};
   const auto found = words.find(x.state);
   auto text = found == words.end() ? x.state : found->second;
   if (x.late(now)) return {text + ", late", colour::red};
@@ -255,7 +255,7 @@ struct distribute_options {
   std::uint64_t deadline_s = 0;
 };
 
-/// Sorts the recipients into tiers, nodes and accounts.
+/// Sorts the recipients into tiers, parties and accounts.
 json::object recipients_of(const distribute_options& options) {
   json::object to;
   const auto add = [&](const char* kind, const std::string& name) {
@@ -291,7 +291,7 @@ void add_deliveries(command& program) {
   const auto sending = std::make_shared<distribute_options>();
   auto& distribute = group.add(
       "send",
-      "Distribute a row to tiers, nodes or accounts.\n`tally delivery list` shows who "
+      "Distribute a row to tiers, parties or accounts.\n`tally delivery list` shows who "
       "has received it. Separate the parts of a key by commas; write \\, for\na "
       "comma inside a part.",
       {"tally delivery send orders.orders sd,A-17 --to level3 --deadline 3600",
@@ -299,7 +299,7 @@ void add_deliveries(command& program) {
   distribute.argument("TABLE", sending->table, "contract.table");
   distribute.argument("KEY", sending->key, "Key of the row");
   distribute.option("--to", sending->recipients,
-                    "Recipient: a tier, a node, or account@node; can be repeated");
+                    "Recipient: a tier, a party, or account@party; can be repeated");
   distribute.option("--deadline", sending->deadline_s, "Deadline in seconds; 0 for none", 0,
                     315'360'000);
   sending->where.declare(distribute, true);
@@ -310,12 +310,12 @@ void add_deliveries(command& program) {
   auto& deliveries = group.add(
       "list",
       "Show the state of each distributed row for each recipient.\nStates: pending, "
-      "applied (stored by the recipient's node), handed over (to a subscriber).\nWith "
+      "applied (stored by the recipient's node or host), handed over (to a subscriber).\nWith "
       "--late the exit code is 1 if there are late deliveries.",
       {"tally delivery list", "tally delivery list --table orders.orders",
        "tally delivery list --late -o json"});
   deliveries.option("--table", options->table, "Only rows of this table: contract.table");
-  deliveries.option("--recipient", options->recipient, "Only this node or account@node");
+  deliveries.option("--recipient", options->recipient, "Only this party or account@party");
   deliveries.flag("--late", options->late, "Only deliveries past their deadline");
   deliveries.option("--limit", options->limit,
                     "Maximum number of rows; the last distributed ones are shown", 1,

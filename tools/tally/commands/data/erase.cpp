@@ -158,10 +158,12 @@ exit_code run_sign_off(const erase_options& options, const invocation& args) {
   if (slash == std::string::npos)
     return report(make_error(errc::bad_config,
                              "--sign-off needs ACCOUNT/NAME, as --certificate shows it"));
-  return act(options.where, "distribution", "sign_off_sync",
-             {{"account", options.sign_off.substr(0, slash)},
-              {"name", options.sign_off.substr(slash + 1)}},
-             args);
+  const auto account = options.sign_off.substr(0, slash);
+  const auto at = account.find('@');
+  json::object sync{{"account", account.substr(0, at)},
+                    {"name", options.sign_off.substr(slash + 1)}};
+  if (at != std::string::npos) sync["party"] = account.substr(at + 1);
+  return act(options.where, "distribution", "sign_off_sync", std::move(sync), args);
 }
 
 // --- certificate
@@ -457,8 +459,8 @@ void add_erase(command& program) {
                "placeholder");
   erase.flag("--yes", options->is_confirmed, "Do not look for rows that refer to this one");
   erase.option("--sign-off", options->sign_off,
-               "ACCOUNT/NAME of a synchronisation of this node that is gone; no erasure waits "
-               "for it any more");
+               "ACCOUNT/NAME of a synchronisation that is gone; no erasure waits for it any "
+               "more. A host writes ACCOUNT@PARTY/NAME");
   erase.flag("--only-deleted", options->only_deleted,
              "Erase the deleted rows of KEY, although its last row lives on under a new key");
   erase.option(

@@ -330,7 +330,7 @@ command& add_view(command& group, std::string name, std::string description,
 } // namespace
 
 void add_settle_queries(command& group) {
-  add_view(group, "balances", "Show the balance and the available credit of each node.",
+  add_view(group, "balances", "Show the balance and the available credit of each party.",
            {"tally settle balances", "tally settle balances --currency CNY -o json"},
            std::make_shared<settle_options>(), run_balances);
   add_view(group, "periods", "List the settlement periods.", {"tally settle periods"},
@@ -340,16 +340,16 @@ void add_settle_queries(command& group) {
            {"tally settle netting 2026-11"}, netting, run_netting)
       .argument("PERIOD", netting->period, "Name of the period");
   const auto statements = std::make_shared<settle_options>();
-  add_view(group, "statements", "Show what each pair of nodes owes each other in a period.",
+  add_view(group, "statements", "Show what each pair of parties owes each other in a period.",
            {"tally settle statements 2026-11"}, statements, run_statements)
       .argument("PERIOD", statements->period, "Name of the period");
   const auto statement = std::make_shared<settle_options>();
   auto& one = add_view(group, "statement",
-                       "Show all entries between two nodes in a period, for each currency.",
+                       "Show all entries between two parties in a period, for each currency.",
                        {"tally settle statement 2026-11 hq coop"}, statement, run_statement);
   one.argument("PERIOD", statement->period, "Name of the period");
-  one.argument("NODE", statement->first, "First node");
-  one.argument("OTHER", statement->second, "Second node");
+  one.argument("PARTY", statement->first, "First party");
+  one.argument("OTHER", statement->second, "Second party");
 }
 
 } // namespace tallymesh::tally

@@ -120,16 +120,16 @@ void add_rules(command& group) {
                  });
   defines.argument("CURRENCY", currency->first, "Name of the currency, at most 8 characters");
   defines.option("--decimals", currency->decimals, "Number of decimals", 0, 4);
-  defines.required_option("--limit", currency->second, "Default credit limit of a node");
+  defines.required_option("--limit", currency->second, "Default credit limit of a party");
 
   const auto limit = std::make_shared<settle_options>();
-  auto& limits = add_action(group, "limit", "Set the credit limit of a node.",
+  auto& limits = add_action(group, "limit", "Set the credit limit of a party.",
                             {"tally settle limit coop 250000"}, limit, "set_limit",
                             [](const settle_options& x, json::object& to) {
                               to["party"] = x.first;
                               to["limit"] = x.second;
                             });
-  limits.argument("NODE", limit->first, "Node");
+  limits.argument("PARTY", limit->first, "Name of the party");
   limits.argument("AMOUNT", limit->second, "Maximum amount that it can owe");
   currency_option(limits, limit);
 
@@ -144,7 +144,7 @@ void add_rules(command& group) {
                            });
   rules.argument("RULE", rule->first,
                  "One of: currencies, limits, periods, disputes, rules, transfers, statements");
-  rules.argument("WHO", rule->second, "Tiers, nodes or accounts, separated by commas");
+  rules.argument("WHO", rule->second, "Tiers, parties or accounts, separated by commas");
 }
 
 void add_periods(command& group) {
@@ -162,7 +162,7 @@ void add_periods(command& group) {
 
   const auto agreed = std::make_shared<settle_options>();
   auto& confirm = group.add("confirm",
-                            "Confirm the statements between your node and another one, in all "
+                            "Confirm the statements between your party and another one, in all "
                             "currencies or in none.\nWithout --revision it shows and confirms "
                             "the current revisions. It is refused if a statement has\n"
                             "changed in the meantime.",
@@ -171,7 +171,7 @@ void add_periods(command& group) {
   agreed->where.declare(confirm, true);
   confirm.on_run([agreed](const invocation& args) { return run_confirm(*agreed, args); });
   confirm.argument("PERIOD", agreed->period, "Name of the period");
-  confirm.argument("OTHER", agreed->first, "The other node of the statement");
+  confirm.argument("OTHER", agreed->first, "The other party of the statement");
   confirm.option("--revision", agreed->revision,
                  "Revision, as shown by `tally settle statement`");
   confirm.option("--currency", agreed->currency, "Only the statement in this currency");
@@ -218,7 +218,7 @@ void add_disputes(command& group) {
 void add_transfers(command& group) {
   const auto moved = std::make_shared<settle_options>();
   auto& transfer =
-      add_action(group, "transfer", "Record that your node owes another node an amount.",
+      add_action(group, "transfer", "Record that your party owes another party an amount.",
                  {"tally settle transfer hq 1250.50 --reference 'invoice 17'",
                   "tally settle transfer hq 80 --table orders.orders --key sd,A-17"},
                  moved, "transfer", [](const settle_options& x, json::object& to) {
@@ -246,7 +246,7 @@ void add_transfers(command& group) {
 
 void add_settle(command& program) {
   auto& group =
-      program.add("settle", "Show and manage settlement between nodes.",
+      program.add("settle", "Show and manage settlement between parties.",
                   {"tally settle balances", "tally settle statement 2026-11 hq coop"});
   add_settle_queries(group);
   add_transfers(group);
