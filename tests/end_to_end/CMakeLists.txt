@@ -157,6 +157,7 @@ mesh_test(advice CONTRACT checkpoints EXTENDED_SCENARIOS one_node four_nodes lon
 mesh_test(unusable_files)
 mesh_test(nodes SCENARIOS refusals organisations observer EXTENDED_SCENARIOS under_load no_founders lost_data single large)
 run_alone(end_to_end_nodes_large) # 32 nodes
+mesh_test(parties)
 mesh_test(recover SCENARIOS all_restored two_lost EXTENDED_SCENARIOS single excluded under_load)
 test_size(operations 600 6000 6000)
 mesh_test(mixed ${operations}) # 200000 by hand

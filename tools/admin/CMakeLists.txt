@@ -37,6 +37,7 @@ tallymesh_subprogram(admin SOURCES
   main.cpp
   membership/change.cpp
   membership/commands.cpp
+  membership/parties.cpp
   membership/party_list.cpp
   membership/upgrade.cpp
   recovery/stopped_node.cpp

@@ -9,6 +9,7 @@ void add_backup(command& program);
 void add_checkpoint(command& program);
 void add_init(command& program);
 void add_node(command& program);
+void add_party(command& program);
 void add_processes(command& program);
 void add_recover(command& program);
 void add_shell(command& program);

@@ -13,6 +13,7 @@ int main(int argc, char** argv) {
     add_usage(program);
     add_checkpoint(program);
     add_webhook(program);
+    add_party(program);
     add_backup(program);
     add_shell(program);
   });

@@ -31,6 +31,29 @@ result<void> add_assignments(json::object& arguments, const std::vector<std::str
   return {};
 }
 
+result<json::object> limit_arguments(const std::string& bytes_per_day,
+                                     const std::string& gas_per_second) {
+  json::object limits;
+  if (!bytes_per_day.empty()) {
+    TALLYMESH_TRY(limits["bytes_per_day"],
+                  bytes_per_day == "none" ? 0 : bytes_in(bytes_per_day));
+  }
+  if (!gas_per_second.empty()) // the gateway checks the number
+    limits["gas_per_second"] = gas_per_second == "none" ? "0" : gas_per_second;
+  if (!limits.empty()) return limits;
+  return make_error(errc::bad_config,
+                    "give --bytes-per-day or --gas-per-second; `tally account list` and `tally "
+                    "party list` show the limits");
+}
+
+std::string limits_text(std::optional<std::int64_t> bytes_per_day,
+                        std::optional<std::int64_t> gas_per_second) {
+  std::vector<std::string> limits;
+  if (bytes_per_day > 0) limits.push_back(bytes_text(*bytes_per_day) + "/day");
+  if (gas_per_second > 0) limits.push_back(grouped(*gas_per_second) + " gas/s");
+  return joined(limits);
+}
+
 exit_code act(const place& where, std::string_view contract, std::string_view action,
               json::object arguments, const invocation& args) {
   const auto at = find_gateway(where);

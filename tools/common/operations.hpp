@@ -14,6 +14,14 @@ result<client::receipt> perform(client::connection& client, const client::operat
 /// Adds a text for each NAME=VALUE. Errors: bad_config.
 result<void> add_assignments(json::object& arguments, const std::vector<std::string>& texts);
 
+/// For the options --bytes-per-day and --gas-per-second, of which one can be empty. Errors:
+/// bad_config, malformed.
+result<json::object> limit_arguments(const std::string& bytes_per_day,
+                                     const std::string& gas_per_second);
+/// Such as "500 MiB/day, 1,000 gas/s".
+std::string limits_text(std::optional<std::int64_t> bytes_per_day,
+                        std::optional<std::int64_t> gas_per_second);
+
 /// Calls an action and prints the result.
 exit_code act(const place& where, std::string_view contract, std::string_view action,
               json::object arguments, const invocation& args);

@@ -54,6 +54,7 @@ static void add_commands(command& program, char** argv) {
   delegate("tally-admin", "node",
            "Add, remove, upgrade and recover nodes; their usage and webhooks.",
            {"checkpoint", "recover", "rekey", "upgrade", "usage", "webhook"});
+  delegate("tally-admin", "party", "List, admit, move and remove parties that have no node.");
   delegate("tally-admin", "backup", "Back up a node, and restore it.", {"restore"});
   delegate("tally-admin", "shell", "Inspect running nodes and diagnose problems.");
   program.heading("Testing");

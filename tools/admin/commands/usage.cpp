@@ -43,8 +43,8 @@ void add_usage(command& program) {
       "usage",
       "Show which nodes and accounts use the mesh.\nRates are averages of about a minute. "
       "Deferred operations are ordered, and wait for their\nshare of execution or for bytes. "
-      "See "
-      "also `tally node budget` and `tally account limit`.",
+      "@NAME is a hosted party.\nSee also `tally node budget`, `tally account limit` and "
+      "`tally party limit`.",
       {"tally node usage", "tally node usage --node coop -o json"});
   where->declare_for_nodes(usage, true);
   usage.on_run([where](const invocation& args) {

@@ -9,6 +9,15 @@ namespace tallymesh::tally::membership {
 
 using namespace std::chrono_literals;
 
+void declare_voting(command& to, change_options& options) {
+  to.flag("--dry-run", options.dry_run, "Only print the plan");
+  to.timeout_option(options.timeout_s, "How long to wait until the change is in force", 1,
+                    86'400);
+  options.where.declare_for_nodes(to, false);
+  to.option("--node", options.where.node,
+            "Vote only for this node (default: all in the mesh directory)");
+}
+
 result<void> node_change::connect() {
   TALLYMESH_TRY(gateways_, answering_gateways(options_.where, options_.name));
   client_.emplace(gateways_.front().target);
@@ -37,9 +46,17 @@ void node_change::note(const char* field, const std::string& content, const std:
   say(line);
 }
 
+void node_change::forget_tokens(const std::string& host, const std::string& party) const {
+  if (!options_.where.url.empty() || !is_name(host)) return;
+  std::error_code ignored; // a file that stays has a token that is no longer valid
+  for (const auto& file : std::filesystem::directory_iterator(
+           std::filesystem::path(options_.where.mesh) / host, ignored))
+    if (file.path().string().ends_with("@" + party + ".token")) remove(file.path(), ignored);
+}
+
 bool node_change::end(std::string_view status, const std::string& message) {
   code_ = status == "in_force" || status == "planned" ? exit_code::ok : exit_code::differs;
-  report_["node"] = options_.name;
+  if (!options_.name.empty()) report_["node"] = options_.name;
   report_["status"] = status;
   report_["epoch"] = now_.answer.epoch;
   note("message", message,
@@ -63,11 +80,15 @@ bool node_change::show_plan(const std::function<plan()>& make,
     return plan.refusal.empty() || now_.missing().empty() || !refresh();
   });
   say("Plan: " + plan.title);
-  say("  now:        " + tolerance_text(now_.voters(), now_.alive()));
-  if (!now_.missing().empty()) say("  missing:    " + joined(now_.missing()));
-  say("  afterwards: " + tolerance_text(plan.voters, plan.alive));
-  report_["before"] = tolerance_json(now_.voters(), now_.alive());
-  report_["after"] = tolerance_json(plan.voters, plan.alive);
+  for (const auto& line : plan.details)
+    say("  " + line);
+  if (plan.details.empty()) {
+    say("  now:        " + tolerance_text(now_.voters(), now_.alive()));
+    if (!now_.missing().empty()) say("  missing:    " + joined(now_.missing()));
+    say("  afterwards: " + tolerance_text(plan.voters, plan.alive));
+    report_["before"] = tolerance_json(now_.voters(), now_.alive());
+    report_["after"] = tolerance_json(plan.voters, plan.alive);
+  }
   if (!plan.refusal.empty()) return end("refused", plan.refusal);
   if (!plan.warning.empty()) note("warning", plan.warning, "  warning:    " + plan.warning);
   if (const auto lines = encryption ? encryption() : std::vector<std::string>();
@@ -86,7 +107,31 @@ static json::value count_in(const client::receipt& receipt) {
   return nullptr;
 }
 
-static std::string refusal_in(const client::receipt& receipt) {
+/// Of set_parties, whose detail is a code and perhaps the name of a party. Empty for others.
+static std::string party_refusal_in(const std::string& detail) {
+  static const std::map<std::string, std::string> reasons = {
+      {"bad_name", "the name {} has a meaning in the rights of contracts; choose another one"},
+      {"name_taken", "{} has left the mesh, and names are never used again"},
+      {"unknown_party", "there is no party {}; a new one needs a tier and a host"},
+      {"unknown_host", "the host of {} must be a voter or an observer that stays; see `tally "
+                       "node list`"},
+      {"has_node",
+       "{} has a node, so only its tier can change this way; see `tally node --help`"},
+      {"too_many_parties", "with {}, the mesh would have too many parties"},
+      {"same_parties", "the parties are as in this list already"},
+      {"settlement_rules", "no party could change the rules of settlement any more; give this "
+                           "right to another one first"},
+      {"unsettled_money", "a party that would leave has unsettled money; see `tally settle "
+                          "--help`, or propose its removal with --force"}};
+  const auto space = detail.find(' ');
+  const auto known = reasons.find(detail.substr(0, space));
+  if (known == reasons.end()) return {};
+  return fmt::format(fmt::runtime(known->second), detail.substr(space + 1));
+}
+
+static std::string refusal_in(std::string_view action, const client::receipt& receipt) {
+  if (action == "set_parties")
+    if (auto text = party_refusal_in(receipt.detail); !text.empty()) return text;
   static const std::map<std::string, std::string> reasons = {
       {"bad_name", "this name has a meaning in the rights of contracts; choose another one"},
       {"settlement_rules", "only this node may change the rules of settlement; give this right "
@@ -95,6 +140,12 @@ static std::string refusal_in(const client::receipt& receipt) {
       {"key_taken", "a node already has this key"},
       {"unsettled_money", "the node has unsettled money; see `tally settle --help`, or let all "
                           "voters use --force"},
+      {"hosts_parties",
+       "the node hosts parties; move them first with `tally party move`, or let "
+       "all voters use --force, which suspends them until they move"},
+      {"other_tier",
+       "a party keeps its tier when it gets a node; use the one that `tally party "
+       "list` shows"},
       {"too_many_nodes", "the mesh cannot have more nodes of this kind"},
       {"approval_rules", "the voters could no longer meet the rules for approving contracts; "
                          "change them first with `tally contract rules`"}};
@@ -102,7 +153,8 @@ static std::string refusal_in(const client::receipt& receipt) {
   return known == reasons.end() ? receipt.explanation() : known->second;
 }
 
-result<bool> node_change::vote(std::string_view action, const json::object& arguments) {
+result<bool> node_change::vote(std::string_view action, const json::object& arguments,
+                               const std::string& for_others) {
   const auto decides_alone = [&](const gateway& x) {
     return action == "move_node" && x.node == options_.name;
   };
@@ -120,7 +172,7 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
     TALLYMESH_TRY(const auto receipt, perform(voter, {"mesh", std::string(action), arguments}));
     if (receipt.detail == "same_budget" || receipt.detail == "given_up")
       return true; // the command was repeated
-    if (!receipt.ok) return end("refused", refusal_in(receipt));
+    if (!receipt.ok) return end("refused", refusal_in(action, receipt));
     const auto count = count_in(receipt);
     report_["votes"] = number_at(count, "votes");
     report_["needed"] = number_at(count, "needed");
@@ -133,8 +185,8 @@ result<bool> node_change::vote(std::string_view action, const json::object& argu
                    : gateways_.front().node + " to execute the decision";
       });
   }
-  return end("voting", "Not decided yet. Administrators of other voters must run the same "
-                       "command within 7 days");
+  return end("voting", "Not decided yet. Administrators of other voters must run " + for_others
+                           + " within 7 days");
 }
 
 bool node_change::wait(const std::function<std::string()>& awaited) {

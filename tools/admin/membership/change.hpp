@@ -1,5 +1,5 @@
-// The steps that all changes of nodes share: plan, votes, waiting, and the report. Each command
-// can be repeated, and then continues where the mesh is. Main thread.
+// The steps that all changes of nodes and parties share: plan, votes, waiting, and the report.
+// Each command can be repeated, and then continues where the mesh is. Main thread.
 #pragma once
 
 #include "tools/common/membership/overview.hpp"
@@ -9,7 +9,7 @@ namespace tallymesh::tally::membership {
 struct change_options {
   place where;
   std::string name, address, invitation, fingerprint, voter_set, budget;
-  std::string tier = "level3";
+  std::string tier; ///< empty: that of the hosted party with this name, or else level3
   bool observer = false, rekey = false, dry_run = false, no_start = false, force = false;
   bool founder = false;
   std::uint64_t timeout_s = 600, gateway_port = 0;
@@ -19,7 +19,11 @@ struct plan {
   std::string title;
   std::int64_t voters = 0, alive = 0; ///< afterwards
   std::string refusal = {}, warning = {};
+  std::vector<std::string> details = {}; ///< shown in place of the numbers of voters
 };
+
+/// Declares --dry-run, --timeout, and the options that choose the voters.
+void declare_voting(command& to, change_options& options);
 
 /// A step returns false if the command ends with it, and has then printed why.
 class node_change {
@@ -37,18 +41,26 @@ public:
   /// `encryption` returns what the change means for encrypted fields, one line each.
   bool show_plan(const std::function<plan()>& make,
                  const std::function<std::vector<std::string>()>& encryption = {});
-  /// Votes with each voter of this machine, until the change is decided.
-  result<bool> vote(std::string_view action, const json::object& arguments);
+  /// Votes with each voter of this machine, until the change is decided. `for_others`: what the
+  /// other voters must run.
+  result<bool> vote(std::string_view action, const json::object& arguments,
+                    const std::string& for_others = "the same command");
   /// `awaited` names what is still missing, or returns an empty text.
   bool wait(const std::function<std::string()>& awaited);
   /// Prints `line`, or adds the field to the JSON result.
   void note(const char* field, const std::string& content, const std::string& line);
+  /// Only adds the field to the JSON result.
+  void record(const char* field, json::value content) { report_[field] = std::move(content); }
+  /// Only prints the line.
+  void say(const std::string& line) const;
+  /// Removes the saved tokens of a party that has left this host, so that --as finds the new
+  /// ones.
+  void forget_tokens(const std::string& host, const std::string& party) const;
   /// `status`: in_force, planned, voting, waiting or refused.
   bool end(std::string_view status, const std::string& message);
   exit_code code() const { return code_; }
 
 private:
-  void say(const std::string& line) const;
   result<void> refresh();
 
   const change_options& options_;

@@ -23,6 +23,12 @@ using namespace std::chrono_literals;
 
 namespace {
 
+const std::string default_tier = "level3";
+
+std::string tier_or(const change_options& options, const std::string& otherwise) {
+  return options.tier.empty() ? otherwise : options.tier;
+}
+
 /// Waits up to 3 s for each address of the host.
 bool accepts_connections(const configs::endpoint& at) {
   addrinfo hints{}, *found = nullptr;
@@ -48,8 +54,14 @@ public:
         mesh_(options.where.mesh), directory_(mesh_ / name_) {}
 
   result<bool> add() {
-    TALLYMESH_TRY(auto invitation, invitation_for(options_.observer ? "observer" : "voter"));
-    const bool is_new = subject().node.empty();
+    TALLYMESH_TRY(const auto all, client().parties());
+    const auto party = std::ranges::find(all.parties, name_, &api::party_summary::party);
+    const bool is_known = party != all.parties.end();
+    const auto host = is_known ? party->host.value_or("") : "";
+    TALLYMESH_TRY(auto invitation,
+                  invitation_for(options_.observer ? "observer" : "voter",
+                                 tier_or(options_, host.empty() ? default_tier : party->tier)));
+    const bool is_new = !is_known || (!host.empty() && (role().empty() || role() == "retired"));
     const bool votes = invitation.purpose == "voter";
     const auto make_plan = [&] {
       std::int64_t more = votes && !is_voter(subject());
@@ -65,6 +77,12 @@ public:
       plan out{fmt::format("add the {} {} ({}) at {}", invitation.purpose, name_,
                            invitation.tier, invitation.address),
                now().voters() + more, now().alive() + more - std::ssize(stopped)};
+      if (!host.empty())
+        out.warning = host + " hosts " + name_
+                      + " until this node works. Then its accounts need new tokens, logins and "
+                        "webhooks there";
+      if (!host.empty() && invitation.tier != party->tier)
+        out.refusal = name_ + " keeps its tier; use --tier " + party->tier;
       if (!stopped.empty())
         out.refusal =
             "these stopped candidates would become voters, too; start or remove them first: "
@@ -97,13 +115,14 @@ public:
           "waiting",
           fmt::format("Decided, but a mesh needs {} voters: add {} more, and keep all running",
                       now().answer.min_voters, now().answer.min_voters - planned));
-    return wait([&] { return awaited_for_work(); })
-           && end("in_force", name_ + (votes ? " votes" : " observes"));
+    if (!wait([&] { return awaited_for_work(); })) return false;
+    forget_tokens(host, name_);
+    return end("in_force", name_ + (votes ? " votes" : " observes"));
   }
 
   result<bool> rekey() {
     if (!is_member()) return false;
-    TALLYMESH_TRY(auto invitation, invitation_for("rekey"));
+    TALLYMESH_TRY(auto invitation, invitation_for("rekey", default_tier));
     const auto make_plan = [&] {
       plan out{
           "replace the keys of " + name_
@@ -344,7 +363,7 @@ private:
   }
 
   /// Has no key yet if this command is to create it.
-  result<invitation> invitation_for(const std::string& purpose) {
+  result<invitation> invitation_for(const std::string& purpose, const std::string& tier) {
     if (!options_.invitation.empty()) return given_invitation(purpose == "rekey");
     if (!options_.fingerprint.empty())
       return make_error(errc::bad_config, "--fingerprint needs --invitation");
@@ -353,7 +372,7 @@ private:
         earlier && has_key_of(*earlier) && earlier->purpose == purpose
         && (purpose != "rekey" || is_prepared(directory_) || has_field(name_, "rekeyed")))
       return earlier;
-    invitation invitation{"", purpose, name_, options_.tier, options_.address};
+    invitation invitation{"", purpose, name_, tier, options_.address};
     if (invitation.address.empty() && !is_here()) invitation.address = subject().address;
     if (invitation.address.empty() && purpose != "rekey") {
       TALLYMESH_TRY(const auto ports, find_free_ports(1));
@@ -379,8 +398,7 @@ private:
                         fmt::format("{} is for `tally node {} {}`", file,
                                     invitation.purpose == "rekey" ? "rekey" : "add",
                                     invitation.node));
-    if (options_.observer || !options_.address.empty()
-        || options_.tier != change_options().tier)
+    if (options_.observer || !options_.address.empty() || !options_.tier.empty())
       return make_error(errc::bad_config,
                         "the invitation names role, tier and address; leave these options out");
     // Anyone can sign an invitation, so only the fingerprint shows who has made it.
@@ -493,12 +511,7 @@ command& declare_change(command& to, const options_ptr& options,
                         result<bool> (node_command::*run)(), const char* subject = "NAME",
                         const char* meaning = "Name of the node") {
   to.argument(subject, options->name, meaning);
-  to.flag("--dry-run", options->dry_run, "Only print the plan");
-  to.timeout_option(options->timeout_s, "How long to wait until the change is in force", 1,
-                    86'400);
-  options->where.declare_for_nodes(to, false);
-  to.option("--node", options->where.node,
-            "Vote only for this node (default: all in the mesh directory)");
+  declare_voting(to, *options);
   to.on_run([options, run](const invocation& args) {
     node_command change(*options, args);
     if (const auto connected = change.connect(); !connected) return report(connected.error());
@@ -527,9 +540,10 @@ exit_code run_prepare(const change_options& options, const invocation& args) {
     return report(make_error(errc::bad_config,
                              "a founder is a new voter; add observers when the mesh runs"));
   if (options.founder)
-    return prepare_founder(options.where.mesh,
-                           {"", "founder", options.name, options.tier, options.address},
-                           static_cast<std::uint16_t>(options.gateway_port), args);
+    return prepare_founder(
+        options.where.mesh,
+        {"", "founder", options.name, tier_or(options, default_tier), options.address},
+        static_cast<std::uint16_t>(options.gateway_port), args);
   if (options.gateway_port != 0
       && (options.address.empty()
           || exists(fs::path(options.where.mesh) / options.name / "node.toml")))
@@ -537,12 +551,12 @@ exit_code run_prepare(const change_options& options, const invocation& args) {
                              "--gateway-port is only for a new host, with --address; "
                              "otherwise change gateway.listen in node.toml"));
   const auto earlier = read_invitation(invitation_file(options.where.mesh, options.name));
-  const auto invitation =
-      prepare(options.where.mesh, {"",
-                                   options.rekey      ? "rekey"
-                                   : options.observer ? "observer"
-                                                      : "voter",
-                                   options.name, options.tier, options.address});
+  const auto invitation = prepare(
+      options.where.mesh, {"",
+                           options.rekey      ? "rekey"
+                           : options.observer ? "observer"
+                                              : "voter",
+                           options.name, tier_or(options, default_tier), options.address});
   if (!invitation) return report(invitation.error());
   const auto url = prepare_gateway(options, *invitation, earlier ? earlier->address : "");
   if (!url) return report(url.error());
@@ -632,7 +646,8 @@ void add_node(command& program) {
   auto& add = declare_change(
       node.add("add",
                "Vote for a new node.\nWithout --invitation, creates and starts the node in "
-               "this mesh directory.",
+               "this mesh directory.\nWith the name of a hosted party, that party gets the "
+               "node, and keeps its rows and balance.",
                {"tally node add east --tier level2", "tally node add shop --observer",
                 "tally node add east --invitation east.invitation --fingerprint 3f2a-..."}),
       options, &node_command::add);
@@ -642,8 +657,8 @@ void add_node(command& program) {
                           {"tally node remove hq --dry-run", "tally node remove hq"}),
                  options, &node_command::remove)
       .flag("--force", options->force,
-            "Also if it has unsettled money, which stays in the books, or the last copy of old "
-            "blocks");
+            "Also if it has unsettled money, which stays in the books, the last copy of old "
+            "blocks, or hosts parties, which are suspended until they move");
   declare_change(node.add("give-up-history",
                           "Vote that no node needs old blocks that are lost for good.\nNodes "
                           "that lack them stop fetching them, and their erasures and backups "
@@ -744,7 +759,8 @@ void add_node(command& program) {
     each->option("--address", options->address,
                  "HOST:PORT where the other nodes will reach it");
   for (auto* each : {&add, &preparing}) {
-    each->option("--tier", options->tier, "level1, level2, level3 or service");
+    each->option("--tier", options->tier,
+                 "level1, level2, level3 (default) or service; a hosted party keeps its own");
     each->flag("--observer", options->observer, "A full copy without a vote");
   }
   for (auto* each : {&add, &rekey, &moving})

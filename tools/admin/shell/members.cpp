@@ -40,6 +40,7 @@ void shell_members::read_files(const std::filesystem::path& directory) {
 
 bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name) {
   using introspection::member_report;
+  constexpr std::string_view no_node = "none"; // hosted parties have numbers, too
   const auto answers = client.ask_all<introspection::hello_report>(everyone());
   std::vector<member_report> listed;
   std::tuple<bool, std::ptrdiff_t, std::int64_t> best;
@@ -54,7 +55,8 @@ bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name)
                              answer->height};
     const auto& all = answer->nodes;
     const auto is_valid = [](const member_report& member) {
-      return is_name(member.name) && public_key::from_hex(member.link_key);
+      return member.role == no_node
+             || (is_name(member.name) && public_key::from_hex(member.link_key));
     };
     const auto is_voter = [](const member_report& member) { return member.role == "voter"; };
     // A shorter list is from a node that is catching up.
@@ -67,6 +69,7 @@ bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name)
   bool changed = false;
   for (node_index i = 0; i < listed.size(); ++i) {
     const auto& [name, role, address, link_key] = listed[i];
+    if (role == no_node) continue;
     const bool votes = role == "voter" || role == "leaving";
     const bool differs =
         !client.is_up(i) && set(i, name, address, *public_key::from_hex(link_key));

@@ -369,26 +369,9 @@ exit_code run_admit(const account_options& options, const invocation& args) {
 }
 
 exit_code run_limit(const account_options& options, const invocation& args) {
-  json::object limits;
-  if (const auto& text = options.bytes_per_day; !text.empty()) {
-    const auto bytes = text == "none" ? 0 : bytes_in(text);
-    if (!bytes) return report(bytes.error());
-    limits["bytes_per_day"] = *bytes;
-  }
-  if (const auto& text = options.gas_per_second; !text.empty())
-    limits["gas_per_second"] = text == "none" ? "0" : text; // the gateway checks the number
-  if (limits.empty())
-    return report(make_error(
-        errc::bad_config,
-        "give --bytes-per-day or --gas-per-second; `tally account list` shows the limits"));
-  return run_change(options, args, std::move(limits), "changed the limits of");
-}
-
-std::string limits_text(const api::account_summary& account) {
-  std::vector<std::string> limits;
-  if (account.bytes_per_day > 0) limits.push_back(bytes_text(*account.bytes_per_day) + "/day");
-  if (account.gas_per_second > 0) limits.push_back(grouped(*account.gas_per_second) + " gas/s");
-  return joined(limits);
+  auto limits = limit_arguments(options.bytes_per_day, options.gas_per_second);
+  if (!limits) return report(limits.error());
+  return run_change(options, args, std::move(*limits), "changed the limits of");
 }
 
 /// Those with which it can erase or move money stand out.
@@ -414,7 +397,7 @@ void print_accounts(const api::account_list& accounts) {
                      scopes_cell(account),
                      account.active ? cell("active") : cell("disabled", colour::yellow),
                      account.key ? "yes" : "no", printable(joined(account.admitted)),
-                     limits_text(account)});
+                     limits_text(account.bytes_per_day, account.gas_per_second)});
     if (has_display_names)
       lines.back().emplace_back(printable(account.display_name.value_or("")));
   }
