@@ -3,6 +3,7 @@
 #include "contracts/access/key_ranges.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/reconciliation.hpp"
+#include "contracts/builtin/settlement/settlement.hpp"
 #include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/lua/host.hpp"
@@ -22,12 +23,13 @@ bool read_rights::is_in_scope(const table& declared) const {
 }
 
 bool read_rights::may_read_some(const table& declared) const {
-  return (is_in_scope(declared) && covered_in_part(declared.readers, reader.actor()))
-         || depends_on_author(declared);
+  return is_in_scope(declared)
+         && (covered_in_part(declared.readers, reader.actor())
+             || covers_author(declared.readers, reader.actor()));
 }
 
 bool read_rights::may_read_all(const table& declared, const value_map& row) const {
-  return may_read(declared, reader.actor(), row);
+  return may_read(declared, reader.actor(), row) || is_book_reader(declared, reader.actor());
 }
 
 bool read_rights::depends_on_author(const table& declared) const {
@@ -165,6 +167,12 @@ bool read_rights::is_author(change_place change, const actor& account) const {
          && party_name(rules.mesh(), author->home) == account.party;
 }
 
+bool read_rights::is_book_reader(const table& declared, const actor& account) const {
+  return settlement::is_book(declared)
+         && account.scopes->allows(permission::read, declared.contract_name())
+         && is_named(origins.book_readers(), account, account.is_admin);
+}
+
 void withhold_from(const principal& reader, receipt& executed) {
   if (executed.author == reader.id()) return;
   remove_result(executed);
@@ -175,7 +183,8 @@ void withhold_from(const principal& reader, receipt& executed) {
 
 visible_rows::visible_rows(const read_rights& rights, const contracts::table& declared)
     : rights_(rights), table_(declared), reader_(rights.reader.actor()),
-      has_all_(rights.may_read_all(declared)), has_own_(rights.depends_on_author(declared)),
+      is_book_(settlement::is_book(declared)), has_all_(rights.may_read_all(declared)),
+      has_own_(rights.depends_on_author(declared)),
       author_matters_(has_own_), for_all_keys_{
                                      {}, {}, has_all_, sees_everything(declared, reader_)} {
   for (const auto& [field, readers] : declared.hidden)
@@ -220,6 +229,7 @@ bool visible_rows::is_own(change_place created) {
 
 bool visible_rows::concerns_reader(const value_map& row) const {
   const auto& name = table_.full_name;
+  if (is_book_ && settlement::names_party(row, reader_.party)) return true;
   if (name == reconciliation::discrepancies_table)
     return text_in(row, "from") == reader_.party || text_in(row, "to") == reader_.party;
   if (name == reconciliation::signatures_table) {
@@ -233,9 +243,6 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   const bool is_entry = name == "settlement.entries";
   const bool is_erasure = name == "erasure.erasures";
   if (!is_delivery && !is_entry && !is_erasure && name != misfits_table) return false;
-  if (is_entry
-      && (text_in(row, "payer") == reader_.party || text_in(row, "payee") == reader_.party))
-    return true;
   const auto& recipient = text_in(row, "account");
   if (is_delivery && text_in(row, "party") == reader_.party
       && (recipient.empty() || recipient == reader_.account)) {
@@ -268,7 +275,7 @@ bool visible_rows::concerns_reader(const value_map& row) const {
 }
 
 bool visible_rows::has(row_identity row) {
-  return has_key(row.key) || (has_own_ && is_own(row.created));
+  return has_key(row.key) || (has_own_ && !is_book_ && is_own(row.created));
 }
 
 bool visible_rows::has(const change& changed) {
@@ -293,6 +300,9 @@ std::optional<value_map> visible_rows::peek(row_identity row, bytes_view content
   if (!may_have(row.key)) return std::nullopt;
   auto visible = stored_row(content);
   rename_fields(table_.renamed, visible);
+  // An action can settle between two other parties, so to have caused a row gives no right.
+  if (is_book_ && !has_all_ && !settlement::names_party(visible, reader_.party))
+    return std::nullopt;
   const bool is_owner = author_matters_ && (concerns_reader(visible) || is_own(row.created));
   const auto& granted = rights_on(row.key, visible);
   if (!granted.may_read && !is_owner) return std::nullopt;

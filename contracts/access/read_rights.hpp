@@ -20,6 +20,8 @@ public:
                                                   block_height height) const = 0;
   /// The height from which the present version of the contract is in force.
   virtual std::optional<block_height> activation_of(const std::string& contract) const = 0;
+  /// Those that the rule "books" of `settlement` names, such as "service, auditor@coop".
+  virtual std::string book_readers() const = 0;
   /// The clear value of `stored`, or why it is unreadable (encryption/unreadable.hpp). It does
   /// not check rights.
   virtual value shown_value(const table& declared, const field& type, bytes_view key,
@@ -41,8 +43,8 @@ struct read_rights {
   /// True even if some fields are hidden. `row`, here and below: the rows in question have
   /// these values.
   bool may_read_all(const table& declared, const value_map& row = {}) const;
-  /// Whether the reader sees some rows only as their author. Those can have any key, so a scan
-  /// must read and skip the others.
+  /// Whether the reader sees some rows only as their author, or as a party in the books. Those
+  /// can have any key, so a scan must read and skip the others.
   bool depends_on_author(const table& declared) const;
   /// All rows and fields that any account of the reader's node may read. Needed for summaries
   /// of the node, such as the causes of differences.
@@ -72,6 +74,8 @@ struct read_rights {
   bool may_try(const table& declared, const value_map& row, bool row_exists) const;
 
   bool is_author(change_place change, const actor& account) const;
+  /// Whether this is a table of the books, and the rule "books" gives `account` all its rows.
+  bool is_book_reader(const table& declared, const actor& account) const;
 };
 
 /// Removes what only its author may see of a receipt. It does not name its contract, so events
@@ -141,7 +145,7 @@ private:
   const read_rights rights_;
   const contracts::table& table_;
   const actor reader_;
-  const bool has_all_, has_own_;
+  const bool is_book_, has_all_, has_own_;
   bool author_matters_;
   key_rights for_all_keys_;
   std::optional<key_rights> last_key_;     ///< cache of rights_on

@@ -52,32 +52,29 @@ local function price_of(ctx, record)
            own = payer.node == payee.node or amount <= decimal("0.00", 2) }
 end
 
--- Settles a record in the period of its month.
-local function settle(ctx, record, price)
+-- Settles a record in the period of its month. With `if_covered`, it returns false instead of refusing
+-- an amount beyond the payer's limit.
+local function settle(ctx, record, price, if_covered)
   ctx.store("usage", { record_id = record.record_id, amount = price.amount, payer = price.payer,
                        payee = price.payee, problem = none,
                        state = price.own and "internal" or "settled" })
-  if price.own then return end
-  ctx.settle{ from = price.payer, to = price.payee, amount = price.amount, currency = "CNY",
-              period = record.month,
-              reference = record.service .. " " .. record.from_province .. " to " .. record.to_province,
-              table = "usage", key = record.record_id }
+  return price.own or ctx.settle{
+    from = price.payer, to = price.payee, amount = price.amount, currency = "CNY", period = record.month,
+    reference = record.service .. " " .. record.from_province .. " to " .. record.to_province,
+    table = "usage", key = record.record_id, if_covered = if_covered }
 end
 
 -- Why the settlement would be refused, or nil.
-local function failed_precondition(ctx, price, period, currency)
+local function failed_precondition(price, period, currency)
   if price.own then return nil end
   if not period or period.state ~= "open" then return "no_open_period" end
   if not currency then return "no_currency" end
-  local account = ctx.get("settlement.accounts", "CNY", price.payer)
-  local limit = account and account.limit or currency.limit
-  local balance = account and account.balance or decimal("0", 4)
-  if balance + limit < price.amount then return "limit_exceeded" end
 end
 
 -- Excludes the record from `rate_next`, so that others can be settled.
 local function set_aside(ctx, record_id, problem)
-  ctx.store("usage", { record_id = record_id, state = "set_aside", problem = problem })
+  ctx.store("usage", { record_id = record_id, state = "set_aside", problem = problem,
+                       amount = none, payer = none, payee = none })
 end
 
 local function may_be_rated(record)
@@ -176,8 +173,9 @@ return {
         local waiting = ctx.find("usage", { state = "reported", month = p.month }, { limit = p.count })
         for _, record in ipairs(waiting) do
           local price, problem = price_of(ctx, record)
-          problem = problem or failed_precondition(ctx, price, period, currency)
-          if problem then set_aside(ctx, record.record_id, problem) else settle(ctx, record, price) end
+          problem = problem or failed_precondition(price, period, currency)
+          if not problem and not settle(ctx, record, price, true) then problem = "limit_exceeded" end
+          if problem then set_aside(ctx, record.record_id, problem) end
         end
         return #waiting
       end },
@@ -286,6 +284,8 @@ return {
       t.equal(t.run("rate_next", { month = "2026-11", count = 10 }), 3)
       t.equal(t.get("usage", "A no tariff").problem, "no_tariff")
       t.equal(t.get("usage", "B too much").problem, "limit_exceeded")
+      t.equal(t.get("usage", "B too much").amount, nil)
+      t.equal(balance(t, "hq"), decimal("-30", 4))
       t.equal(t.get("usage", "C good").state, "settled")
       t.equal(t.run("rate_next", { month = "2026-11", count = 10 }), 0)
       t.store("tariffs", { service = "data", from_day = "2026-01-01", unit = "MB", price = "0.01" })

@@ -122,9 +122,20 @@ static int context_erase(lua_State* lua) {
 
 static int context_settle(lua_State* lua) {
   table_argument(lua, 1);
-  const auto fields = map_argument(lua, 1);
-  ask_host(lua, [&](auto& run) { return run.backend->settle(fields); });
-  return 0;
+  auto fields = map_argument(lua, 1);
+  // Contracts cannot read balances, so they cannot know beforehand whether a limit is reached.
+  const auto* flag = find(fields, "if_covered");
+  if (flag != nullptr && flag->as<bool>() == nullptr) raise(lua, "if_covered is true or false");
+  const bool may_decline = flag != nullptr && *flag->as<bool>();
+  std::erase_if(fields, [](const auto& each) { return each.first == "if_covered"; });
+  const auto is_settled = ask_host(lua, [&](auto& run) -> result<bool, refusal> {
+    const auto done = run.backend->settle(fields);
+    if (done) return true;
+    if (may_decline && done.error().why == outcome::limit_exceeded) return false;
+    return done.error();
+  });
+  lua_pushboolean(lua, *is_settled);
+  return 1;
 }
 
 static int context_distribute(lua_State* lua) {

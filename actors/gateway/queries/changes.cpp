@@ -331,7 +331,7 @@ result<operation_trace> trace_operation(const query_context& context,
       const auto* table = context.rules->find_table(changed.table);
       if (!table || retires_only_key(changed)) continue;
       contracts::visible_rows visible(context.rights, *table);
-      if (!visible.has({changed.key, changed.created})) continue;
+      if (!visible.has(changed)) continue;
       if (page_bytes > context.page_bytes) {
         ++trace.changes_left_out;
         continue;

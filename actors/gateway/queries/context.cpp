@@ -178,6 +178,16 @@ std::optional<block_height> query_context::activation_of(const std::string& cont
   return contracts::number_in(*version, "height");
 }
 
+std::string query_context::book_readers() const {
+  if (book_readers_) return *book_readers_;
+  const auto& table = *rules->find_table("settlement.rules");
+  const auto stored =
+      node.ledger.tables.row(table.full_name, *contracts::key_of(table, value_list{"books"}));
+  if (!stored) throw request_failure{stored.error()}; // an answer would silently lack rows
+  return book_readers_.emplace(stored->row ? contracts::row_view(*stored->row).text("may")
+                                           : "");
+}
+
 value masked_value(const contracts::field& type, const value& clear) {
   using namespace contracts::encryption;
   std::string hint = "****";

@@ -95,12 +95,14 @@ private:
   std::optional<change_place> creation_of(const contracts::table& declared, bytes_view key,
                                           block_height height) const override;
   std::optional<block_height> activation_of(const std::string& contract) const override;
+  std::string book_readers() const override;
 
   const std::optional<std::vector<std::string>> shown_fields_; ///< none: all
   const bool is_logged_ = true;
   mutable std::map<contracts::encryption::key_id,
                    std::optional<contracts::encryption::data_key>>
       data_keys_;
+  mutable std::optional<std::string> book_readers_;
   mutable contracts::engine code_; ///< compiles a contract when its first row is converted
   mutable std::uint64_t conversion_gas_ = 0;
 };

@@ -399,6 +399,18 @@ static result<void, refusal> set_limit(transaction& tx, arguments params) {
   return tx.put("settlement.accounts", row);
 }
 
+// --- who reads the books
+
+bool is_book(const table& declared) {
+  return declared.contract_name() == "settlement"
+         && std::ranges::count(declared.readers, grantee::kind::author, &grantee::type) > 0;
+}
+
+bool names_party(const value_map& row, std::string_view party) {
+  constexpr std::string_view fields[] = {"party", "payer", "payee", "a", "b", "from", "to"};
+  return std::ranges::any_of(fields, [&](auto field) { return text_in(row, field) == party; });
+}
+
 // --- registration
 
 static result<void, refusal> perform(transaction& tx, std::string_view action,

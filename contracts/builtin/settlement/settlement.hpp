@@ -51,6 +51,13 @@ result<std::optional<row_list>, refusal> rows_to_retire(transaction& tx, const t
 result<void> check_upgrade(const contracts::contract& now,
                            const contracts::contract& candidate);
 
+/// Whether the table is one of the books: balances, entries, statements, positions or payments.
+/// Level 1 and those in the rule "books" read all their rows, and each party those that name
+/// it.
+bool is_book(const table& declared);
+/// For a row of the books.
+bool names_party(const value_map& row, std::string_view party);
+
 builtin contract();
 
 } // namespace tallymesh::contracts::settlement

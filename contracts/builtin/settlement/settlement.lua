@@ -3,6 +3,11 @@
 -- them (below). An entry says that its payer owes its payee more; number is the payer's own
 -- count in this currency, so that "CNY, coop, 17" names one entry for good.
 local everyone = { "anyone" }
+-- Here "author" stands for the parties that a row names, whoever has created it. The rule
+-- `books` can add readers. Gateways know both (settlement.hpp).
+local concerned = { "level1", "author" }
+local rule = one_of{"currencies", "limits", "periods", "disputes", "rules", "transfers",
+                    "statements", "books"}
 local party = text{max=64, min=1}
 local currency = text{max=8, min=1}
 local some_currency = optional(currency) -- left out: the mesh's first
@@ -29,16 +34,14 @@ return {
     },
     rules = {
       key = { "rule" },
-      fields = { rule = one_of{"currencies", "limits", "periods", "disputes", "rules",
-                               "transfers", "statements"},
-                 may = text{max=1000, min=1} },
+      fields = { rule = rule, may = text{max=1000, min=1} },
       read = everyone,
     },
     accounts = {
       key = { "currency", "party" },
       fields = { currency = currency, party = party, balance = money,
                  limit = optional(not_negative), entries = number },
-      read = everyone,
+      read = concerned,
     },
     entries = {
       key = { "currency", "payer", "number" },
@@ -52,8 +55,8 @@ return {
                  author = text{max=160}, height = number, time_ms = number,
                  disputed_by = optional(party), reason = optional(text{max=400}) },
       index = { {"period", "currency", "payer", "payee"} },
-      read = everyone,
-      -- Also for payer, payee, and who may read that row: a gateway knows.
+      read = concerned,
+      -- For payer and payee. Of the other readers, for the creator and who may read that row.
       hide = { row = { "author" }, record = { "author" } },
     },
     closed_rows = { -- a row that was settled, and by which entry; open: the entry is disputed,
@@ -75,25 +78,22 @@ return {
       fields = { period = period, currency = currency, a = party, b = party,
                  a_owes = not_negative, b_owes = not_negative, entries = number,
                  disputed = number, revision = number, a_says = says, b_says = says },
-      read = everyone,
+      read = concerned,
     },
     positions = { -- of a closed period: what statements come to, and what payments undid of it
       key = { "period", "currency", "party" },
       fields = { period = period, currency = currency, party = party, net = money, paid = money },
-      read = everyone,
+      read = concerned,
     },
     payments = { -- of a closed period: after these nobody owes anybody anything of it
       key = { "period", "currency", "from", "to" },
       fields = { period = period, currency = currency, from = party, to = party,
                  due = not_negative, paid = not_negative },
-      read = everyone,
+      read = concerned,
     },
   },
   actions = {
-    set_rule = { may = everyone, params = {
-      rule = one_of{"currencies", "limits", "periods", "disputes", "rules", "transfers",
-                    "statements"},
-      may = text{max=1000, min=1} } },
+    set_rule = { may = everyone, params = { rule = rule, may = text{max=1000, min=1} } },
     define_currency = { may = everyone, params = {
       currency = currency, decimals = int64{min=0, max=4}, limit = not_negative } },
     set_limit = { may = everyone, params = {

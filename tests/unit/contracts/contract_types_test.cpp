@@ -90,6 +90,7 @@ struct unknown_origins final : row_origins {
     return {};
   }
   std::optional<block_height> activation_of(const std::string&) const override { return {}; }
+  std::string book_readers() const override { return {}; }
   void note_row(const table&, bytes_view) const override {}
   value shown_value(const table&, const field&, bytes_view, const value&) const override {
     return {};

@@ -2,6 +2,7 @@
 #include "actors/gateway/queries/tables/row_scan.hpp"
 #include "actors/gateway/queries/tables/selection.hpp"
 #include "contracts/builtin/audit.hpp"
+#include "contracts/builtin/settlement/settlement.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/rows/row.hpp"
@@ -186,7 +187,9 @@ result<access_report> explain_access(const query_context& context, const row_nam
     // Only accounts that see the row may learn who its author is.
     if (const auto row = get_row(context.for_checks(), name); row) {
       const auto created = context.node.ledger.tables.row(name.table, key);
-      is_author = created && context.rights.is_author(created->created, subject);
+      is_author = contracts::settlement::is_book(*table)
+                      ? contracts::settlement::names_party(row->fields, subject.party)
+                      : created && context.rights.is_author(created->created, subject);
     } else if (row.error().code != errc::not_found && row.error().code != errc::forbidden) {
       return row.error();
     } else if (owners.empty()) { // otherwise the key decides, whether the row exists or not
@@ -204,6 +207,9 @@ result<access_report> explain_access(const query_context& context, const row_nam
   if (subject.is_admin) report.roles.emplace(contracts::admin_role);
   const bool is_read_only =
       !subject.is_admin && subject.has_role(contracts::audit::auditor_role);
+  if (auto& read = report.rights.front();
+      !read.given && context.rights.is_book_reader(*table, subject))
+    read = {.right = "read", .given = true, .granted_by = "the rule books"};
   for (auto& each : report.rights)
     each.given = each.given && report.is_active
                  && (!is_read_only || each.right == "read" || each.right.starts_with("see "));

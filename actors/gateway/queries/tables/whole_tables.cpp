@@ -146,6 +146,8 @@ result<digest> rights_digest(const query_context& context, const std::string& ta
   for (const auto& each : context.reader.scopes.texts())
     roles += " " + each;
   if (context.reader.gets_masked_values) roles += " masked";
+  roles += " " + std::string(to_string(context.reader.tier));
+  if (context.rights.may_read_all(*context.rules->find_table(table))) roles += " all";
   const auto* contract = context.rules->find_contract(table.substr(0, table.find('.')));
   TALLYMESH_TRY(const auto counts, context.node.ledger.tables.counts());
   const auto keys = std::ranges::find(counts, contracts::encryption::keys_table,

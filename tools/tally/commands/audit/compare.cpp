@@ -5,6 +5,7 @@
 #include "tools/common/membership/overview.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/tally/certificates/signature_wait.hpp"
+#include "tools/tally/commands/settle/settle.hpp"
 #include "tools/tally/comparison.hpp"
 #include "tools/tally/groups.hpp"
 
@@ -107,14 +108,19 @@ json::value as_json(const std::vector<node_digest>& nodes, const node_comparison
           {"differences", std::move(differences)}};
 }
 
-/// One line for each currency whose balances on this node do not add up to zero.
-result<std::vector<std::string>> false_books(const std::string& node,
-                                             client::connection& client) {
-  std::vector<std::string> found;
+/// One line for each currency whose balances on this node do not add up to zero. Nothing if the
+/// account may not read all balances.
+result<std::optional<std::vector<std::string>>> false_books(const std::string& node,
+                                                            client::connection& client) {
+  std::optional<std::vector<std::string>> found;
   const auto currencies = list_table(client, "settlement.currencies", {}, 1000);
-  // The digests cover these tables, too.
   if (!currencies && currencies.error().reason == "missing_scope") return found;
   if (!currencies) return currencies.error();
+  if (!currencies->empty()) {
+    TALLYMESH_TRY(const bool reads_all, reads_all_books(client));
+    if (!reads_all) return found;
+  }
+  found.emplace();
   for (const auto& each : *currencies) {
     const auto name = text_at(each, "currency");
     // Up to 1,000 rows are one page, so that all balances have the same height.
@@ -123,8 +129,8 @@ result<std::vector<std::string>> false_books(const std::string& node,
     if (!accounts) return accounts.error();
     const auto sum = sum_of_balances(*accounts);
     if (sum != "0.0000")
-      found.push_back(node + ": the balances in " + name + " add up to "
-                      + sum.value_or("an invalid number") + ", expected 0");
+      found->push_back(node + ": the balances in " + name + " add up to "
+                       + sum.value_or("an invalid number") + ", expected 0");
   }
   return found;
 }
@@ -182,6 +188,7 @@ public:
 
   std::vector<node_digest> nodes;
   node_comparison verdict;
+  bool has_added_balances = false; ///< at one node at least; the digests cover the others
 
 private:
   using clock = std::chrono::steady_clock;
@@ -320,7 +327,9 @@ private:
       if (verdict.identical) verdict.identical = verdict.complete = false;
       return;
     }
-    for (const auto& each : *found)
+    if (!*found) return;
+    has_added_balances = true;
+    for (const auto& each : **found)
       add_difference(each);
   }
 
@@ -357,10 +366,16 @@ result<exit_code> run_compare(const compare_options& options, const invocation& 
     job.ask_each(all);
   else
     TALLYMESH_CHECK(job.ask_through_chain());
-  if (args.json())
-    print_json(as_json(job.nodes, job.verdict));
-  else
+  if (args.json()) {
+    auto answer = as_json(job.nodes, job.verdict);
+    answer.get_object()["balances_checked"] = job.has_added_balances;
+    print_json(answer);
+  } else {
     print_comparison(job.nodes, job.verdict);
+    if (job.verdict.identical && !job.has_added_balances)
+      std::cerr << "the balances were compared but not added up, because this account may not "
+                   "read all of them\n";
+  }
   if (job.verdict.complete) return job.verdict.identical ? exit_code::ok : exit_code::differs;
   if (job.nodes.size() < 2) return make_error(errc::unavailable, "the mesh has only one node");
   return make_error(
@@ -377,7 +392,8 @@ void add_compare(command& program) {
       "compare",
       "Check that all nodes have identical data.\nCompares all tables of all voters and "
       "observers, and the digest of the complete history, at\none height, and checks that the "
-      "balances add up to zero. One account at one node is enough.\nPrints `identical`; or "
+      "balances add up to zero, if you may read them all.\nOne account at one node is enough. "
+      "Prints `identical`; or "
       "`different` with the nodes and tables that differ (exit code 1); or\n`not compared` "
       "with the nodes that did not answer (exit code 2).",
       {"tally compare", "tally compare --mesh mesh --timeout 60 -o json",

@@ -47,6 +47,20 @@ result<book_reader> book_reader::open(const settle_options& options) {
   return reader;
 }
 
+result<bool> reads_all_books(client::connection& client) {
+  TALLYMESH_TRY(const auto tables, client.tables());
+  const auto found =
+      std::ranges::find(tables, "settlement.accounts", &api::table_summary::table);
+  return found != tables.end() && found->all_rows;
+}
+
+result<std::string> book_reader::sole_party() {
+  TALLYMESH_TRY(const bool reads_all, reads_all_books(client));
+  if (reads_all) return std::string();
+  TALLYMESH_TRY(auto self, client.whoami());
+  return std::move(self.home);
+}
+
 std::string book_reader::money_of(const std::string& in, const std::string& amount) const {
   const auto found = decimals_.find(in);
   return money_text(amount, found == decimals_.end() ? 4 : found->second);
@@ -100,6 +114,20 @@ exit_code no_statement(const std::string& a, const std::string& b,
 
 namespace {
 
+constexpr char who_reads_all[] =
+    "level 1 reads all books, and can add readers with `tally settle rule books`";
+
+/// Opens the books for a list, and says so if it will have only the rows of one party. Returns
+/// " with coop" then, for statements such as "nothing was settled".
+result<std::pair<book_reader, std::string>> open_for_list(const settle_options& options) {
+  TALLYMESH_TRY(auto book, book_reader::open(options));
+  TALLYMESH_TRY(const auto party, book.sole_party());
+  if (party.empty()) return std::pair(std::move(book), std::string());
+  std::cerr << "only what concerns " << printable(party) << " is shown; " << who_reads_all
+            << '\n';
+  return std::pair(std::move(book), " with " + printable(party));
+}
+
 exit_code print(const invocation& args, const std::vector<json::value>& rows,
                 const std::vector<column>& columns, const std::vector<std::vector<cell>>& lines,
                 std::string_view when_empty) {
@@ -113,30 +141,32 @@ exit_code print(const invocation& args, const std::vector<json::value>& rows,
 }
 
 exit_code run_balances(const settle_options& options, const invocation& args) {
-  auto book = book_reader::open(options);
-  if (!book) return report(book.error());
-  auto rows = list_table(book->client, "settlement.accounts");
+  auto opened = open_for_list(options);
+  if (!opened) return report(opened.error());
+  auto& book = opened->first;
+  const auto& with_party = opened->second;
+  auto rows = list_table(book.client, "settlement.accounts");
   if (!rows) return report(rows.error());
   *rows = in_currency(std::move(*rows), options.currency);
   std::vector<std::vector<cell>> lines;
   for (const auto& each : *rows) {
     const auto units = units_at(each, "balance");
     const auto in = text_at(each, "currency");
-    const auto limit = text_at(each, "limit", book->default_limit(in));
+    const auto limit = text_at(each, "limit", book.default_limit(in));
     const auto left = units + decimal::from_text(limit, 4).value_or(decimal{0, 4}).units;
     lines.push_back({text_at(each, "party"), in,
                      units > 0   ? "receives"
                      : units < 0 ? "owes"
                                  : "balanced",
-                     book->money_of(in, text_of_units(units < 0 ? -units : units)),
-                     book->money_of(in, limit),
-                     cell(book->money_of(in, text_of_units(std::max<std::int64_t>(left, 0))),
+                     book.money_of(in, text_of_units(units < 0 ? -units : units)),
+                     book.money_of(in, limit),
+                     cell(book.money_of(in, text_of_units(std::max<std::int64_t>(left, 0))),
                           left <= 0 ? colour::red : colour::none)});
   }
   return print(
       args, *rows,
       {{"party"}, {"currency"}, {""}, {"amount", true}, {"limit", true}, {"available", true}},
-      lines, "no accounts, because nothing has been settled yet");
+      lines, "no accounts, because nothing has been settled" + with_party + " yet");
 }
 
 exit_code run_periods(const settle_options& options, const invocation& args) {
@@ -161,11 +191,13 @@ std::vector<json::value> of_period(std::vector<json::value> rows, const std::str
 
 /// The net positions and payments of a closed period.
 exit_code run_netting(const settle_options& options, const invocation& args) {
-  auto book = book_reader::open(options);
-  if (!book) return report(book.error());
-  auto positions = list_table(book->client, "settlement.positions");
+  auto opened = open_for_list(options);
+  if (!opened) return report(opened.error());
+  auto& book = opened->first;
+  const auto& with_party = opened->second;
+  auto positions = list_table(book.client, "settlement.positions");
   if (!positions) return report(positions.error());
-  auto payments = list_table(book->client, "settlement.payments");
+  auto payments = list_table(book.client, "settlement.payments");
   if (!payments) return report(payments.error());
   *positions = of_period(std::move(*positions), options.period, options.currency);
   *payments = of_period(std::move(*payments), options.period, options.currency);
@@ -176,7 +208,7 @@ exit_code run_netting(const settle_options& options, const invocation& args) {
   }
   if (positions->empty()) {
     std::cout << "no payments: period " << printable(options.period)
-              << " is not closed, or nothing was settled in it\n";
+              << " is not closed, or nothing was settled" << with_party << " in it\n";
     return exit_code::ok;
   }
   std::vector<std::vector<cell>> lines;
@@ -185,18 +217,18 @@ exit_code run_netting(const settle_options& options, const invocation& args) {
     const bool owes = net.starts_with('-');
     lines.push_back({text_at(each, "party"), text_at(each, "currency"),
                      owes ? "pays" : "receives",
-                     book->money_of(text_at(each, "currency"), owes ? net.substr(1) : net)});
+                     book.money_of(text_at(each, "currency"), owes ? net.substr(1) : net)});
   }
   print_table(std::cout, {{"party"}, {"currency"}, {"net"}, {"amount", true}}, lines);
   lines.clear();
   for (const auto& each : *payments)
     lines.push_back({text_at(each, "from"), text_at(each, "to"), text_at(each, "currency"),
-                     book->money(each, "due"), book->money(each, "paid"),
+                     book.money(each, "due"), book.money(each, "paid"),
                      is_zero(text_at(each, "due")) ? cell("paid", colour::green)
                                                    : cell("due", colour::yellow)});
   std::cout << '\n';
   if (lines.empty())
-    std::cout << "no payments are necessary\n";
+    std::cout << "no payments" << with_party << " are necessary\n";
   else
     print_table(
         std::cout,
@@ -206,9 +238,11 @@ exit_code run_netting(const settle_options& options, const invocation& args) {
 }
 
 exit_code run_statements(const settle_options& options, const invocation& args) {
-  auto book = book_reader::open(options);
-  if (!book) return report(book.error());
-  auto rows = list_table(book->client, "settlement.statements");
+  auto opened = open_for_list(options);
+  if (!opened) return report(opened.error());
+  auto& book = opened->first;
+  const auto& with_party = opened->second;
+  auto rows = list_table(book.client, "settlement.statements");
   if (!rows) return report(rows.error());
   *rows = of_period(std::move(*rows), options.period, options.currency);
   std::vector<std::vector<cell>> lines;
@@ -219,7 +253,7 @@ exit_code run_statements(const settle_options& options, const invocation& args) 
   };
   for (const auto& each : *rows)
     lines.push_back({text_at(each, "a"), text_at(each, "b"), text_at(each, "currency"),
-                     book->money(each, "a_owes"), book->money(each, "b_owes"),
+                     book.money(each, "a_owes"), book.money(each, "b_owes"),
                      std::to_string(number_at(each, "entries")),
                      std::to_string(number_at(each, "disputed")),
                      verdict_cell(text_at(each, "a_says")),
@@ -234,7 +268,8 @@ exit_code run_statements(const settle_options& options, const invocation& args) 
                 {"disputed", true},
                 {"A says"},
                 {"B says"}},
-               lines, "no statements, because nothing was settled in this period");
+               lines,
+               "no statements, because nothing was settled" + with_party + " in this period");
 }
 
 result<void> add_entries(book_reader& book, const json::value& statement,
@@ -297,6 +332,11 @@ void print_statement(const book_reader& book, const json::value& statement,
 exit_code run_statement(const settle_options& options, const invocation& args) {
   auto book = book_reader::open(options);
   if (!book) return report(book.error());
+  const auto party = book->sole_party();
+  if (!party) return report(party.error());
+  if (!party->empty() && *party != options.first && *party != options.second)
+    return report(make_error(errc::forbidden,
+                             *party + " reads only its own statements; " + who_reads_all));
   const auto all = book->statements(options.period, options.first, options.second);
   if (!all) return report(all.error());
   const auto statements = in_currency(*all, options.currency);
@@ -330,7 +370,8 @@ command& add_view(command& group, std::string name, std::string description,
 } // namespace
 
 void add_settle_queries(command& group) {
-  add_view(group, "balances", "Show the balance and the available credit of each node.",
+  add_view(group, "balances",
+           "Show the balance and the available credit of each party that you may read.",
            {"tally settle balances", "tally settle balances --currency CNY -o json"},
            std::make_shared<settle_options>(), run_balances);
   add_view(group, "periods", "List the settlement periods.", {"tally settle periods"},

@@ -134,16 +134,18 @@ void add_rules(command& group) {
   currency_option(limits, limit);
 
   const auto rule = std::make_shared<settle_options>();
-  auto& rules = add_action(group, "rule",
-                           "Set who can manage currencies, limits, periods, disputes, rules, "
-                           "transfers or statements.",
-                           {"tally settle rule limits 'treasurer@hq, level1'"}, rule,
-                           "set_rule", [](const settle_options& x, json::object& to) {
-                             to["rule"] = x.first;
-                             to["may"] = x.second;
-                           });
-  rules.argument("RULE", rule->first,
-                 "One of: currencies, limits, periods, disputes, rules, transfers, statements");
+  auto& rules = add_action(
+      group, "rule",
+      "Set who can manage currencies, limits, periods, disputes, rules, "
+      "transfers or statements, or who reads all books besides level 1.",
+      {"tally settle rule limits 'treasurer@hq, level1'", "tally settle rule books service"},
+      rule, "set_rule", [](const settle_options& x, json::object& to) {
+        to["rule"] = x.first;
+        to["may"] = x.second;
+      });
+  rules.argument(
+      "RULE", rule->first,
+      "One of: currencies, limits, periods, disputes, rules, transfers, statements, books");
   rules.argument("WHO", rule->second, "Tiers, nodes or accounts, separated by commas");
 }
 

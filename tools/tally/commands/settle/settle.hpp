@@ -32,6 +32,9 @@ public:
   result<std::vector<json::value>> statements(const std::string& period, const std::string& one,
                                               const std::string& other);
 
+  /// The account's party, if it reads only the rows that name this party. Otherwise empty.
+  result<std::string> sole_party();
+
   client::connection client;
 
 private:
@@ -42,6 +45,9 @@ private:
 /// The rows in this currency. An empty one stands for all.
 std::vector<json::value> in_currency(std::vector<json::value> rows,
                                      const std::string& currency);
+
+/// Whether the account reads the balances, entries and statements of all parties.
+result<bool> reads_all_books(client::connection& client);
 
 exit_code no_statement(const std::string& a, const std::string& b,
                        const settle_options& options);

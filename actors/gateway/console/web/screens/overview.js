@@ -80,9 +80,9 @@ function Late({ partners }) {
   return html`<${Summary} title=${t('late')} all="#/deliveries" lines=${lines} empty=${t('late.none')} />`;
 }
 
-function Owed({ accounts }) {
+function Owed({ accounts, hasAll }) {
   const all = accounts
-    .map((x) => ({ ...x, size: magnitude(units(x.balance)), owes: x.balance.startsWith('-'), own: x.node === live.session.home }))
+    .map((x) => ({ ...x, node: x.party, size: magnitude(units(x.balance)), owes: x.balance.startsWith('-'), own: x.party === live.session.home }))
     .filter((x) => x.size > 0n)
     .sort((a, b) => b.own - a.own || Number(b.size - a.size));
   const largest = (currency) => Math.max(...all.filter((x) => x.currency === currency).map((x) => Number(x.size)));
@@ -92,7 +92,8 @@ function Owed({ accounts }) {
       <b class="amount">${money(x.size, x.currency)}</b>`}>
       ${x.own ? html`<b>${t(x.owes ? 'owed.we_owe' : 'owed.we_get', x)}</b>` : t(x.owes ? 'owed.owes' : 'owed.gets', x)}
     <//>`);
-  return html`<${Summary} title=${t('owed')} all="#/statements" lines=${lines} empty=${t('owed.none')} />`;
+  return html`<${Summary} title=${t('owed')} all="#/statements" lines=${lines} empty=${t(hasAll ? 'owed.none' : 'owed.we_none')}
+    note=${!hasAll && t('books.own', { party: live.session.home })} />`;
 }
 
 function AsOf() {
@@ -119,7 +120,7 @@ export function Overview() {
         <div class="halves">
           <${Summary} title=${t('tasks')} lines=${tasksIn(data).map(taskLine)} empty=${t('tasks.none')} complete=${data.complete}
             note=${data.hasOlder && t('tasks.older', { n: periodsWithTasks })} />
-          <${Owed} accounts=${loaded.newest.accounts} />
+          <${Owed} accounts=${loaded.newest.accounts} hasAll=${loaded.newest.tableOf('settlement.accounts').all_rows} />
           <${Late} partners=${loaded.newest.partners} />
           <${Summary} title=${t('discrepancies.open')} all="#/discrepancies" empty=${t('discrepancies.none')}
             lines=${data.discrepancies.map((x) => discrepancyLine(x, data.tableOf(x.subject)))} complete=${data.complete} />

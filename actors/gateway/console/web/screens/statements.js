@@ -3,6 +3,7 @@ import { rowsOf } from '../api.js';
 import { magnitude, money, number, t, units } from '../format.js';
 import { live, useLoad } from '../live.js';
 import { Badge, Card, Empty, Loaded, Page, Table } from '../parts/basics.js';
+import { loadTables } from '../parts/values.js';
 import { to, toStatement } from '../routes.js';
 import { html } from '../ui.js';
 
@@ -33,13 +34,15 @@ async function load({ period, node }) {
   const periods = await loadPeriods();
   const shown = periods.find((x) => x.period === period) ?? periods.find((x) => x.state === 'closed') ?? periods[0];
   const read = async (table) => (shown ? rowsOf(table, { period: shown.period }) : []);
-  const [statements, payments] = await Promise.all([read('settlement.statements'), read('settlement.payments')]);
+  const [statements, payments, tableOf] = await Promise.all([read('settlement.statements'), read('settlement.payments'), loadTables()]);
   const isWanted = (x) => !node || [x.a, x.b, x.from, x.to].includes(node);
   const ownFirst = (a, b) => !partnerIn(a) - !partnerIn(b);
-  return { periods, shown, statements: statements.filter(isWanted).sort(ownFirst), payments: payments.filter(isWanted) };
+  const hasAll = tableOf('settlement.statements').all_rows;
+  return { periods, shown, hasAll, statements: statements.filter(isWanted).sort(ownFirst), payments: payments.filter(isWanted) };
 }
 
-const Lists = ({ shown, statements, payments }) => html`
+const Lists = ({ shown, hasAll, statements, payments }) => html`
+  ${!hasAll && html`<p class="notice plain">${t('books.own', { party: live.session.home })}</p>`}
   <${Card}>
     ${statements.length === 0 ? html`<${Empty} icon="statements" hint=${t('statements.hint')}>${t('statements.none')}<//>` : html`
       <${Table} rows=${statements} columns=${[

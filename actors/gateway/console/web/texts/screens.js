@@ -85,6 +85,8 @@ export default {
   'task.inbox': ['Check the inbox; it is too long to count', '收件箱记录过多，请进入查看'],
   'owed': ['Money owed', '应收应付'],
   'owed.none': ['Nobody owes anything.', '各方均无欠款。'],
+  'owed.we_none': ['Our balance is zero.', '我方余额为零。'],
+  'books.own': ['You see only what concerns {party}.', '仅显示与 {party} 有关的账目。'],
   'owed.owes': ['{node} owes', '{node} 应付'],
   'owed.gets': ['{node} is owed', '{node} 应收'],
   'owed.we_owe': ['We ({node}) owe', '我方（{node}）应付'],
