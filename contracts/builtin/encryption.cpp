@@ -133,8 +133,8 @@ std::optional<value_map> sharing(const data_key& key, const scope& values,
                                  std::span<const recipient> recipients) {
   value_list wraps;
   for (const auto& each : recipients)
-    if (auto wrapped = wrap(key, each.key))
-      wraps.emplace_back(make_row({{"reader", each.node},
+    if (auto wrapped = wrap(key, values, each.party, each.key))
+      wraps.emplace_back(make_row({{"reader", each.party},
                                    {"reader_key", raw_value(each.key)},
                                    {"wrap", std::move(*wrapped)}}));
   if (wraps.empty()) return std::nullopt;
@@ -157,7 +157,7 @@ wrapped_key wrapped_key::from_row(const value_map& row) {
 
 std::optional<data_key> wrapped_key::unwrap(const keyring& keys, const digest& chain) const {
   const auto own = std::ranges::find(keys, to.key, &node_key::public_part);
-  return own == keys.end() ? std::nullopt : own->unwrap(wrapped, scope_on(chain), id);
+  return own == keys.end() ? std::nullopt : own->unwrap(wrapped, scope_on(chain), to.party, id);
 }
 
 builtin contract_of_keys() {

@@ -9,6 +9,7 @@
 namespace tallymesh::contracts::encryption {
 
 constexpr std::string_view readers_table = "encryption.readers", keys_table = "encryption.keys";
+constexpr std::size_t max_wraps = 1200; ///< of one `share`, as in encryption.lua
 
 /// The keys in a node's row of `readers_table`, the present one first. None if the row is
 /// empty, if the node has another link key now, or if it is leaving or has left.
@@ -20,8 +21,8 @@ std::int64_t may_publish_at_ms(const value_map& row, const mesh_facts::party& no
 value_map publication(std::string_view node, const keyring& keys, const signing_key& link_key);
 
 struct recipient {
-  std::string node;
-  public_key key;
+  std::string party;
+  public_key key; ///< of the node that serves it
 };
 /// The arguments of `share`. Recipients with an invalid key are left out; nothing if all are.
 std::optional<value_map> sharing(const data_key& key, const scope& values,

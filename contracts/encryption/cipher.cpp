@@ -22,7 +22,7 @@ constexpr std::array<std::uint8_t, crypto_aead_chacha20poly1305_ietf_NPUBBYTES> 
 
 using personalisation = char[crypto_generichash_blake2b_PERSONALBYTES + 1];
 constexpr personalisation for_key_id = "tallymesh/key-id", for_value_key = "tallymesh/value",
-                          for_cipher_key = "tallymesh/cipher";
+                          for_cipher_key = "tallymesh/cipher", for_reader = "tallymesh/reader";
 
 using hash_input = boost::container::small_vector<std::uint8_t, 256>;
 
@@ -46,6 +46,16 @@ Digest keyed_hash(const personalisation& purpose, const secret& key, bytes_view 
                                            key.data(), key.size(), nullptr,
                                            reinterpret_cast<const std::uint8_t*>(purpose));
   return out;
+}
+
+/// All parties at a node share its key, and wraps are public. So a party that becomes a reader
+/// could have the wrap of a neighbour stored under its own name, and read earlier values. With
+/// this mask, such a copy opens to a key that does not fit the id.
+secret masked_for(std::string_view party, const public_key& node, const scope& values,
+                  secret raw) {
+  const auto mask = keyed_hash<secret>(for_reader, node.raw, as_bytes(party), values);
+  std::ranges::transform(raw, mask, raw.begin(), std::bit_xor<std::uint8_t>());
+  return raw;
 }
 
 /// The cipher key, then the commitment. Poly1305 alone would let one ciphertext open under two
@@ -148,9 +158,11 @@ std::optional<value> decrypt(const secret& value_key, const place& where, const 
   return parse_clear(type, {content.data(), size});
 }
 
-std::optional<bytes> wrap(const data_key& key, const public_key& reader) {
+std::optional<bytes> wrap(const data_key& key, const scope& values, std::string_view party,
+                          const public_key& node) {
+  const auto content = masked_for(party, node, values, key.raw);
   bytes out(wrap_bytes);
-  if (crypto_box_seal(out.data(), key.raw.data(), key.raw.size(), reader.raw.data()) != 0)
+  if (crypto_box_seal(out.data(), content.data(), content.size(), node.raw.data()) != 0)
     return std::nullopt;
   return out;
 }
@@ -160,14 +172,14 @@ node_key::node_key(const secret& raw) : raw_(raw) {
 }
 
 std::optional<data_key> node_key::unwrap(bytes_view wrapped, const scope& values,
-                                         const key_id& id) const {
+                                         std::string_view party, const key_id& id) const {
   secret raw;
   if (wrapped.size() != wrap_bytes
       || crypto_box_seal_open(raw.data(), wrapped.data(), wrapped.size(), public_.raw.data(),
                               raw_.data())
              != 0)
     return std::nullopt;
-  const auto key = data_key::of(raw, values);
+  const auto key = data_key::of(masked_for(party, public_, values, raw), values);
   return key.id == id ? std::optional(key) : std::nullopt;
 }
 

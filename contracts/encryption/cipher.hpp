@@ -46,17 +46,19 @@ secret value_key_of(const data_key& key, const place& where, bytes_view cipherte
 std::optional<value> decrypt(const secret& value_key, const place& where, const field& type,
                              bytes_view ciphertext);
 
-/// Nothing if `reader` is no valid X25519 key.
-std::optional<bytes> wrap(const data_key& key, const public_key& reader);
+/// Opens only with the key of the node that serves `party`, and only for this party. Nothing if
+/// `node` is no valid X25519 key.
+std::optional<bytes> wrap(const data_key& key, const scope& values, std::string_view party,
+                          const public_key& node);
 
 /// The X25519 key of a node.
 class node_key {
 public:
   explicit node_key(const secret& raw);
   const public_key& public_part() const { return public_; }
-  /// Nothing unless `wrapped` holds the key of this scope that has this id.
+  /// Nothing unless `wrapped` holds, for this party, the key of this scope that has this id.
   std::optional<data_key> unwrap(bytes_view wrapped, const scope& values,
-                                 const key_id& id) const;
+                                 std::string_view party, const key_id& id) const;
 
 private:
   secret raw_;

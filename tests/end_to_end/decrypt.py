@@ -15,6 +15,10 @@ def encode_key(texts):
 def place_of(chain, table, field, key):
     return bytes.fromhex(chain) + b"".join(struct.pack("<I", len(part)) + part for part in (table.encode(), field.encode(), key))
 
+def masked(data_key, reader, reader_key, scope):
+    mask = keyed_hash(b"tallymesh/reader", 32, bytes.fromhex(reader_key), reader.encode() + scope)
+    return bytes(a ^ b for a, b in zip(data_key, mask))
+
 def decrypt(key_file, chain, table, field, ciphertext, *key):
     secrets = [PrivateKey(bytes.fromhex(line.split()[0])) for line in open(key_file)]
     secrets = {bytes(each.public_key).hex(): each for each in secrets}
@@ -22,8 +26,9 @@ def decrypt(key_file, chain, table, field, ciphertext, *key):
     for row in map(json.loads, sys.stdin):
         if row["id"] != stored[:16].hex() or row["reader_key"] not in secrets:
             continue
-        data_key = SealedBox(secrets[row["reader_key"]]).decrypt(bytes.fromhex(row["wrap"]))
         scope = place_of(chain, table, field, bytes.fromhex(row["scope"]))
+        content = SealedBox(secrets[row["reader_key"]]).decrypt(bytes.fromhex(row["wrap"]))
+        data_key = masked(content, row["reader"], row["reader_key"], scope)
         assert keyed_hash(b"tallymesh/key-id", 16, data_key, scope) == stored[:16], "wrong key id"
         value_key = keyed_hash(b"tallymesh/value", 32, data_key, stored[16:32] + place)
         keys = keyed_hash(b"tallymesh/cipher", 64, value_key, place)

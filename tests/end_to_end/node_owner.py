@@ -8,7 +8,7 @@ from nacl.bindings import crypto_aead_chacha20poly1305_ietf_decrypt as open_box
 from nacl.exceptions import CryptoError
 from nacl.public import PublicKey, SealedBox
 from nacl.signing import SigningKey
-from decrypt import encode_key, keyed_hash, place_of
+from decrypt import encode_key, keyed_hash, masked, place_of
 
 TABLE, FIELD = "crm.customers", "phone"
 CHECKSUM_BYTES = 8
@@ -170,7 +170,9 @@ def encrypt(chain, claimed, name, province, row_id, text):
 
 # Prints arguments for encryption.share with the id of the key `claimed`. Each gift is READER,PUBLIC_KEY,DATA_KEY.
 def wraps(chain, claimed, province, *gifts):
-    given = [{"reader": reader, "reader_key": key, "wrap": SealedBox(PublicKey(bytes.fromhex(key))).encrypt(_data_key(name)).hex()}
+    scope = place_of(chain, TABLE, FIELD, encode_key([province]))
+    given = [{"reader": reader, "reader_key": key,
+              "wrap": SealedBox(PublicKey(bytes.fromhex(key))).encrypt(masked(_data_key(name), reader, key, scope)).hex()}
              for reader, key, name in (each.split(",") for each in gifts)]
     print(json.dumps({"id": _key_id(chain, claimed, province).hex(), "table": TABLE, "field": FIELD,
                       "scope": encode_key([province]).hex(), "wraps": given}))

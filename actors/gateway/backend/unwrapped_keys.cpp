@@ -6,21 +6,22 @@ namespace tallymesh::gateway {
 
 std::optional<contracts::encryption::data_key>
 unwrapped_keys::find(const storage::ledger& ledger, const contracts::contract_set& rules,
-                     const digest& chain, std::string_view node,
+                     const digest& chain, const std::string& party,
                      const contracts::encryption::key_id& id) {
   constexpr std::size_t max_known = 100'000;
   {
     const std::lock_guard lock(mutex_);
-    if (const auto found = known_.find(id); found != known_.end()) return found->second;
+    if (const auto found = known_.find({party, id}); found != known_.end())
+      return found->second;
   }
-  const auto wraps = node::key_directory(ledger, rules).wraps_for(node, id);
+  const auto wraps = node::key_directory(ledger, rules).wraps_for(party, id);
   if (!wraps) return std::nullopt;
   for (const auto& each : *wraps) {
     const auto key = each.unwrap(own, chain);
     if (!key) continue;
     const std::lock_guard lock(mutex_);
     if (known_.size() == max_known) known_.clear();
-    known_.emplace(id, *key);
+    known_.emplace(std::pair(party, id), *key);
     return key;
   }
   return std::nullopt;

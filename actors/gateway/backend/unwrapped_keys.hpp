@@ -1,5 +1,6 @@
-// The data keys that other nodes have wrapped for this one (contracts/encryption.md). They are
-// unwrapped when a value needs them, and kept in memory. Any thread.
+// The data keys that were wrapped for this node or a party that it hosts
+// (contracts/encryption.md). They are unwrapped when a value needs them, and kept in memory.
+// Any thread.
 #pragma once
 
 #include "contracts/encryption/cipher.hpp"
@@ -20,14 +21,17 @@ public:
 
   const contracts::encryption::keyring own;
 
-  /// Nothing if no wrap for `node` holds the key with this id, or the ledger cannot be read.
+  /// Nothing if no wrap for `party` holds the key with this id, or the ledger cannot be read.
   std::optional<contracts::encryption::data_key>
   find(const storage::ledger& ledger, const contracts::contract_set& rules, const digest& chain,
-       std::string_view node, const contracts::encryption::key_id& id);
+       const std::string& party, const contracts::encryption::key_id& id);
 
 private:
   std::mutex mutex_; // guards the next
-  std::map<contracts::encryption::key_id, contracts::encryption::data_key> known_;
+  /// By party, because a party must not use a key that only its neighbour was given.
+  std::map<std::pair<std::string, contracts::encryption::key_id>,
+           contracts::encryption::data_key>
+      known_;
 };
 
 } // namespace tallymesh::gateway

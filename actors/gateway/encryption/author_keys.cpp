@@ -15,11 +15,11 @@ namespace {
 constexpr std::size_t max_scopes = 100'000, max_new_keys_per_hour = 10'000;
 
 struct scope_readers {
-  /// Covers the places of changes, so it never has an earlier value again. A node that was a
-  /// reader for a while may have been given the key of that time.
+  /// Covers the places of changes, so only a change of tier brings back an earlier value. A
+  /// party that was a reader for a while may have been given the key of that time.
   digest state;
   std::vector<encryption::recipient> with_key;
-  std::vector<node_index> without_key;
+  std::vector<node_index> without_key; ///< nodes
 };
 
 result<change_place> last_change(const query_context& context, std::string_view table,
@@ -39,19 +39,25 @@ result<scope_readers> readers_of(const query_context& context, node::key_directo
   };
   add(version);
   scope_readers readers;
-  for (const auto reader_node :
-       directory.named_readers(*value.table, *value.column, scope_key)) {
-    const auto& member = context.mesh().parties[reader_node];
-    TALLYMESH_TRY(const auto* published, directory.published_by(reader_node));
-    TALLYMESH_TRY(const auto membership,
-                  last_change(context, contracts::members_table, member.name));
-    add(membership);
-    add(published->changed);
+  const auto& mesh = context.mesh();
+  std::set<node_index> hosts;
+  for (const auto number : directory.named_readers(*value.table, *value.column, scope_key)) {
+    const auto& party = mesh.parties[number];
+    const auto host = mesh.host_of(number);
+    TALLYMESH_TRY(const auto* published, directory.published_by(host));
+    // Not the last change of its row, because a host can change the limits there at will.
+    state += " " + party.name + " " + std::to_string(party.moved_height);
+    if (hosts.insert(host).second) {
+      TALLYMESH_TRY(const auto membership,
+                    last_change(context, contracts::members_table, mesh.parties[host].name));
+      add(membership);
+      add(published->changed);
+    }
     state += published->valid.empty() ? "-" : "+";
     if (!published->valid.empty())
-      readers.with_key.push_back({member.name, published->valid.front()});
-    else if (member.keeps_node())
-      readers.without_key.push_back(reader_node);
+      readers.with_key.push_back({party.name, published->valid.front()});
+    else if (mesh.parties[host].keeps_node())
+      readers.without_key.push_back(host);
   }
   readers.state = hash(digest_kind::record, as_bytes(state));
   return readers;
@@ -61,7 +67,7 @@ error unreadable_scope(const encryption::scope& values, const scope_readers& rea
   const auto name = std::string(values.table) + "." + std::string(values.field);
   if (readers.with_key.empty() && readers.without_key.empty())
     return contracts::make_refusal(outcome::wrong_state,
-                                   "the contract names no node that could decrypt " + name
+                                   "the contract names no party that could decrypt " + name
                                        + " of this row, so the value would be lost");
   return make_error(errc::unavailable, "no reader of " + name
                                            + " has published a key yet; start one of them, and "
@@ -92,8 +98,22 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
   const auto name = encoded(values);
   const std::lock_guard lock(mutex_);
   const auto known = by_scope_.find(name);
-  if (known != by_scope_.end() && known->second.readers == readers.state)
-    return std::optional(known->second.content);
+  if (known != by_scope_.end() && known->second.readers == readers.state) {
+    // A party may have entered a tier of the readers, got the key, and left this tier again.
+    const bool names_tier =
+        std::ranges::count(value.column->readers, contracts::grantee::kind::tier,
+                           &contracts::grantee::type)
+        > 0;
+    TALLYMESH_TRY(const bool is_exposed, names_tier ? directory.has_other_reader(
+                                             known->second.content.key.id, readers.with_key)
+                                                    : false);
+    if (!is_exposed) return std::optional(known->second.content);
+  }
+  if (readers.with_key.size() > encryption::max_wraps)
+    return contracts::make_refusal(outcome::wrong_state,
+                                   "a value can have 1,200 readers, but the contract names "
+                                       + std::to_string(readers.with_key.size()) + " for "
+                                       + value.table->full_name + "." + value.type().name);
   if (skips_readers) skipped_.insert(readers.without_key.begin(), readers.without_key.end());
   if (!std::ranges::all_of(readers.without_key,
                            [&](auto each) { return skipped_.contains(each); }))

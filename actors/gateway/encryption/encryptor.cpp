@@ -100,13 +100,14 @@ result<void> encryptor::add_values(decoded_request& decoded) {
 /// The executor compares only bytes. So an equal value gets the same bytes again.
 result<void> encryptor::add_value(const operation& request, encryption::argument argument) {
   const auto& self = context_.mesh().parties.at(context_.node.lane);
-  if (context_.reader.home != context_.node.lane
+  if (context_.reader.standing == contracts::standing::guest
       && !argument.column->has_reader(self.name, self.at,
                                       contracts::owners_in(*argument.table, argument.row_key)))
-    return make_error(errc::forbidden,
-                      self.name + " is no reader of " + argument.table->full_name + "."
-                          + argument.type().name + ", so it must not see this value; use "
-                          + context_.reader.party);
+    return make_error(
+        errc::forbidden,
+        self.name + " is no reader of " + argument.table->full_name + "." + argument.type().name
+            + ", so it must not see this value; use "
+            + party_name(context_.mesh(), context_.mesh().host_of(context_.reader.home)));
   // The contract may have changed since the value was checked.
   if (!contracts::convert(argument.type(), *argument.content))
     return contracts::make_refusal(outcome::wrong_type, "field '" + argument.type().name

@@ -13,11 +13,11 @@ namespace {
 
 constexpr std::size_t shared_keys_per_page = 200;
 
-/// The id covers the scope. So a wrap that was copied into another scope is not passed on.
+/// The id covers the scope. So a wrap that was copied into another scope is not passed on. The
+/// node can open those for itself, and for the parties that it hosts or has hosted.
 std::optional<encryption::data_key> own_key(const backend& node, const node::known_key& key) {
   for (const auto& each : key.wraps)
-    if (each.to.node == node.name)
-      if (const auto found = each.unwrap(node.keys->own, node.chain)) return found;
+    if (const auto found = each.unwrap(node.keys->own, node.chain)) return found;
   return std::nullopt;
 }
 
@@ -58,14 +58,14 @@ result<stored_value> read_stored(const query_context& context, const disclosure&
 result<share_page> plan_sharing(const query_context& context, const share_query& query) {
   const auto& node = context.node;
   const auto reader = context.mesh().index_of(query.reader);
-  if (!reader || !context.mesh().parties[*reader].keeps_node())
-    return make_error(errc::not_found, "there is no voter or observer '"
-                                           + valid_utf8(query.reader.substr(0, 64)) + "'");
+  if (!reader || !context.mesh().parties[*reader].stays_member())
+    return make_error(errc::not_found,
+                      "there is no party '" + valid_utf8(query.reader.substr(0, 64)) + "'");
   node::key_directory directory(node.ledger, *context.rules);
   TALLYMESH_TRY(const auto* published, directory.published_by(*reader));
   if (published->valid.empty())
     return make_error(errc::conflict,
-                      query.reader
+                      party_name(context.mesh(), context.mesh().host_of(*reader))
                           + " has not published a key yet; it does so by itself "
                             "when it runs and has caught up");
   const encryption::recipient to{query.reader, published->valid.front()};
@@ -76,7 +76,7 @@ result<share_page> plan_sharing(const query_context& context, const share_query&
   share_page page{to.key, {}, {}, context.cursor_at(from, binding)};
   for (const auto& data_key : keys) {
     const bool is_given = std::ranges::any_of(data_key.wraps, [&](const auto& wrap) {
-      return wrap.to.key == to.key && wrap.to.node == to.node && wrap.sender == node.name;
+      return wrap.to.key == to.key && wrap.to.party == to.party && wrap.sender == node.name;
     });
     const bool is_held = std::ranges::count(data_key.holders, *reader) > 0;
     if (std::ranges::count(data_key.readers, *reader) == 0 || is_given

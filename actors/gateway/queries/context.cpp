@@ -90,12 +90,14 @@ query_context::data_key_of(bytes_view ciphertext) const {
       data_keys_.try_emplace(contracts::encryption::key_id_of(ciphertext));
   if (!is_new) return known->second;
   // Otherwise a vote that makes the node of a guest a reader would disclose earlier values.
-  if (reader.party != node.name) {
+  const bool is_guest = reader.standing == contracts::standing::guest;
+  if (is_guest) {
     const auto is_given = node::key_directory(node.ledger, *rules)
                               .was_given(reader.party, known->first, node.name);
     if (!is_given || !*is_given) return known->second;
   }
-  known->second = node.keys->find(node.ledger, *rules, node.chain, node.name, known->first);
+  known->second = node.keys->find(node.ledger, *rules, node.chain,
+                                  is_guest ? node.name : reader.party, known->first);
   return known->second;
 }
 

@@ -76,7 +76,7 @@ public:
                 const value& stored) const;
   /// contracts::visible_rows calls it. So must whoever reveals a row in another way.
   void note_row(const contracts::table& declared, bytes_view key) const override;
-  /// Nothing if this node does not have it, or the own node of a guest.
+  /// Nothing unless it was given to the reader's party. For a guest, also to this node.
   const std::optional<contracts::encryption::data_key>&
   data_key_of(bytes_view ciphertext) const;
 

@@ -113,7 +113,8 @@ duty surveying_keys(node::context& context) {
   return {
       .name = "counting keys",
       .tables = {contracts_table, std::string(contracts::members_table),
-                 std::string(encryption::readers_table), std::string(encryption::keys_table)},
+                 std::string(contracts::parties_table), std::string(encryption::readers_table),
+                 std::string(encryption::keys_table)},
       .look = [state](const node::context& shared, std::size_t) { return state->look(shared); },
       .is_unfinished = [state] { return state->is_unfinished(); },
       .rests = true,

@@ -15,7 +15,8 @@ static contracts::key_range rows_with(const contracts::contract_set& rules,
   return contracts::keys_with(contracts::encode_key(table, table.key, first));
 }
 
-result<const published_keys*> key_directory::published_by(node_index node) {
+result<const published_keys*> key_directory::published_by(node_index party) {
+  const auto node = rules_.mesh().host_of(party);
   if (const auto known = published_.find(node); known != published_.end())
     return &known->second;
   const auto& member = rules_.mesh().parties.at(node);
@@ -29,14 +30,23 @@ result<const published_keys*> key_directory::published_by(node_index node) {
   return &found;
 }
 
+result<std::optional<node_index>> key_directory::publisher_of(const public_key& key) {
+  for (node_index i = 0; i < rules_.mesh().parties.size(); ++i) {
+    if (!rules_.mesh().parties[i].keeps_node()) continue;
+    TALLYMESH_TRY(const auto* published, published_by(i));
+    if (std::ranges::count(published->valid, key) > 0) return std::optional(i);
+  }
+  return std::optional<node_index>();
+}
+
 std::vector<node_index> key_directory::named_readers(const contracts::table& table,
                                                      const contracts::encrypted_field& column,
                                                      bytes_view scope_key) const {
   const auto owners = encryption::owners_of_scope(table, scope_key);
-  const auto& nodes = rules_.mesh().parties;
+  const auto& parties = rules_.mesh().parties;
   std::vector<node_index> named;
-  for (node_index i = 0; i < nodes.size(); ++i)
-    if (column.has_reader(nodes[i].name, nodes[i].at, owners)) named.push_back(i);
+  for (node_index i = 0; i < parties.size(); ++i)
+    if (column.has_reader(parties[i].name, parties[i].at, owners)) named.push_back(i);
   return named;
 }
 
@@ -50,6 +60,22 @@ key_directory::wraps_for(std::string_view reader, const encryption::key_id& id) 
         return true;
       }));
   return wraps;
+}
+
+result<bool>
+key_directory::has_other_reader(const encryption::key_id& id,
+                                std::span<const encryption::recipient> readers) const {
+  std::set<std::string_view> names;
+  for (const auto& each : readers)
+    names.insert(each.party);
+  const auto range = rows_with(rules_, {to_bytes(id)});
+  bool is_found = false;
+  TALLYMESH_CHECK(ledger_.tables.walk_rows(
+      encryption::keys_table, {range.from, range.to}, [&](bytes_view, const auto& stored) {
+        is_found = !names.contains(contracts::row_view(*stored.row).text("reader"));
+        return !is_found;
+      }));
+  return is_found;
 }
 
 result<bool> key_directory::was_given(std::string_view reader, const encryption::key_id& id,
@@ -106,12 +132,19 @@ result<void> key_directory::add_known(std::vector<encryption::wrapped_key> wraps
   auto& key = out.emplace_back();
   const auto& mesh = rules_.mesh();
   key.readers = named_readers(*table, *column, wraps.front().scope_key);
-  std::erase_if(key.readers, [&](node_index each) { return !mesh.parties[each].keeps_node(); });
+  std::erase_if(key.readers,
+                [&](node_index each) { return !mesh.parties[each].stays_member(); });
   for (const auto& each : wraps) {
-    const auto node = mesh.index_of(each.to.node);
-    if (!node || std::ranges::count(key.holders, *node) > 0) continue;
-    TALLYMESH_TRY(const auto* published, published_by(*node));
-    if (std::ranges::count(published->valid, each.to.key) > 0) key.holders.push_back(*node);
+    const auto party = mesh.index_of(each.to.party);
+    if (!party) continue;
+    TALLYMESH_TRY(const auto* published, published_by(*party));
+    if (std::ranges::count(published->valid, each.to.key) > 0) {
+      key.keepers.insert(mesh.host_of(*party));
+      if (std::ranges::count(key.holders, *party) == 0) key.holders.push_back(*party);
+    } else if (mesh.parties[*party].moved_height > 0) {
+      TALLYMESH_TRY(const auto former_host, publisher_of(each.to.key));
+      if (former_host) key.keepers.insert(*former_host);
+    }
   }
   key.wraps = std::move(wraps);
   return {};
@@ -126,14 +159,14 @@ key_survey::key_survey(contracts::contract_set_ptr rules) : rules_(std::move(rul
 
 result<bool> key_survey::advance(const storage::ledger& ledger) {
   TALLYMESH_TRY(const auto keys, key_directory(ledger, *rules_).read_page(cursor_, SIZE_MAX));
-  for (const auto& [wraps, holders, readers] : keys) {
+  for (const auto& [wraps, holders, keepers, readers] : keys) {
     auto& field = fields_.at(wraps.front().table + "." + wraps.front().field);
     ++field.keys;
-    if (holders.empty()) {
+    if (keepers.empty()) {
       ++field.lost;
       continue;
     }
-    if (holders.size() == 1) ++field.nodes[holders.front()].alone;
+    if (keepers.size() == 1) ++field.nodes[*keepers.begin()].alone;
     for (const auto each : holders)
       ++field.nodes[each].held;
     for (const auto each : readers)

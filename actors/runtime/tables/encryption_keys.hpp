@@ -17,7 +17,9 @@ struct published_keys {
 /// One data key, as all nodes know it.
 struct known_key {
   std::vector<contracts::encryption::wrapped_key> wraps; ///< with one id and one scope
-  std::vector<node_index> holders; ///< have a wrap for a key that they still publish
+  std::vector<node_index> holders; ///< parties with a wrap for a key that their node publishes
+  /// The nodes that can open a wrap: those of the holders, and former hosts of readers.
+  std::set<node_index> keepers;
   std::vector<node_index> readers; ///< the contract names them, and they stay in the mesh
 };
 
@@ -27,13 +29,18 @@ public:
   key_directory(const storage::ledger& ledger, const contracts::contract_set& rules)
       : ledger_(ledger), rules_(rules) {}
 
-  result<const published_keys*> published_by(node_index node);
-  /// All nodes that the contract names for a scope, also those that have left.
+  /// Those of the node that serves the party.
+  result<const published_keys*> published_by(node_index party);
+  /// All parties that the contract names for a scope, also those that have left.
   std::vector<node_index> named_readers(const contracts::table& table,
                                         const contracts::encrypted_field& column,
                                         bytes_view scope_key) const;
   result<std::vector<contracts::encryption::wrapped_key>>
   wraps_for(std::string_view reader, const contracts::encryption::key_id& id) const;
+  /// Whether a party that is not among `readers` has a wrap of this key.
+  result<bool>
+  has_other_reader(const contracts::encryption::key_id& id,
+                   std::span<const contracts::encryption::recipient> readers) const;
 
   /// Whether `reader` has had the key from its beginning, or has got it from `sender`. Other
   /// wraps prove nothing, because a reader can send itself false ones.
@@ -47,13 +54,14 @@ public:
 private:
   result<void> add_known(std::vector<contracts::encryption::wrapped_key> wraps,
                          std::vector<known_key>& out);
+  result<std::optional<node_index>> publisher_of(const public_key& key);
 
   const storage::ledger& ledger_;
   const contracts::contract_set& rules_;
   std::map<node_index, published_keys> published_;
 };
 
-/// Counts which nodes have the data keys of each encrypted field, a page at a time.
+/// Counts which parties have the data keys of each encrypted field, a page at a time.
 class key_survey {
 public:
   explicit key_survey(contracts::contract_set_ptr rules);

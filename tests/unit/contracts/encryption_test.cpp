@@ -89,17 +89,18 @@ BOOST_AUTO_TEST_CASE(only_values_of_the_declared_type_come_out) {
   BOOST_TEST(!round_trip(amount, "1.5"));
 }
 
-BOOST_AUTO_TEST_CASE(a_wrap_holds_one_key_of_one_scope_for_one_node) {
+BOOST_AUTO_TEST_CASE(a_wrap_holds_one_key_of_one_scope_for_one_party_at_one_node) {
   const encryption::node_key reader({0, 1}), other({0, 2});
   const auto key = encryption::data_key::generate(phone_scope);
-  const auto wrapped = *wrap(key, reader.public_part());
-  BOOST_TEST((reader.unwrap(wrapped, phone_scope, key.id).value().raw == key.raw));
-  BOOST_TEST(!other.unwrap(wrapped, phone_scope, key.id));
-  BOOST_TEST(!reader.unwrap(wrapped, phone_place, key.id));
-  BOOST_TEST(
-      !reader.unwrap(*wrap(encryption::data_key::generate(phone_scope), reader.public_part()),
-                     phone_scope, key.id));
-  BOOST_TEST(!wrap(key, public_key()));
+  const auto wrapped = *wrap(key, phone_scope, "mall", reader.public_part());
+  BOOST_TEST((reader.unwrap(wrapped, phone_scope, "mall", key.id).value().raw == key.raw));
+  BOOST_TEST(!reader.unwrap(wrapped, phone_scope, "shop", key.id));
+  BOOST_TEST(!other.unwrap(wrapped, phone_scope, "mall", key.id));
+  BOOST_TEST(!reader.unwrap(wrapped, phone_place, "mall", key.id));
+  const auto of_other_key = *wrap(encryption::data_key::generate(phone_scope), phone_scope,
+                                  "mall", reader.public_part());
+  BOOST_TEST(!reader.unwrap(of_other_key, phone_scope, "mall", key.id));
+  BOOST_TEST(!wrap(key, phone_scope, "mall", public_key()));
 }
 
 BOOST_AUTO_TEST_CASE(declarations_that_cannot_work_are_refused) {

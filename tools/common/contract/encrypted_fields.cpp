@@ -15,11 +15,11 @@ decryption_rights decryption_rights_of(const contracts::encrypted_field& field) 
   decryption_rights rights;
   for (const auto& reader : field.readers) {
     if (reader.type == kind::tier)
-      rights.try_emplace({"every node of " + std::string(to_string(reader.at)), ""});
+      rights.try_emplace({"every party of " + std::string(to_string(reader.at)), ""});
     else if (reader.type != kind::party_in)
       rights.try_emplace({reader.name, ""});
     else if (!reader.parties)
-      rights[{"a node", reader.name}].insert("its own name");
+      rights[{"a party", reader.name}].insert("its own name");
     else
       for (const auto& [owned, node] : *reader.parties)
         rights[{node, reader.name}].insert(owned);

@@ -42,8 +42,8 @@ void print_key_status(const api::key_survey& status) {
       lines.push_back(
           {"  " + node, grouped(each.held), warning(each.missing), warning(each.alone)});
       if (each.missing > 0)
-        advice.insert(node + " lacks keys. At another reader, run: tally encryption share "
-                      + node);
+        advice.insert(
+            node + " lacks keys. At a node that has them, run: tally encryption share " + node);
     }
   }
   print_table(std::cout,
@@ -217,7 +217,7 @@ void add_encryption(command& program) {
   auto& group = program.add("encryption", "Look after the keys of encrypted fields.",
                             {"tally encryption status", "tally encryption share north"});
   auto& status =
-      group.add("status", "Show which nodes have the data keys of each encrypted field.",
+      group.add("status", "Show which parties have the data keys of each encrypted field.",
                 {"tally encryption status"});
   options->where.declare(status, true);
   status.on_run([options](const invocation& args) {
@@ -227,12 +227,14 @@ void add_encryption(command& program) {
 
   auto& share = group.add(
       "share",
-      "Let a new reader, or one that has lost its key, read earlier values.\nRun it as an "
-      "administrator of another reader. It prints its plan first, and shares only\nkeys of "
-      "rows "
+      "Let a reader that is new, has moved or has lost its key read earlier values.\nRun it as "
+      "an "
+      "administrator of a node that has the keys: a reader, or the present or former\nhost of "
+      "one. "
+      "It prints its plan first, and shares only keys of rows\n"
       "for which the contract names READER. Exit code 1: READER still lacks keys.",
       {"tally encryption share north", "tally encryption share north --node hq --yes"});
-  share.argument("READER", options->reader, "The node that gets the keys");
+  share.argument("READER", options->reader, "The party that gets the keys");
   share.flag("--all", options->all, "Also keys that another node claims to have given it");
   share.flag("--yes", options->yes, "Do not ask");
   options->where.declare(share, true);
