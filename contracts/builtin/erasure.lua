@@ -6,7 +6,7 @@ local name = text{max=64, min=1}
 local number = int64{min=0}
 local order = { id = bytes{max=16, min=16}, node = name, number = number }
 local fields = text{max=32768, min=1} -- names, with spaces between them
-local syncs = text{max=4096, min=1} -- a line for each synchronisation of the node that reads the table
+local syncs = text{max=4096, min=1} -- a line for each synchronisation that the node has waited for
 
 return {
   contract = "erasure", version = 1,

@@ -245,7 +245,7 @@ duty background_work(node::context& context) {
       .name = "stores",
       .tables = {std::string(erasure::orders_table), std::string(erasure::attestations_table),
                  std::string(contracts::members_table), std::string(contracts::epochs_table),
-                 std::string(contracts::horizon_table),
+                 std::string(contracts::parties_table), std::string(contracts::horizon_table),
                  std::string(contracts::distribution::syncs_table)},
       .look = std::bind_front(&background_driver::look, state),
       .resume_at_ms = std::bind_front(&background_driver::resume_at_ms, state),

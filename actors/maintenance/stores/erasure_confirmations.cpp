@@ -109,30 +109,59 @@ std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh, const std::strin
                             &contracts::mesh_facts::party::role);
 }
 
+/// The height of the last order for which `self` waits for the synchronisations of a party.
+///
+/// A host answers for its parties. But a party can move from a host that has not confirmed an
+/// order to one that has, and a suspended party has no host that could confirm. Then nobody
+/// would wait for it, and the certificate would be complete while its database has the row. So
+/// all nodes wait in these cases.
+block_height last_awaited_order(const contracts::mesh_facts& mesh, node_index self,
+                                node_index party) {
+  const bool is_suspended = mesh.parties[party].host && !mesh.can_act(party);
+  return mesh.host_of(party) == self || is_suspended ? UINT64_MAX
+                                                     : mesh.parties[party].moved_height;
+}
+
+/// `row`: of distribution.syncs.
+local_sync sync_of(const contracts::row_view& row, bool is_own) {
+  const auto at_party = is_own ? "" : "@" + std::string(row.text("party"));
+  local_sync sync{.name = std::string(row.text("account")) + at_party + "/"
+                          + std::string(row.text("name")),
+                  .tables = std::string(row.text("tables")),
+                  .kept = std::string(row.text("kept")),
+                  .signed_off_by = std::string(row.text("signed_off_by")),
+                  .erased_through = static_cast<block_height>(row.number("erased_through"))};
+  if (auto& by = sync.signed_off_by; !by.empty() && by.find('@') == by.npos) by += at_party;
+  return sync;
+}
+
 std::vector<local_sync> local_syncs(const node::context& context) {
   const auto rules = context.in_force.look();
+  const auto& mesh = rules->mesh();
   const auto& table = *rules->find_table(contracts::distribution::syncs_table);
-  const value node = context.config.node;
-  const auto keys = contracts::keys_with(contracts::encode_key(table, table.key, {&node, 1}));
   std::vector<local_sync> syncs;
-  const auto add = [&](bytes_view, const storage::stored_row& stored) {
-    if (!stored.row) return true;
-    const auto row = contracts::stored_row(*stored.row);
-    const auto* signed_off_by = find(row, "signed_off_by");
-    if (!contracts::text_in(row, "tables").empty() || !contracts::text_in(row, "kept").empty())
-      syncs.push_back({contracts::text_in(row, "account"), contracts::text_in(row, "name"),
-                       contracts::text_in(row, "tables"), contracts::text_in(row, "kept"),
-                       signed_off_by ? signed_off_by->to_text() : "",
-                       static_cast<block_height>(contracts::number_in(row, "erased_through"))});
-    return true;
-  };
-  if (const auto read =
-          context.ledger->tables.walk_rows(table.full_name, {keys.from, keys.to}, add);
-      !read)
-    node::end_process(read.error(), "ledger");
+  for (node_index party = 0; party < mesh.parties.size(); ++party) {
+    const auto last_order = last_awaited_order(mesh, context.self(), party);
+    if (last_order == 0) continue;
+    const auto add = [&](bytes_view, const storage::stored_row& stored) {
+      if (!stored.row) return true;
+      auto sync = sync_of(contracts::row_view(*stored.row), party == context.self());
+      sync.last_order = last_order;
+      sync.has_left = party != context.self() && mesh.parties[party].has_left();
+      if (!sync.kept.empty() || (!sync.tables.empty() && sync.erased_through < last_order))
+        syncs.push_back(std::move(sync));
+      return true;
+    };
+    const value name = mesh.parties[party].name;
+    const auto keys = contracts::keys_with(contracts::encode_key(table, table.key, {&name, 1}));
+    if (const auto read =
+            context.ledger->tables.walk_rows(table.full_name, {keys.from, keys.to}, add);
+        !read)
+      node::end_process(read.error(), "ledger");
+  }
   // If the list of an attestation is cut, it must still have these.
   std::stable_partition(syncs.begin(), syncs.end(), [](const local_sync& sync) {
-    return !sync.signed_off_by.empty() || !sync.kept.empty();
+    return !sync.signed_off_by.empty() || !sync.kept.empty() || sync.has_left;
   });
   return syncs;
 }
@@ -140,19 +169,22 @@ std::vector<local_sync> local_syncs(const node::context& context) {
 /// A line for each one that has the table. Nothing while one has not carried out the order.
 std::optional<std::string> syncs_text(std::span<const local_sync> syncs, const erasure& order) {
   using contracts::distribution::kept_mark, contracts::distribution::reads_table;
-  constexpr std::size_t max_text_bytes = 3800; // erasure.lua, less the longest line
+  constexpr std::size_t max_text_bytes = 3700; // erasure.lua, less the longest line
   const auto keeps = " " + std::string(kept_mark);
   std::string text, state_of_rest;
   std::size_t left_out = 0;
   for (const auto& sync : syncs) {
     const bool reads = reads_table(sync.tables, order.table),
                has_kept = reads_table(sync.kept, order.table);
-    if (!reads && !has_kept) continue;
+    if ((!reads && !has_kept) || order.height > sync.last_order) continue;
     const bool is_behind = reads && sync.erased_through < order.height;
-    if (is_behind && sync.signed_off_by.empty()) return std::nullopt;
-    const auto state = is_behind ? " " + sync.signed_off_by : has_kept ? keeps : "";
+    const bool is_signed_off = is_behind && !sync.signed_off_by.empty();
+    if (is_behind && !is_signed_off && !sync.has_left) return std::nullopt;
+    const auto state = is_signed_off           ? " " + sync.signed_off_by
+                       : is_behind || has_kept ? keeps
+                                               : "";
     if (text.size() <= max_text_bytes) {
-      text += sync.account + "/" + sync.name + state + "\n";
+      text += sync.name + state + "\n";
       continue;
     }
     ++left_out;

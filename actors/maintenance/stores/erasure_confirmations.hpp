@@ -8,10 +8,13 @@
 
 namespace tallymesh::maintenance {
 
-/// A synchronisation of this node. If it reads a table, the node confirms an erasure after it.
+/// If this synchronisation reads a table, the node confirms an erasure after it.
 struct local_sync {
-  std::string account, name, tables, kept, signed_off_by;
+  std::string name; ///< "erp/sync" of the node itself, "erp@mall/sync" of another party
+  std::string tables, kept, signed_off_by;
   block_height erased_through = 0;
+  block_height last_order = UINT64_MAX; ///< later orders are up to the party's present host
+  bool has_left = false;                ///< it cannot report, so it is named but not awaited
   bool operator==(const local_sync&) const = default;
 };
 
@@ -24,7 +27,7 @@ public:
   result<std::vector<owed>> due(const node::context& context, block_height cleared_through,
                                 std::size_t limit);
   /// True until all open orders were checked since the last rewrite, or change of nodes or of
-  /// this node's synchronisations.
+  /// the synchronisations that this node waits for.
   bool is_searching(const node::context& context, block_height cleared_through) const;
   /// Some orders wait for deferred operations, and so for a later rewrite.
   bool has_postponed() const { return !postponed_.empty(); }

@@ -41,8 +41,15 @@ void add_syncs(const json::value& attestation, std::vector<erasing_sync>& syncs)
     if (words.empty()) continue;
     const bool is_done = words.size() == 1,
                keeps_values = !is_done && words.back() == contracts::distribution::kept_mark;
-    syncs.push_back({std::string(text_at(attestation, "node")), words.front(), is_done,
-                     is_done || keeps_values ? "" : words.back(), keeps_values});
+    erasing_sync sync{std::string(text_at(attestation, "node")), words.front(), is_done,
+                      is_done || keeps_values ? "" : words.back(), keeps_values};
+    // All nodes name those of a party that has moved or is suspended.
+    const auto says_the_same = [&](const erasing_sync& x) {
+      return x.name == sync.name && x.keeps_values == keeps_values
+             && x.signed_off_by == sync.signed_off_by;
+    };
+    if (sync.is_of_node() || std::ranges::none_of(syncs, says_the_same))
+      syncs.push_back(std::move(sync));
   }
 }
 

@@ -16,11 +16,15 @@ result<json::value> certificate_of(const trust_anchor& anchor, const json::value
 
 /// A synchronisation that has the table of an erasure.
 struct erasing_sync {
-  std::string node, name; ///< "account/name"; or "+12" for so many more
+  std::string node; ///< the first one that has named it
+  /// "account/name" if it is the node's, or else "account@party/name". "+12": so many more.
+  std::string name;
   bool is_done = true;
-  std::string signed_off_by{}; ///< an administrator of its node; it is not done then
+  std::string signed_off_by{}; ///< an administrator; it is not done then
   bool keeps_values =
       false; ///< it does not receive the table, so it is neither done nor awaited
+
+  bool is_of_node() const { return name.find('@') == name.npos; }
 };
 
 /// The verified content of a certificate.

@@ -219,28 +219,46 @@ result<void> check_answer(client::connection& client, const std::vector<proven_e
                                         + options.table + (key ? " " + options.key : ""));
 }
 
-/// Those of the nodes that have not signed are known only from the chain.
+/// `report`: a row of distribution.syncs. `node` serves its party. Nothing if the
+/// synchronisation does not have the table.
+std::optional<erasing_sync> reported_sync(const json::value& report, const std::string& node,
+                                          const erasure& order) {
+  const auto has_table = [&](std::string_view list) {
+    return contracts::distribution::reads_table(text_at(report, list), order.table);
+  };
+  if (!has_table("tables") && !has_table("kept")) return std::nullopt;
+  const bool is_behind = has_table("tables")
+                         && std::cmp_less(number_at(report, "erased_through"), order.height),
+             keeps_values = !is_behind && has_table("kept");
+  const std::string party(text_at(report, "party")),
+      at_party = party == node ? "" : "@" + party;
+  std::string by(is_behind ? text_at(report, "signed_off_by") : "");
+  if (!by.empty() && by.find('@') == by.npos) by += at_party;
+  return erasing_sync{node,
+                      std::string(text_at(report, "account")) + at_party + "/"
+                          + std::string(text_at(report, "name")),
+                      !is_behind && !keeps_values, std::move(by), keeps_values};
+}
+
+/// Those that no signature names yet are known only from the chain.
 result<void> add_reported_syncs(client::connection& client, std::vector<proven_erasure>& all) {
   TALLYMESH_TRY(const auto reports, list_table(client, contracts::distribution::syncs_table));
-  for (auto& proven : all)
-    for (const auto& sync : reports) {
-      const std::string node(text_at(sync, "party"));
-      const auto has_table = [&](std::string_view list) {
-        return contracts::distribution::reads_table(text_at(sync, list), proven.order.table);
-      };
-      if (std::ranges::count(proven.missing, node) == 0
-          || !(has_table("tables") || has_table("kept")))
-        continue;
-      const bool is_behind =
-                     has_table("tables")
-                     && std::cmp_less(number_at(sync, "erased_through"), proven.order.height),
-                 keeps_values = !is_behind && has_table("kept");
-      proven.syncs.push_back(
-          {node,
-           std::string(text_at(sync, "account")) + "/" + std::string(text_at(sync, "name")),
-           !is_behind && !keeps_values,
-           std::string(is_behind ? text_at(sync, "signed_off_by") : ""), keeps_values});
+  TALLYMESH_TRY(const auto known, client.parties());
+  for (const auto& report : reports) {
+    const auto party = std::ranges::find_if(known.parties, [&](const auto& each) {
+      return each.party == text_at(report, "party");
+    });
+    if (party == known.parties.end()) continue;
+    for (auto& proven : all) {
+      const auto sync = reported_sync(report, party->host.value_or(party->party), proven.order);
+      // Other nodes than its host can wait for a hosted one.
+      if (sync
+          && (sync->is_of_node()
+                  ? std::ranges::count(proven.missing, sync->node) > 0
+                  : std::ranges::count(proven.syncs, sync->name, &erasing_sync::name) == 0))
+        proven.syncs.push_back(*sync);
     }
+  }
   return {};
 }
 
@@ -249,13 +267,15 @@ bool is_awaited(const erasing_sync& sync) {
 }
 
 cell state_of(const erasing_sync& sync) {
-  const auto name = sync.name + " at " + sync.node;
+  const auto name = sync.is_of_node() ? sync.name + " at " + sync.node : sync.name;
   if (sync.is_done) return {name + " has erased it", colour::green};
   if (sync.keeps_values)
     return {name + " may still have it, and does not receive the table; remove it there",
             colour::yellow};
   if (is_awaited(sync)) return {name + " has not erased it yet", colour::red};
-  return {name + " is gone, says " + sync.signed_off_by + "@" + sync.node, colour::yellow};
+  const auto& by = sync.signed_off_by;
+  return {name + " is gone, says " + (by.find('@') == by.npos ? by + "@" + sync.node : by),
+          colour::yellow};
 }
 
 bool is_complete(const std::vector<proven_erasure>& all) {

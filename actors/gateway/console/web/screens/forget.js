@@ -26,7 +26,8 @@ export async function loadOrder(name, changes) {
 
 /** Adds who has confirmed the order, and who must. */
 async function withProgress(name, { orders, ...order }) {
-  const [attestations, syncs] = await Promise.all([rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs')]);
+  const [attestations, reports] = await Promise.all([rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs')]);
+  const syncs = reports.map((report) => ({ ...report, node: report.party }));
   const hasConfirmed = (node) => attestations.filter((signed) => signed.by === node).length >= orders.filter((other) => other.node === order.node).length;
   return { ...order, hasConfirmed, syncs: syncs.filter((sync) => covers(sync.tables, name)),
     sources: syncs.filter((sync) => covers(sync.kept, name)) };
@@ -74,9 +75,10 @@ function Progress({ table, order }) {
   const nodes = (useLive().mesh?.nodes ?? []).map(({ node }) => node);
   const stateOf = (sync) => (Number(sync.erased_through) >= Number(order.height) ? 'done' : sync.signed_off_by ? 'gone' : 'waiting');
   const badge = (state) => html`<${Badge} tone=${{ done: 'good', waiting: 'warn' }[state]}>${t(`forget.state.${state}`)}<//>`;
+  const syncLine = (sync) => [t('forget.sync', sync), badge(stateOf(sync))];
   const linesOf = (node) => [
     [html`<${NodeName} name=${node} />`, badge(order.hasConfirmed(node) ? 'done' : 'waiting')],
-    ...order.syncs.filter((sync) => sync.node === node).map((sync) => [t('forget.sync', sync), badge(stateOf(sync))]),
+    ...order.syncs.filter((sync) => sync.node === node).map(syncLine),
   ];
   const awaited = order.state === 'done' ? [] : order.syncs.filter((sync) => stateOf(sync) === 'waiting');
   return html`
@@ -85,7 +87,8 @@ function Progress({ table, order }) {
         [t('forget.fields'), list(order.fields.map((name) => isolated(labelOf(table, name))))],
         [t('forget.ordered'), html`<${AccountName} name="${order.author}@${order.node}" /> ${time(Number(order.ordered_ms))}`],
         [t('forget.reason'), html`<bdi>${order.reason}</bdi>`],
-        ...nodes.flatMap(linesOf)]} />
+        ...nodes.flatMap(linesOf),
+        ...order.syncs.filter((sync) => !nodes.includes(sync.node)).map(syncLine)]} />
       ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map((sync) => sync.node))]) })}<//></div>`}
       ${order.sources.map((sync) => html`<div class="padded"><${Warning}>${t('forget.source', sync)}<//></div>`)}
       <p class="padded">${t('forget.uncovered')}</p>
