@@ -90,12 +90,14 @@ query_context::data_key_of(bytes_view ciphertext) const {
       data_keys_.try_emplace(contracts::encryption::key_id_of(ciphertext));
   if (!is_new) return known->second;
   // Otherwise a vote that makes the node of a guest a reader would disclose earlier values.
-  if (reader.party != node.name) {
+  const bool is_guest = reader.standing == contracts::standing::guest;
+  if (is_guest) {
     const auto is_given = node::key_directory(node.ledger, *rules)
                               .was_given(reader.party, known->first, node.name);
     if (!is_given || !*is_given) return known->second;
   }
-  known->second = node.keys->find(node.ledger, *rules, node.chain, node.name, known->first);
+  known->second = node.keys->find(node.ledger, *rules, node.chain,
+                                  is_guest ? node.name : reader.party, known->first);
   return known->second;
 }
 
@@ -176,6 +178,16 @@ std::optional<block_height> query_context::activation_of(const std::string& cont
   const auto version = row_of("mesh.versions", {contract, *find(*state, "digest")});
   if (!version || version->empty()) return std::nullopt;
   return contracts::number_in(*version, "height");
+}
+
+std::string query_context::book_readers() const {
+  if (book_readers_) return *book_readers_;
+  const auto& table = *rules->find_table("settlement.rules");
+  const auto stored =
+      node.ledger.tables.row(table.full_name, *contracts::key_of(table, value_list{"books"}));
+  if (!stored) throw request_failure{stored.error()}; // an answer would silently lack rows
+  return book_readers_.emplace(stored->row ? contracts::row_view(*stored->row).text("may")
+                                           : "");
 }
 
 value masked_value(const contracts::field& type, const value& clear) {

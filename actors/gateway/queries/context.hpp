@@ -76,7 +76,7 @@ public:
                 const value& stored) const;
   /// contracts::visible_rows calls it. So must whoever reveals a row in another way.
   void note_row(const contracts::table& declared, bytes_view key) const override;
-  /// Nothing if this node does not have it, or the own node of a guest.
+  /// Nothing unless it was given to the reader's party. For a guest, also to this node.
   const std::optional<contracts::encryption::data_key>&
   data_key_of(bytes_view ciphertext) const;
 
@@ -95,12 +95,14 @@ private:
   std::optional<change_place> creation_of(const contracts::table& declared, bytes_view key,
                                           block_height height) const override;
   std::optional<block_height> activation_of(const std::string& contract) const override;
+  std::string book_readers() const override;
 
   const std::optional<std::vector<std::string>> shown_fields_; ///< none: all
   const bool is_logged_ = true;
   mutable std::map<contracts::encryption::key_id,
                    std::optional<contracts::encryption::data_key>>
       data_keys_;
+  mutable std::optional<std::string> book_readers_;
   mutable contracts::engine code_; ///< compiles a contract when its first row is converted
   mutable std::uint64_t conversion_gas_ = 0;
 };
