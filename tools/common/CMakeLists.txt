@@ -5,6 +5,7 @@ add_library(tallymesh_common STATIC
   contract/encrypted_fields.cpp
   contract/proposals.cpp
   contract/steps.cpp
+  decryption.cpp
   membership/directory.cpp
   membership/invitation.cpp
   membership/overview.cpp

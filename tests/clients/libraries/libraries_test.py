@@ -296,6 +296,17 @@ class Faults(WithProbe):
             self.assertFails(self.ask("submit", operation=SECRET), error)
         self.assertEqual(guest.requests, [])
 
+    def test_a_delivery_with_a_value_that_is_not_decrypted_stays_open(self):
+        def deliveries(*causes):
+            return reply({"next": causes[-1][0], "deliveries": [
+                {"number": number, "table": "shop.notes", "key": [cause, "note"], "row": {"phone": {"encrypted": cause}}, "author": "li-na@hq"}
+                for number, cause in causes]})
+        gateway = self.gateway(deliveries((1, "no_scope")), deliveries((2, "no_key"), (3, "not_a_reader"), (4, "invalid")))
+        self.connect(gateway)
+        self.assertFails(self.ask("take", table="shop.notes", wait_ms=0, but=None), "Unavailable", "cannot_decrypt")
+        self.assertEqual(self.ask("take", table="shop.notes", wait_ms=0, but="not_a_reader"), [["not_a_reader", None]])
+        self.assertEqual(gateway.parameter("after"), [None, "1"])
+
     def test_a_value_that_only_another_gateway_cannot_decrypt_is_an_error(self):
         key, row = ["", "secret"], {"phone": {"encrypted": "no_key"}}
         for call, answer in [("get", reply({"key": key, "row": row})), ("rows", reply({"rows": [{"key": key, "row": row}], "next": None})),

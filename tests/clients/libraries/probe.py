@@ -87,7 +87,7 @@ class Probe:
     def take(self, call):
         taken = self.client.deliveries(call["table"], wait=call["wait_ms"] / 1000)
         self.client.acknowledge(each for each in taken if each.key[0] != call["but"])
-        return [[*each.key, each.row and each.row["name"]] for each in taken]
+        return [[each.key[0], each.row and each.row.get("name")] for each in taken]
 
     def events(self, call):
         seen = []

@@ -119,16 +119,20 @@ namespace {
 /// The inbox of a node behind a gateway: open and acknowledged deliveries.
 struct node_inbox {
   std::mutex mutex;
-  std::map<int, std::string> open; ///< table by delivery number
+  std::map<int, std::string> open;       ///< table by delivery number
+  std::map<int, std::string> unreadable; ///< by number, why its phone is not decrypted
   std::vector<int> acknowledged;
   std::function<std::optional<client::fixture::server_answer>(const std::vector<int>&)> on_ack;
 
   std::optional<client::fixture::server_answer>
   answer(const client::fixture::received_request& received_request) {
     const std::lock_guard lock(mutex);
-    if (received_request.path == "/v1/status")
+    if (received_request.path == "/v1/session")
       return client::fixture::server_answer{
-          200, api::to_json(api::status{.node = "coop", .chain = "17"}), {}};
+          200,
+          api::to_json(api::session{
+              .account = "erp@coop", .home = "coop", .node = "host", .chain = "17"}),
+          {}};
     if (received_request.path.starts_with("/v1/deliveries?"))
       return client::fixture::server_answer{200, page(received_request.path), {}};
     std::vector<int> numbers;
@@ -159,6 +163,11 @@ private:
       if (number <= found.next || (!table.empty() && table != of_table)) continue;
       if (found.deliveries.size() == 2) break;
       found.deliveries.push_back({.number = number});
+      if (unreadable.contains(number)) {
+        found.deliveries.back().table = of_table;
+        found.deliveries.back().row.json =
+            json::object{{"phone", json::object{{"encrypted", unreadable.at(number)}}}};
+      }
       found.next = number;
     }
     return api::to_json(found);
@@ -226,6 +235,21 @@ BOOST_FIXTURE_TEST_CASE(
   BOOST_TEST(take().has_value());
   BOOST_TEST((node.acknowledged == std::vector{2, 4, 1, 3}));
   BOOST_TEST(held() == "1234");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_delivery_stays_open_until_its_value_is_decrypted, subscribed) {
+  node.open = {{1, "crm.a"}, {2, "crm.a"}, {3, "crm.a"}, {4, "crm.a"}, {5, "crm.a"}};
+  node.unreadable = {{1, "no_scope"}, {2, "no_key"}, {3, "invalid"}, {4, "not_a_reader"}};
+  const auto first = take();
+  BOOST_TEST_REQUIRE(!first.has_value());
+  BOOST_TEST(first.error().context.find("erp@coop lacks the scope decrypt:crm")
+             != std::string::npos);
+  BOOST_TEST((node.acknowledged == std::vector{4, 5}));
+  BOOST_TEST(held() == "45");
+  node.unreadable.clear();
+  BOOST_TEST(take().has_value());
+  BOOST_TEST(node.open.empty());
+  BOOST_TEST(held() == "12345");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -1,6 +1,7 @@
 #include "tools/tally/deliveries/subscriber.hpp"
 
 #include "tools/common/cli.hpp"
+#include "tools/common/decryption.hpp"
 
 #include <iostream>
 
@@ -42,15 +43,40 @@ result<void> subscriber::run() {
     }
     const bool over = got.deliveries.empty() && after_ == got.next;
     after_ = got.next;
-    if (over && !subscription_.follow) return {};
+    if (!subscription_.follow) {
+      if (over) return outcome();
+    } else if (first_left_ && clock::now() >= next_retry_ && *after_ >= last_left_) {
+      after_ = *std::exchange(first_left_, std::nullopt) - 1;
+      next_retry_ = clock::now() + wait_for_deliveries;
+    }
   }
 }
 
 result<void> subscriber::identify() {
-  const auto status = client_.status();
-  if (!status) return status.error();
-  inbox_ = status->node + " of " + status->chain.substr(0, chain_letters);
+  TALLYMESH_TRY(const auto self, client_.whoami());
+  account_ = self.account;
+  inbox_ = self.home + " of " + self.chain.substr(0, chain_letters);
   return {};
+}
+
+/// Any sender can store a value that does not decrypt, so such a delivery must not hold up the
+/// others. It is not written either, because the file takes each number only once.
+void subscriber::leave_open(const api::delivery& delivery, const std::string& cause) {
+  if (!first_left_) first_left_ = delivery.number;
+  if (delivery.number <= last_left_) return;
+  last_left_ = delivery.number;
+  const auto text = "the delivery " + std::to_string(delivery.number) + " of " + delivery.table
+                    + " stays open: " + cause;
+  if (subscription_.follow) std::cerr << printable(text) << '\n';
+  if (left_count_++ == 0) first_cause_ = text;
+}
+
+result<void> subscriber::outcome() const {
+  if (left_count_ == 0) return {};
+  return make_error(
+      errc::forbidden,
+      first_cause_
+          + (left_count_ == 1 ? "" : "; " + grouped(left_count_) + " stay open in all"));
 }
 
 /// Returns when the deliveries are on disk, or written to standard output.
@@ -85,7 +111,10 @@ result<subscriber::page> subscriber::next_page() {
   for (const auto& each : answer.deliveries) {
     const auto number = each.number;
     if (number <= 0) return make_error(errc::malformed, "a delivery has no number");
-    fetched.deliveries.push_back({number, rest_of(each)});
+    if (const auto why = why_undecrypted(account_, each.table, each.row.json); !why.empty())
+      leave_open(each, why);
+    else
+      fetched.deliveries.push_back({number, rest_of(each)});
   }
   fetched.next = answer.next;
   return fetched;

@@ -22,10 +22,14 @@ public:
   subscriber(subscription subscription, client::http_target target);
 
   /// Runs until the inbox is empty, or with `follow` until an error. Errors: those of
-  /// client::connection and inbox_file; forbidden if an acknowledgement is refused.
+  /// client::connection and inbox_file; forbidden if an acknowledgement is refused, or if
+  /// deliveries stay open because a value was not decrypted. With `follow`, these are tried
+  /// again.
   result<void> run();
 
 private:
+  using clock = std::chrono::steady_clock;
+
   struct page {
     std::vector<inbox_file::delivery> deliveries;
     std::int64_t next = 0;
@@ -34,12 +38,22 @@ private:
   result<void> keep(const std::vector<inbox_file::delivery>& all);
   result<void> acknowledge(const std::vector<inbox_file::delivery>& all);
   result<page> next_page();
+  void leave_open(const api::delivery& delivery, const std::string& cause);
+  result<void> outcome() const;
 
   subscription subscription_;
   client::connection client_;
-  std::string inbox_; ///< "coop of 5f2c…": node and mesh
+  std::string account_;
+  std::string inbox_; ///< "coop of 5f2c…": party and mesh
   std::optional<inbox_file> file_;
   std::optional<std::int64_t> after_; ///< none: start with the oldest open delivery
+
+  // Deliveries with a value that was not decrypted:
+  std::optional<std::int64_t> first_left_; ///< a retry begins with this one
+  std::int64_t last_left_ = 0;
+  std::uint64_t left_count_ = 0;
+  std::string first_cause_;
+  clock::time_point next_retry_;
 };
 
 } // namespace tallymesh::tally

@@ -23,7 +23,7 @@ from ._errors import (
 )
 from ._http import Endpoint, Exchange, Gateway, member, parse_json, talking_to
 from ._operation import Operation, Receipt, Request, Schema, checked_id, listed, load_key
-from ._results import Change, Decoder, Delivery, Event, untyped_event
+from ._results import Change, Decoder, Delivery, Event, untyped_event, why_undecrypted
 from ._values import canonical, text_of, type_of
 
 T = TypeVar("T")
@@ -269,7 +269,9 @@ class Client:
 
     def deliveries(self, table: str | None = None, *, wait: float = 0, limit: int = 100) -> list[Delivery]:
         """The oldest deliveries that the account may take, from its own node. They come again until you acknowledge them.
-        Empty if there is none for `wait` seconds. After a grant of rights, older deliveries can take a minute to appear."""
+        Empty if there is none for `wait` seconds. After a grant of rights, older deliveries can take a minute to appear.
+        One with a value that the account should be able to decrypt, but cannot, is left out. If it finds only such ones, it
+        raises UnavailableError with the code cannot_decrypt. The next call goes on, and they are tried again after a minute."""
 
         def next_page(endpoint: Endpoint) -> tuple[int, list[Delivery]]:
             _require_home(endpoint, "has the account's deliveries")
@@ -284,12 +286,15 @@ class Client:
         if expires <= time.monotonic():  # the account may have got more rights
             after, expires = None, time.monotonic() + _INBOX_CURSOR_S
         while True:  # a page can have only deliveries to others
-            reached, found = self._retry(next_page, self._endpoints[0])
+            reached, fetched = self._retry(next_page, self._endpoints[0])
+            found = [each for each in fetched if not why_undecrypted(each)]
             # After a recovery the numbers have a gap, so one short page need not be the last.
             short_pages = short_pages + 1 if after is not None and reached - after < _MAX_HANDED_OVER else 0
             is_at_end = reached == after or short_pages > 1
             after = found[0].number - 1 if found else reached
             self._inbox_cursors[table] = (after, expires)
+            if fetched and not found:
+                raise UnavailableError("cannot_decrypt", why_undecrypted(fetched[0]))
             if found or is_at_end and time.monotonic() >= end:
                 return found
 

@@ -23,6 +23,15 @@ class Delivery:
     deadline_ms: int | None  # since 1970
 
 
+def why_undecrypted(delivery: Delivery) -> str:
+    """Empty if the row has all values that are meant for its recipient."""
+    for name, value in (delivery.row or {}).items():
+        if isinstance(value, Encrypted) and value.reason != "not_a_reader":
+            cause = "the account lacks the scope decrypt" if value.reason == "no_scope" else value.reason
+            return f"the delivery {delivery.number} stays open, because {delivery.table}.{name} cannot be decrypted: {cause}"
+    return ""
+
+
 @dataclass(frozen=True)
 class Event:
     """`data` is the event as the node has sent it. A change also has typed values, and an erasure `key` or `earlier_key`."""

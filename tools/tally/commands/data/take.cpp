@@ -31,7 +31,9 @@ void add_take(command& program) {
                "Receive rows that were distributed to a node.\nPrints one JSON object per "
                "line and confirms to the mesh that the row was handed over. With --to\neach "
                "row is written to the file exactly once, even if the command is "
-               "interrupted. Without it, rows\ncan be printed again after an interruption.",
+               "interrupted. Without it, rows\ncan be printed again after an interruption. A "
+               "delivery with a value that the account\nshould be able to decrypt, but cannot, "
+               "stays open, and the command fails.",
                {"tally delivery take --node coop --to inbox.ndjson --follow",
                 "tally delivery take --node coop --table orders.orders"});
   take.option("--to", options->selection.file, "Append new rows to this file");

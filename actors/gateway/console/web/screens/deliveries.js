@@ -1,6 +1,6 @@
 // What this account should confirm, and which partner is late.
 import { get } from '../api.js';
-import { duration, number, t, time } from '../format.js';
+import { duration, isUnreadable, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { Badge, Card, Empty, Loaded, Page, Pager, Table, Value, Withheld } from '../parts/basics.js';
@@ -69,9 +69,15 @@ const confirmation = (x) => html`
     about=${t('delivery.confirm.about', { key: isolated(keyText(x.declared, x.key)), table: isolated(titleOf(x.declared)) })}
     call="distribution.hand_over" args=${() => ({ first: x.number, last: x.number })} />`;
 
+/** A delivery that is confirmed never comes again, so the account must be able to read all that is meant for it. */
+function confirmationOrCause(x) {
+  const undecrypted = Object.values(x.row ?? {}).find((value) => isUnreadable(value) && !['not_a_reader', 'masked'].includes(value.encrypted));
+  return undecrypted ? html`<${Value} of=${undecrypted} />` : confirmation(x);
+}
+
 const Inbox = ({ rows, next }) => html`
   <${Card} title=${t('inbox')}>
-    ${rows.length ? html`<${Table} rows=${rows} columns=${[...sharedColumns(), [t('todo'), confirmation, 'buttons']]} />`
+    ${rows.length ? html`<${Table} rows=${rows} columns=${[...sharedColumns(), [t('todo'), confirmationOrCause, 'buttons']]} />`
       : html`<${Empty} icon=${next ? 'plain' : 'good'}>${t(next ? 'page.empty' : 'inbox.none')}<//>`}
     <${Pager} name="after" next=${next} />
   <//>`;

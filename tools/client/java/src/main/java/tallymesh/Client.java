@@ -301,10 +301,12 @@ public final class Client implements AutoCloseable {
 
   /**
    * Takes the oldest deliveries that the account may take, from its own node. They come again until you acknowledge them. After a grant of
-   * rights, older deliveries can take a minute to appear.
+   * rights, older deliveries can take a minute to appear. One with a value that the account should be able to decrypt, but cannot, is left out.
    * @param table null for all
    * @param wait how long to wait for the first one
    * @return up to 100; empty if there is none in time
+   * @throws UnavailableException with the code cannot_decrypt, if it finds only deliveries that are left out. The next call goes on, and
+   *     they are tried again after a minute
    */
   public List<Delivery> deliveries(String table, Duration wait) {
     long endMs = nowMs() + wait.toMillis();
@@ -324,10 +326,13 @@ public final class Client implements AutoCloseable {
           found.add(decoded(endpoint, Json.text(each, "table"), decoder -> new Delivery(Json.map(each), decoder)));
         return Json.member(page, "next", Long.class);
       });
+      String firstCause = found.isEmpty() ? null : found.get(0).whyUndecrypted();
+      found.removeIf(each -> each.whyUndecrypted() != null);
       // After a recovery the numbers have a gap, so one short page need not be the last.
       shortPages = after != null && reached - after < MAX_HANDED_OVER ? shortPages + 1 : 0;
       cursor = new InboxCursor(found.isEmpty() ? reached : found.get(0).number() - 1, cursor.expiresMs);
       inboxCursors.put(cursorKey, cursor);
+      if (found.isEmpty() && firstCause != null) throw endpoints.get(0).unavailable("cannot_decrypt", firstCause, null);
       if (!found.isEmpty() || (reached.equals(after) || shortPages > 1) && nowMs() >= endMs) return found;
     }
   }

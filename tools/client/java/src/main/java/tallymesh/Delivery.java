@@ -33,6 +33,19 @@ public final class Delivery {
   /** {@return when it is due, if it has a deadline} */
   public Optional<Instant> deadline() { return Optional.ofNullable(deadline); }
 
+  /** Null if the row has all values that are meant for its recipient. */
+  String whyUndecrypted() {
+    if (row == null) return null;
+    for (Map.Entry<String, Object> field : row.entrySet()) {
+      if (!(field.getValue() instanceof Encrypted)) continue;
+      String reason = ((Encrypted) field.getValue()).reason();
+      if (reason.equals("not_a_reader")) continue;
+      String cause = reason.equals("no_scope") ? "the account lacks the scope decrypt" : reason;
+      return "the delivery " + number + " stays open, because " + table + "." + field.getKey() + " cannot be decrypted: " + cause;
+    }
+    return null;
+  }
+
   @Override
   public String toString() {
     return "Delivery " + number + " " + table + " " + key;
