@@ -60,6 +60,7 @@ add_library(tallymesh_sync STATIC
   chain.cpp
   chain_reports.cpp
   feed.cpp
+  inbox/acknowledger.cpp
   inbox/applier_driver.cpp
   inbox/comparison.cpp
   inbox/keyless.cpp

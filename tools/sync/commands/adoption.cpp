@@ -171,6 +171,7 @@ struct first_options : file_options {
             file.path + " has " + contract
                 + " already. After a change of the schema, see `tally sync status " + file.path
                 + "`; to begin again, remove the file");
+      earlier.acknowledges_deliveries |= file.acknowledges_deliveries;
       file = std::move(earlier);
     }
     TALLYMESH_TRY(auto both, examined::connect(file));

@@ -88,6 +88,7 @@ void file_options::declare(command& to) {
                      "The database: postgresql://..., mysql://... or sqlite3://FILE");
   to.option("--db-password-file", password_file,
             "File with its password (default: TALLY_DB_PASSWORD)");
+  declare_acknowledging(to);
   declare_mesh(to);
 }
 
@@ -102,7 +103,13 @@ void file_options::declare_with_kafka(command& to) {
             "With --kafka: such as 'erp.shop.*'; the star is a table");
   to.option("--kafka-properties", kafka_properties,
             "File with properties of librdkafka, for TLS and SASL");
+  declare_acknowledging(to);
   declare_mesh(to);
+}
+
+void file_options::declare_acknowledging(command& to) {
+  to.flag("--acknowledge-deliveries", file.acknowledges_deliveries,
+          "Acknowledge a delivery when its row is in the database");
 }
 
 void file_options::declare_mesh(command& to) {
@@ -123,6 +130,8 @@ result<void> file_options::complete() {
   if (!kafka.brokers.empty()) {
     if (const auto why = why_topics_are_invalid(kafka.topics); !why.empty())
       return make_error(errc::bad_config, "--topics: " + why);
+    if (file.acknowledges_deliveries)
+      return make_error(errc::bad_config, "--acknowledge-deliveries does not apply to Kafka");
     kafka.properties_file = absolute_or_empty(kafka_properties);
     file.kafka = kafka;
     if (std::ranges::none_of(file.tables, &table_settings::is_mirror))

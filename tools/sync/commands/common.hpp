@@ -39,6 +39,7 @@ struct file_options {
   void declare(command& to);
   /// `--db` is then optional.
   void declare_with_kafka(command& to);
+  void declare_acknowledging(command& to);
   void declare_mesh(command& to);
   /// Errors: bad_config, and those of find_gateway.
   result<void> complete();

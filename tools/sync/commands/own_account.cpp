@@ -50,6 +50,12 @@ needed_scopes(const settings& file, chain_view& chain, std::span<const table_bin
                         : std::ranges::any_of(planned, decrypts))
       needed.push_back({decrypt, contract});
   }
+  for (const auto& table : file.tables) {
+    if (!file.acknowledges_deliveries || !table.receives()) continue;
+    TALLYMESH_TRY(const auto* declared, chain.table(table.chain));
+    if (declared != nullptr)
+      std::ranges::copy(scopes_to_acknowledge(*declared, account), std::back_inserter(needed));
+  }
   // Those that include `read` come first, so that it is not granted beside them.
   std::ranges::stable_sort(needed, std::greater(), &contracts::account_scope::kind);
   return needed;

@@ -359,7 +359,10 @@ private:
       report_if_due(process_state::running);
     }
     if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
-    return applier_ ? applier_->drain_inbox() : result<void>();
+    if (!applier_) return {};
+    TALLYMESH_CHECK(applier_->drain_inbox());
+    if (!acknowledger_) return {};
+    return acknowledger_->drain(applier_->applied_heights(), [] { return is_stopping.load(); });
   }
 
   /// For another thread.
@@ -380,6 +383,8 @@ private:
     TALLYMESH_TRY(auto connections, connect());
     applier_.emplace(file_, plan_, std::move(connections.first), std::move(connections.second),
                      state);
+    if (file_.acknowledges_deliveries)
+      acknowledger_.emplace(applier_->make_acknowledger(log_line));
     progress bar("loading rows", 0);
     return applier_->start([&](std::uint64_t rows) {
       bar.update(rows);
@@ -390,7 +395,8 @@ private:
 
   result<void> apply_blocks() {
     while (!has_ended_) {
-      const auto done = applier_->advance(250ms);
+      auto done = applier_->advance(acknowledger_ && acknowledger_->is_behind() ? 0ms : 250ms);
+      if (done && acknowledger_) done = acknowledger_->advance(applier_->applied_heights());
       if (!done && done.error().code != errc::overloaded) return done;
       if (!done) std::this_thread::sleep_for(lock_retry_pause);
     }
@@ -536,6 +542,7 @@ private:
   std::optional<origin_check> origin_; ///< only while this database may send
   std::unique_ptr<source> source_;
   std::optional<applier_driver> applier_;
+  std::optional<acknowledger> acknowledger_;
   status last_status_;
   console_entries entries_;
   api::sync_requests requests_;                     ///< from the last response

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "tools/sync/feed.hpp"
+#include "tools/sync/inbox/acknowledger.hpp"
 #include "tools/sync/inbox/large_transactions.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/inbox/replica.hpp"
@@ -34,6 +35,12 @@ public:
   result<void> while_idle(const std::function<result<void>()>& other_work) {
     return local_.while_idle(other_work);
   }
+
+  /// It uses the connections of this object, and must not outlive it.
+  acknowledger make_acknowledger(acknowledger::logger log) {
+    return {plan_, local_, chain_, std::move(log)};
+  }
+  acknowledger::heights applied_heights() const { return {mirror_height_, local_height_}; }
 
   std::set<std::string> tables() const override;
   feed_cursor cursor() const override { return {position_, local_height_}; }

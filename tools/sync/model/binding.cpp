@@ -1,9 +1,11 @@
 #include "tools/sync/model/binding.hpp"
 
+#include "contracts/execution/builtins.hpp"
 #include "contracts/rows/canonical.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/ascii.hpp"
 #include "messages/text/json_out.hpp"
+#include "tools/common/decryption.hpp"
 #include "tools/tables/database/cells.hpp"
 #include "tools/tables/source/cells.hpp"
 
@@ -420,19 +422,27 @@ bool table_binding::needs_decrypting() const {
   });
 }
 
+std::vector<contracts::account_scope>
+scopes_to_acknowledge(const contracts::table& declared, const contracts::principal& account) {
+  const std::string contract(declared.contract_name());
+  if (contracts::find_builtin(contract) != nullptr) return {};
+  std::vector<contracts::account_scope> needed{{contracts::permission::write, contract}};
+  if (std::ranges::any_of(declared.encrypted, [&](const auto& field) {
+        return covered_in_part(field.readers, account.actor());
+      }))
+    needed.push_back({contracts::permission::decrypt, contract});
+  return needed;
+}
+
 std::string table_binding::decryption_problem(const value_map& row) const {
   for (const auto& binding : fields) {
     const auto* content =
         binding.field->is_encrypted ? find(row, binding.field->name) : nullptr;
-    const auto why = content ? unreadable_cause(*content) : std::string_view();
-    if (why.empty() || why == contracts::encryption::not_a_reader) continue;
-    if (why == contracts::encryption::no_scope)
-      return contracts::missing_scope_text(account.full_name(),
-                                           "decrypt:" + std::string(declared->contract_name()));
-    return "the field " + binding.field->name + " cannot be decrypted: "
-           + (why == contracts::encryption::no_key
-                  ? "the node lacks its key; another reader can run `tally encryption share`"
-                  : "its author has stored an invalid value, and must store it again");
+    const auto cause = content ? unreadable_cause(*content) : std::string_view();
+    if (cause.empty()) continue;
+    auto why =
+        why_undecrypted(account.full_name(), declared->full_name, binding.field->name, cause);
+    if (!why.empty()) return why;
   }
   return {};
 }

@@ -109,6 +109,11 @@ std::string irreversibility(const field_binding& binding);
 field_names opaque_fields(const contracts::table& declared, const contracts::principal& account,
                           const value_map& key);
 
+/// D3: what the account needs to acknowledge deliveries of this table. None for a built-in
+/// contract, because its scope `write` allows much more.
+std::vector<contracts::account_scope>
+scopes_to_acknowledge(const contracts::table& declared, const contracts::principal& account);
+
 /// The names that these fields have now. Those of unknown ones stay.
 field_names present_names(const contracts::table& declared, const field_names& names);
 

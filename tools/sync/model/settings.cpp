@@ -188,6 +188,9 @@ std::string database_section(const settings& file) {
          + (file.has_state_in_database ? "state_in_database = true # since it also receives\n"
                                        : "")
          + (file.allows_unlimited_log ? "unlimited_log = true\n" : "")
+         + (file.acknowledges_deliveries
+                ? "acknowledge_deliveries = true # when their rows are in the database\n"
+                : "")
          + "max_deletes = " + std::to_string(file.max_deletes)
          + " # more within ten minutes wait for a person\n" + (file.kafka ? "" : days);
 }
@@ -221,12 +224,13 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
     if (state.failure) return *state.failure;
     return out;
   }
-  auto database = root.table("database", {"connection", "password_file", "capture",
-                                          "state_file", "state_in_database", "unlimited_log",
-                                          "atomic", "max_deletes", "keep_days", "verify_hours",
-                                          "serial_step", "serial_offset", "local_tables"});
+  auto database = root.table(
+      "database", {"connection", "password_file", "capture", "state_file", "state_in_database",
+                   "unlimited_log", "atomic", "max_deletes", "keep_days", "verify_hours",
+                   "serial_step", "serial_offset", "local_tables", "acknowledge_deliveries"});
   if (root.has("kafka")) read_kafka(root, out);
-  for (const auto* key : {"capture", "state_in_database", "unlimited_log", "atomic"})
+  for (const auto* key :
+       {"capture", "state_in_database", "unlimited_log", "atomic", "acknowledge_deliveries"})
     if (out.kafka && database.has(key)) database.fail(key, "does not apply to Kafka");
   database.text("connection", out.connection,
                 out.kafka ? presence::optional : presence::required, 4096);
@@ -235,6 +239,7 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
   database.path("state_file", out.state_file, presence::optional);
   database.flag("state_in_database", out.has_state_in_database);
   database.flag("unlimited_log", out.allows_unlimited_log);
+  database.flag("acknowledge_deliveries", out.acknowledges_deliveries);
   database.flag("atomic", out.is_atomic);
   database.number("max_deletes", out.max_deletes, 0, 1'000'000'000);
   database.number("keep_days", out.keep_days, 0, 36'500);

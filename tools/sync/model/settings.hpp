@@ -71,6 +71,7 @@ struct settings {
   std::filesystem::path state_file{}; ///< with the log; empty for the default
   bool has_state_in_database = false; ///< with the log; tables that receive need it (E4)
   bool allows_unlimited_log = false;
+  bool acknowledges_deliveries = false;
   bool is_atomic = true;           ///< false: each change of a row is an operation of its own
   std::uint64_t max_deletes = 500; ///< see delete_meter
   std::uint64_t keep_days = 3;     ///< finished entries of the outbox, and copies for undo

@@ -367,6 +367,21 @@ std::string readable_part(const contracts::table& declared) {
   return text;
 }
 
+/// D3. Without these scopes the rows still arrive, so no table is stopped.
+void check_acknowledging(plan& planned) {
+  std::set<std::string> causes;
+  for (const auto& binding : planned.tables) {
+    if (!binding.receives) continue;
+    for (const auto& scope : scopes_to_acknowledge(*binding.declared, binding.account))
+      if (const auto allowed = binding.account.require(scope.kind, binding.contract->name);
+          !allowed)
+        causes.insert(allowed.error().context);
+  }
+  for (const auto& cause : causes)
+    planned.problems.push_back(
+        {problem::kind::missing_right, "deliveries are not acknowledged, because " + cause});
+}
+
 void set_versions(plan& planned, const client::session& session) {
   // So a load that runs while a person gives up the lost rows does not count.
   const auto account = account_identity(session) + (planned.keeps_lost_rows ? " lost" : "");
@@ -454,6 +469,7 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
   }
   plan_grants(builder);
   notice_new_tables(builder);
+  if (file.acknowledges_deliveries) check_acknowledging(planned);
   planned.keeps_lost_rows = state.keeps_lost_rows;
   set_versions(planned, input.chain.self);
   if (!planned.emptied.empty() && state.loaded_for != planned.load_version)

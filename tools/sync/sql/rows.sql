@@ -66,6 +66,7 @@ select count(*) as row_count, {values} from (
 begin
 -- name: commit_batch
 commit
+-- name: make_batches_durable
 -- name: begin_applying
 -- name: act_as_replica
 -- name: skip_foreign_keys

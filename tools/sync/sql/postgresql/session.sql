@@ -73,6 +73,9 @@ begin isolation level repeatable read
 -- name: commit_batch
 -- As logical replication does. A crash can lose the last batches, but only with their cursor (E4), so they come again.
 set local synchronous_commit = off; commit
+-- name: make_batches_durable
+-- D2: a synchronous commit flushes all earlier ones. It must write a row, or it would not wait.
+update {tally_state} set value = value where name = 'position'
 -- name: begin_applying
 set constraints all deferred
 -- name: act_as_replica
