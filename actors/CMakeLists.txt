@@ -42,6 +42,8 @@ target_link_libraries(tallymesh_ledger_tables PUBLIC tallymesh_machines tallymes
 add_library(tallymesh_verification STATIC
   maintenance/proposals/begun_verifications.cpp
   maintenance/proposals/candidates.cpp
+  maintenance/proposals/past_tables.cpp
+  maintenance/proposals/replay.cpp
   maintenance/proposals/verification.cpp
 )
 tallymesh_target(tallymesh_verification)

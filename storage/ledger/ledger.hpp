@@ -59,6 +59,9 @@ public:
   /// The height of the newest receipt with this id; 0 if there is none.
   result<block_height> height_of(const operation_id& id, const account_id& author) const;
   result<authorship> authorship_of(change_place place) const;
+  /// The newest block below `before` that has changed the table; 0 if there is none. A block
+  /// that this node has not fetched yet counts as one.
+  result<block_height> last_change_of(std::string_view table, block_height before) const;
   result<std::uint64_t> records(std::string_view table) const; ///< rows that exist
   result<void>
   walk_rows(std::string_view table, const walk_range& range,

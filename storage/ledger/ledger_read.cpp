@@ -795,6 +795,23 @@ result<authorship> ledger_view::authorship_of(change_place place) const {
   return environment::guarded([&] { return memory_->authors.read(place); });
 }
 
+result<block_height> ledger_view::last_change_of(std::string_view table,
+                                                 block_height before) const {
+  return environment::guarded([&]() -> block_height {
+    if (before == 0) return 0;
+    // `changed` is complete only above the gap.
+    auto found = std::min<block_height>(last_incomplete(at_), before - 1);
+    const auto record = find_table(at_, table);
+    if (record && found + 1 < before)
+      walk(at_, changed, changed_key(record->number, found + 1),
+           changed_key(record->number, before), true, [&](bytes_view key, bytes_view) {
+             found = field_reader{key.subspan(sizeof record->number)}.integer<std::uint64_t>();
+             return false;
+           });
+    return found;
+  });
+}
+
 result<std::uint64_t> ledger_view::records(std::string_view table) const {
   return environment::guarded([&] {
     const auto found = find_table(at_, table);

@@ -1,5 +1,6 @@
 #include "actors/maintenance/proposals/verification.hpp"
 
+#include "actors/maintenance/proposals/replay.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/change_steps.hpp"
@@ -8,12 +9,10 @@
 #include "contracts/execution/rules_in_force.hpp"
 #include "contracts/execution/test_runner.hpp"
 #include "contracts/lua/loading/constructors.hpp"
-#include "contracts/rows/index_change.hpp"
 
 #include <algorithm>
 #include <chrono>
 #include <cstdlib>
-#include <map>
 #include <set>
 
 namespace tallymesh::maintenance {
@@ -26,11 +25,14 @@ void findings::refuse(std::string why) {
 }
 
 std::string findings::text(std::size_t max_count) const {
+  static constexpr std::string_view rest = "; and more findings";
   std::string all;
   for (const auto& each : lines) {
-    const auto line = contracts::printable(each, 500);
-    if (all.size() + line.size() + 2 > max_count) break;
-    all += (all.empty() ? "" : "; ") + line;
+    const auto line = (all.empty() ? "" : "; ") + contracts::printable(each, 500);
+    const auto reserved = &each == &lines.back() ? 0 : rest.size();
+    if (all.size() + line.size() + reserved > max_count)
+      return all.empty() ? all : all.append(rest);
+    all += line;
   }
   return all;
 }
@@ -117,12 +119,6 @@ void note_waiting(findings& into, const std::string& why) {
   into.note(why + "; after the last vote, it waits until such rows are corrected");
 }
 
-/// The contracts that would be in force, or why the proposed one cannot be activated.
-struct dry_run_activation {
-  std::optional<std::string> why_not;
-  contracts::contract_set_ptr rules;
-  bool can_wait = false; ///< see depends_on_other_rows
-};
 dry_run_activation activate(const candidate& x, const contracts::contract_set& now,
                             const storage::ledger_head& head, contracts::overlay& over,
                             const contracts::table_source& below, contracts::engine& code,
@@ -246,235 +242,57 @@ void fit_rows(findings& into, const candidate& x, contracts::contract declared,
 
 // --- replay
 
-struct past_block {
-  block_ptr block;
-  std::vector<batch_ptr> batches;
-  execution result;
-};
-
-bool changed_rules(const execution& x) {
-  return std::any_of(x.changes.begin(), x.changes.end(), [](const change& each) {
-    // A proposal adds a source, which changes nothing yet.
-    return each.table != "mesh.sources"
-           && std::ranges::count(contracts::rules_tables, each.table) > 0;
-  });
-}
-
-/// None if a batch is no longer stored.
-std::optional<std::vector<batch_ptr>> batches_of(const storage::stored_block& x,
-                                                 const std::vector<lane_tip>& cut_before,
-                                                 const surroundings& at) {
-  std::vector<batch_ptr> in_order;
-  for (const auto& tip : x.block->content.cut) {
-    const auto seq_before = tip.lane < cut_before.size() ? cut_before[tip.lane].seq : 0;
-    const auto lane = at.batches.descend(tip, seq_before, SIZE_MAX, SIZE_MAX);
-    if (!lane || lane->size() != tip.seq - seq_before) return std::nullopt;
-    in_order.insert(in_order.end(), lane->rbegin(), lane->rend());
+/// Voters must not take a verdict without differences for a test of code that has not run.
+void note_not_replayed(findings& into, const contracts::contract& before,
+                       const contracts::contract& after,
+                       const std::set<std::string, std::less<>>& replayed) {
+  constexpr std::size_t max_names_bytes = 400; // of one line
+  std::set<std::string> actions;
+  for (const auto* version : {&before, &after}) {
+    for (const auto& each : version->actions)
+      actions.insert(each.name);
+    for (const auto& each : version->tables)
+      if (!each.storers.empty()) actions.insert("store");
   }
-  return in_order;
-}
-
-std::size_t size_of(const execution& x) {
-  std::size_t size = 0;
-  for (const auto& each : x.changes)
-    size += each.key.size() + (each.before ? each.before->size() : 0)
-            + (each.after ? each.after->size() : 0);
-  return size;
-}
-
-bool lacks_payloads(const past_block& x) {
-  return erased_parts(x.result) > 0
-         || std::any_of(x.batches.begin(), x.batches.end(),
-                        [](const batch_ptr& each) { return each->erased > 0; });
-}
-
-/// Such a block has not run its operations in their order (S33).
-bool has_deferred(const past_block& x) {
-  std::size_t ordered = 0;
-  for (const auto& each : x.batches)
-    ordered += each->content.operations.size();
-  const auto& receipts = x.result.receipts;
-  return (!receipts.empty() && receipts.back().position >= ordered)
-         || std::ranges::any_of(x.result.usage,
-                                [](const auto& each) { return !each.backlog.empty(); });
-}
-
-/// Oldest first. Ends at the last change of contracts, accounts or nodes, since older blocks
-/// were executed under other rules, and at the last block with erased content, which cannot be
-/// executed again.
-std::vector<past_block> recent_blocks(const storage::ledger_view& ledger,
-                                      const storage::ledger_head& head,
-                                      const surroundings& at) {
-  std::vector<past_block> found;
-  std::size_t operations = 0, size = 0;
-  auto here = head.height == 0 ? storage::stored_block{} : sure(ledger.block(head.height), at);
-  for (auto height = head.height; height > 0 && found.size() < replayed_blocks; --height) {
-    auto stored = ledger.execution_of(height);
-    auto previous = height == 1 ? storage::stored_block{} : ledger.block(height - 1);
-    if ((!stored && storage::is_archived(stored.error()))
-        || (!previous && storage::is_archived(previous.error())))
-      break; // the node has just joined
-    auto done = sure(std::move(stored), at);
-    size += size_of(done);
-    if (changed_rules(done) || size > replayed_bytes
-        || std::ranges::any_of(done.changes, &change::is_retirement))
-      break;
-    auto before = sure(std::move(previous), at);
-    auto batches = batches_of(here, before.full_cut, at);
-    if (!batches) break;
-    for (const auto& each : *batches) {
-      operations += each->content.operations.size();
-      size += each->body.size();
-    }
-    if (operations > replayed_operations || size > replayed_bytes) break;
-    past_block past{here.block, std::move(*batches), std::move(done)};
-    if (lacks_payloads(past) || has_deferred(past)) break;
-    found.push_back(std::move(past));
-    here = std::move(before);
+  std::vector<std::string> lines;
+  for (const auto& name : actions) {
+    if (replayed.contains(name)) continue;
+    if (lines.empty() || lines.back().size() > max_names_bytes)
+      lines.push_back("actions not replayed: " + name);
+    else
+      lines.back() += ", " + name;
   }
-  std::reverse(found.begin(), found.end());
-  return found;
+  into.lines.insert(into.lines.end(), lines.begin(), lines.end());
 }
 
-/// Restores the tables to their state before these blocks.
-void undo(const std::vector<past_block>& blocks, const contracts::contract_set& rules,
-          contracts::overlay& over, const contracts::table_source& below) {
-  for (auto block = blocks.rbegin(); block != blocks.rend(); ++block)
-    for (auto each = block->result.changes.rbegin(); each != block->result.changes.rend();
-         ++each)
-      if (const auto* table = rules.find_table(each->table)) {
-        auto back = *each;
-        std::swap(back.before, back.after);
-        auto moved = contracts::index_changes(*table, back);
-        over.write(*table, back.key, over.row(back.table, back.key, below), back.after, 0);
-        over.change_entries(moved);
-      }
-}
-
-std::string outcome_text(const receipt& x) {
-  std::string text(to_string(x.result));
-  return x.detail.empty() ? text : text + " (" + x.detail + ")";
-}
-
-/// The rows that an operation changed.
-std::vector<const change*> rows_of(const execution& in, std::uint32_t position) {
-  std::vector<const change*> rows;
-  auto at = std::ranges::lower_bound(in.changes, position, {}, &change::position);
-  for (; at != in.changes.end() && at->position == position; ++at)
-    rows.push_back(&*at);
-  return rows;
-}
-
-/// The salt of a row depends on all that the operation has read.
-std::string_view fields_of(const std::optional<shared_bytes>& row) {
-  return row ? as_text(without_salt(*row)) : "";
-}
-
-bool same_rows(const execution& a, const execution& b, std::uint32_t position) {
-  const auto left = rows_of(a, position), right = rows_of(b, position);
-  return std::equal(left.begin(), left.end(), right.begin(), right.end(),
-                    [](const change* x, const change* y) {
-                      return x->table == y->table && x->key == y->key
-                             && fields_of(x->after) == fields_of(y->after);
-                    });
-}
-
-/// Compares the results of operations with those under the proposed contract.
-class comparison {
-public:
-  /// `described`: number of differences that are described; the others are only counted.
-  comparison(findings& into, const std::string& contract, std::size_t described)
-      : into_(into), contract_(contract), described_(described) {}
-
-  void add(const past_block& was, const execution& would) {
-    std::map<std::uint32_t, const operation*> operations; // by their place in the block
-    std::uint32_t position = 0;
-    for (const auto& each : was.batches)
-      for (const auto& operation : each->content.operations)
-        operations.emplace(position++, &operation);
-    for (std::size_t i = 0; i < std::min(was.result.receipts.size(), would.receipts.size());
-         ++i)
-      compare(was.result, was.result.receipts[i], would, would.receipts[i],
-              *operations.at(was.result.receipts[i].position));
+/// Tries the candidate on the rows and operations of the ledger. Returns as `replay` does.
+std::set<std::string, std::less<>>
+try_on_ledger(findings& into, const candidate& x, const contracts::contract& declared,
+              const contracts::contract_set& now, const storage::ledger_view& ledger,
+              const contracts::table_source& below, const surroundings& at,
+              std::uint64_t& gas_left) {
+  // Nobody has approved this code yet. Whether rows fit would reveal something about them to
+  // the proposer.
+  if (const auto hidden = contracts::beyond_rights(now, declared, x.proposer)) {
+    into.note("existing rows not checked, because its code could read " + *hidden + ", which "
+              + full_name(x.proposer) + " may not read; they are checked when it is activated");
+    return {};
   }
-
-  void finish() {
-    if (described_ == 0 && into_.differing > 0)
-      into_.note("the differences are not described, because the rows are not public");
-    if (described_ > 0 && into_.differing > described_)
-      into_.note("and " + std::to_string(into_.differing - described_)
-                 + " more operations would have had a different result");
+  const auto* present = now.find_entry(declared.name);
+  if (present != nullptr && present->change) {
+    into.note("existing rows not checked, because an earlier change is still running; they are "
+              "checked when it is activated");
+    return {};
   }
-
-private:
-  void compare(const execution& before, const receipt& was, const execution& after,
-               const receipt& would, const operation& operation) {
-    if (std::ranges::count(steps_of(operation), contract_, &operation_step::contract) == 0)
-      return;
-    ++into_.replayed;
-    const bool same_outcome =
-        was.result == would.result && was.detail == would.detail && was.step == would.step;
-    if (same_outcome && same_rows(before, after, was.position)) return;
-    if (++into_.differing > described_) return;
-    // Without the new detail: the proposed contract has chosen it, and could reveal arguments
-    // of other accounts' operations.
-    into_.note(operation.action + " " + operation.id.hex() + " of height "
-               + std::to_string(was.height) + " was " + outcome_text(was) + ", would be "
-               + std::string(to_string(would.result))
-               + (same_outcome ? " with other rows" : ""));
-  }
-
-  findings& into_;
-  const std::string& contract_;
-  std::size_t described_;
-};
-
-/// Executes the recent blocks again with the proposed contract.
-void replay(findings& into, const candidate& candidate, const contracts::contract& declared,
-            const contracts::contract_set& now, const storage::ledger_view& ledger,
-            const storage::ledger_head& head, const contracts::table_source& below,
-            const surroundings& at, std::uint64_t& gas_left) {
-  const auto blocks = recent_blocks(ledger, head, at);
-  if (blocks.empty() || now.find_contract(declared.name) == nullptr) return;
-  // Undone rows would count as converted.
-  if (std::ranges::any_of(now.contracts(),
-                          [](const auto& each) { return !!each.second.change; }))
-    return into.note("not replayed, because a contract is changing in steps");
-  contracts::engine code;
-  if (const auto ready = code.prepare(now); !ready) return into.refuse(ready.error().context);
-  contracts::overlay over;
-  over.begin_block(blocks.front().result.height - 1);
-  undo(blocks, now, over, below);
-  auto tried = activate(candidate, now, head, over, below, code, gas_left);
-  over.end_block();
-  if (tried.rules && tried.rules->find_entry(declared.name)->change)
-    tried.why_not = "its tables were too large";
-  if (tried.why_not)
-    return into.note("not replayed, because it could not have been activated at height "
-                     + std::to_string(blocks.front().result.height - 1) + ": "
-                     + *tried.why_not);
-  std::set<std::pair<account_id, operation_id>> known; // operations that had receipts
-  for (const auto& each : blocks)
-    for (const auto& receipt : each.result.receipts)
-      known.emplace(receipt.author, receipt.id);
-  const auto executed = [&](const account_id& author, const operation_id& id) {
-    return !known.contains({author, id});
+  const auto head = sure(ledger.head(), at);
+  fit_rows(into, x, declared, now, ledger, head, below, at, gas_left);
+  if (!into.good || into.seconds || present == nullptr) return {};
+  const auto activate_on = [&](contracts::overlay& over, const contracts::table_source& past,
+                               contracts::engine& code) {
+    return activate(x, now, head, over, past, code, gas_left);
   };
-  contract_executor::tables tables{over, below, executed, code, tried.rules, &gas_left};
-  comparison compared(into, declared.name,
-                      candidate.reads_public_rows ? described_differences : 0);
-  for (const auto& block : blocks) {
-    const auto would =
-        at.executor.execute(*block.block, block.batches, block.result.previous, tables);
-    if (gas_left == 0) {
-      into.note("not replayed from height " + std::to_string(block.result.height)
-                + " on, because it needs too much gas");
-      break;
-    }
-    compared.add(block, would.result);
-    tables.rules = would.rules;
-  }
-  compared.finish();
+  return replay(into, {*present, activate_on, x.reads_public_rows ? described_differences : 0},
+                {ledger, below, now, head.height, at.fail}, at, gas_left);
 }
 
 } // namespace
@@ -505,7 +323,6 @@ findings verify(const std::string& source, const std::string& proposer, const su
   if (!findings.good) return findings;
   sure(at.ledger.look([&](const storage::ledger_view& seen) {
     const view_tables below(seen, at.fail);
-    const auto head = sure(seen.head(), at);
     now = read_rules(below);
     const auto& mesh = now->mesh();
     const auto& first = mesh.parties.front();
@@ -514,18 +331,10 @@ findings verify(const std::string& source, const std::string& proposer, const su
         contracts::actor_named(mesh, proposer)
             .value_or(contracts::actor{contracts::node_account, first.name, first.at}),
         !contracts::beyond_rights(*now, *declared, contracts::the_public), declared->name};
-    // Nobody has approved this code yet. Whether rows fit would reveal something about them to
-    // the proposer.
-    if (const auto hidden = contracts::beyond_rights(*now, *declared, candidate.proposer))
-      return findings.note("existing rows not checked, because its code could read " + *hidden
-                           + ", which " + proposer
-                           + " may not read; they are checked when it is activated");
-    if (const auto* entry = now->find_entry(declared->name); entry && entry->change)
-      return findings.note("existing rows not checked, because an earlier change is still "
-                           "running; they are checked when it is activated");
-    fit_rows(findings, candidate, *declared, *now, seen, head, below, at, gas_left);
-    if (findings.good && !findings.seconds)
-      replay(findings, candidate, *declared, *now, seen, head, below, at, gas_left);
+    const auto replayed =
+        try_on_ledger(findings, candidate, *declared, *now, seen, below, at, gas_left);
+    if (const auto* before = now->find_contract(declared->name); before && findings.good)
+      note_not_replayed(findings, *before, *declared, replayed);
   }),
        at);
   return findings;

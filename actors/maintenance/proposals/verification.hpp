@@ -31,11 +31,6 @@ struct findings {
 constexpr std::uint64_t verification_gas = 12'000'000'000;
 constexpr std::uint64_t tests_gas = 2'000'000'000;
 
-/// Limits of the replay.
-constexpr std::size_t replayed_blocks = 64;
-constexpr std::size_t replayed_operations = 500; ///< of any contract
-/// Batches and their results.
-constexpr std::size_t replayed_bytes = 32 * 1024 * 1024;
 constexpr std::size_t described_differences = 5;
 
 struct surroundings {

@@ -1,6 +1,7 @@
 // How a node verifies a proposed contract, and that even a hostile one gets a verdict.
 #include "actors/maintenance/proposals/candidates.hpp"
 #include "actors/runtime/tables/ledger_tables.hpp"
+#include "contracts/execution/rules_in_force.hpp"
 #include "contracts/execution/test_runner.hpp"
 #include "tests/unit/contracts/print_outcome.hpp"
 #include "tests/unit/storage/storage_fixture.hpp"
@@ -77,29 +78,32 @@ struct idle_node {
         {executor, *ledger, *batches, [](const error&) { std::abort(); }, gas});
   }
 
-  /// Executes the first block, which contains these operations.
+  /// Executes the next block, which contains these operations.
   void execute(std::vector<operation> operations) {
     using storage::testing::require_ok;
+    const auto before = ledger->head().value();
     batch content;
-    content.seq = 1;
+    content.seq = before.height + 1;
+    if (!before.full_cut.empty()) content.parent = before.full_cut.front().batch;
     content.operations = std::move(operations);
     const auto sealed = seal(storage::testing::keyed_hash(), std::move(content));
     require_ok(batches->put({&sealed, 1}));
-    const auto before = ledger->head().value();
-    block first;
-    first.height = first.view = 1;
-    first.parent = before.block;
-    first.time_ms = 1000;
-    first.cut = {sealed->tip()};
+    block next;
+    next.height = next.view = before.height + 1;
+    next.parent = before.block;
+    next.parent_view = before.view;
+    next.time_ms = 1000 + static_cast<std::int64_t>(before.height);
+    next.cut = {sealed->tip()};
     storage::ledger_commit commit;
-    commit.block = seal(storage::testing::keyed_hash(), first);
-    commit.full_cut = first.cut;
+    commit.block = seal(storage::testing::keyed_hash(), next);
+    commit.full_cut = next.cut;
     contracts::overlay newer;
     contracts::engine code;
     const contract_executor::ledger_tables below(*ledger, [](const error&) { std::abort(); });
-    auto done = executor.execute(
-        *commit.block, {sealed}, before.execution,
-        {newer, below, [](const auto&, const auto&) { return false; }, code, executor.base()});
+    auto done =
+        executor.execute(*commit.block, {sealed}, before.execution,
+                         {newer, below, [](const auto&, const auto&) { return false; }, code,
+                          contracts::rules_in_force(executor.base(), below).value()});
     commit.execution = execution_digest(done.result);
     commit.result = std::make_shared<const execution>(std::move(done.result));
     commit.indexes = std::move(done.indexes);
@@ -131,9 +135,115 @@ struct node_with_card : idle_node {
   }
 };
 
+/// `order` copies a price of the contract `catalog`, which it finds by an index.
+std::string shop(int version, const std::string& shipped_state = "'shipped'",
+                 const std::string& total_type = "int64") {
+  return "return { contract = 'shop', version = " + std::to_string(version)
+         + ", tables = { orders = { key = {'id'}, read = {'anyone'}, fields = { id = int64, "
+           "state = text{max=8}, total = "
+         + total_type + R"( } } }, actions = {
+    order = { may = {'anyone'}, params = { id = int64 }, run = function(ctx, p)
+      ctx.require(ctx.get('orders', p.id) == nil, 'exists')
+      local item = ctx.find('catalog.items', { shelf = 1 })[1]
+      ctx.store('orders', { id = p.id, state = 'new', total = item.price })
+    end },
+    ship = { may = {'anyone'}, params = { id = int64 }, run = function(ctx, p)
+      ctx.require(ctx.get('orders', p.id).state == 'new', 'not_new')
+      ctx.store('orders', { id = p.id, state = )"
+         + shipped_state + R"( })
+    end },
+    cancel = { may = {'anyone'}, params = { id = int64 }, run = function(ctx, p)
+      ctx.delete('orders', p.id)
+    end } } })";
+}
+const std::string catalog = R"(return { contract = 'catalog', version = 1, tables = { items = {
+  key = {'id'}, fields = { id = int64, shelf = int64, price = int64 }, index = { {'shelf'} },
+  read = {'anyone'}, store = {'anyone'} } } })";
+
+struct node_with_shop : idle_node {
+  std::uint32_t operations = 0;
+
+  node_with_shop()
+      : idle_node{.genesis_contracts = {
+                      {contracts::parse(shop(1), "shop.lua").value(), shop(1), nullptr},
+                      {contracts::parse(catalog, "catalog.lua").value(), catalog, nullptr}}} {
+    execute({item(1, 1, 10)});
+  }
+
+  operation make(std::string contract, std::string action, const value_map& arguments,
+                 std::string author = "clerk") {
+    operation made;
+    made.id = storage::testing::operation_number(++operations);
+    made.contract = std::move(contract);
+    made.action = std::move(action);
+    made.author = std::move(author);
+    made.valid_until_ms = 1'000'000;
+    made.arguments = arguments;
+    return made;
+  }
+  operation call(std::string action, std::int64_t id, std::string author = "clerk") {
+    return make("shop", std::move(action), {{"id", value(id)}}, std::move(author));
+  }
+  operation item(std::int64_t id, std::int64_t shelf, std::int64_t price) {
+    const value_map row{{"id", value(id)}, {"price", value(price)}, {"shelf", value(shelf)}};
+    return make("catalog", "store", {{"row", value(row)}, {"table", value("items")}});
+  }
+};
+
 } // namespace
 
 BOOST_AUTO_TEST_SUITE(verification)
+
+BOOST_AUTO_TEST_CASE(the_traffic_of_other_contracts_does_not_displace_a_replay) {
+  node_with_shop at;
+  const auto shipping = at.call("ship", 1);
+  at.execute({at.call("order", 1), shipping});
+  for (std::int64_t block = 0; block < 70; ++block) {
+    std::vector<operation> others;
+    for (std::int64_t i = 0; i < 30; ++i)
+      others.push_back(at.item(2 + block * 30 + i, 2, 5));
+    at.execute(others);
+  }
+  at.execute({at.make("mesh", "add_account", {{"name", value("new")}})});
+
+  const auto found = at.verify(shop(2, "'far too long'"));
+
+  BOOST_TEST(found.replayed == 2u);
+  BOOST_TEST(
+      found.text(500)
+      == "ship " + shipping.id.hex()
+             + " of height 2 was done, would be out_of_range; actions not replayed: cancel");
+}
+
+BOOST_AUTO_TEST_CASE(a_replayed_operation_sees_other_contracts_as_they_were_at_its_time) {
+  node_with_shop at;
+  at.execute({at.call("order", 1), at.item(1, 1, 20), at.call("order", 2)});
+  at.execute({at.item(1, 2, 30), at.item(2, 1, 40), at.call("order", 3), at.item(2, 3, 50)});
+
+  const auto found = at.verify(shop(2));
+
+  BOOST_TEST(found.replayed == 3u);
+  BOOST_TEST(found.differing == 0u);
+}
+
+BOOST_AUTO_TEST_CASE(an_action_counts_as_replayed_only_if_a_successful_call_was_repeated) {
+  node_with_shop at;
+  at.execute({at.call("order", 1), at.call("ship", 2), at.call("cancel", 1, "guest")});
+  at.execute({at.make("mesh", "change_account",
+                      {{"active", value(false)}, {"name", value("guest")}})});
+
+  BOOST_TEST(at.verify(shop(2)).text(500) == "actions not replayed: cancel, ship");
+}
+
+BOOST_AUTO_TEST_CASE(a_verdict_names_all_actions_if_there_was_nothing_to_replay) {
+  BOOST_TEST(node_with_shop().verify(shop(2)).text(500)
+             == "actions not replayed: cancel, order, ship");
+}
+
+BOOST_AUTO_TEST_CASE(findings_say_if_some_are_left_out) {
+  const findings found{.lines = {"first", std::string(40, 'x')}};
+  BOOST_TEST(found.text(30) == "first; and more findings");
+}
 
 BOOST_AUTO_TEST_CASE(verification_reveals_nothing_that_the_proposer_may_not_read) {
   const std::string leaking_check = "check = function(row) return false, row.pin end";
