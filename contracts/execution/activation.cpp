@@ -92,7 +92,6 @@ bool adds_relation(const table& before, const table& after) {
 /// A version with `migrate` cannot wait for rows. If it could add such a constraint, any writer
 /// could defeat the vote with one duplicate.
 fault check_relations(const contract& before, const contract& after) {
-  if (!after.has_migrate) return std::nullopt;
   for (const auto& next : after.tables)
     if (const auto* old = before.find_table(next.name); old && adds_relation(*old, next))
       return refused(activation_fault::needs_two_versions,
@@ -152,7 +151,11 @@ private:
     if (auto failed_precondition =
             encryption::upgrade_failed_precondition(before, next.declared))
       return refused(activation_fault::encryption_changed, std::move(*failed_precondition));
-    if (auto why = check_relations(before, next.declared)) return why;
+    const auto migrates = runs_migrate(tx_, next.declared);
+    if (!migrates)
+      return refused(activation_fault::too_much_work, migrates.error(), "it cannot be loaded");
+    runs_migrate_ = *migrates;
+    if (auto why = runs_migrate_ ? check_relations(before, next.declared) : fault()) return why;
     assign_slots(before, next.declared);
     auto rules = tx_.rules().with(std::move(next));
     if (!rules) return refused(activation_fault::contradicts_others, rules.error().context);
@@ -160,7 +163,7 @@ private:
     const auto start = tx_.mark();
     tx_.set_rules(*rules);
     auto why = convert(plans_for(before, after.declared), after, proposer);
-    if (!why || after.declared.has_migrate) return why;
+    if (!why || runs_migrate_) return why;
     if (why->why != activation_fault::too_much_work && on_misfit_ == on_misfit::refuse)
       return why;
     tx_.rewind(start);
@@ -191,14 +194,14 @@ private:
   fault convert(const std::vector<table_plan>& plans, const contract_entry& after,
                 const actor& proposer) {
     const auto left = tx_.gas_limit() - tx_.gas_used();
-    const transaction::separate_gas budget(
-        tx_, after.declared.has_migrate ? left : std::min(left, at_once_gas));
+    const transaction::separate_gas budget(tx_,
+                                           runs_migrate_ ? left : std::min(left, at_once_gas));
     for (const auto& plan : plans)
       if (auto why = plan.after ? fault() : check_empty(plan)) return why;
     for (const auto& plan : plans)
       if (auto why = plan.migrates ? convert_rows(plan, after, true) : update_indexes(plan))
         return why;
-    if (after.declared.has_migrate)
+    if (runs_migrate_)
       if (auto why = migrate(after, proposer)) return why;
     for (const auto& plan : plans)
       if (plan.checks_values && !plan.migrates)
@@ -299,6 +302,7 @@ private:
 
   transaction& tx_;
   const on_misfit on_misfit_;
+  bool runs_migrate_ = false;
 };
 
 } // namespace
@@ -331,6 +335,15 @@ std::optional<std::string> mismatch(const proposed_version& proposed,
   return "the file declares " + declared.name + " version " + std::to_string(declared.version)
          + ", but was proposed as " + proposed.contract + " version "
          + std::to_string(proposed.version);
+}
+
+result<bool, refusal> runs_migrate(transaction& tx, const contract& version) {
+  if (!version.has_migrate) return false;
+  if (tx.rules().find_table("mesh.versions") == nullptr) return true; // a set without built-ins
+  TALLYMESH_TRY(
+      const auto earlier,
+      tx.get("mesh.versions", value_list{version.name, value(to_bytes(version.source.raw))}));
+  return !earlier.has_value();
 }
 
 result<fault, refusal> activate(transaction& tx, std::string_view source, const actor& proposer,

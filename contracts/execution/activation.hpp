@@ -47,6 +47,10 @@ struct proposed_version {
 /// Says how the source differs from the proposal; nothing if it does not.
 std::optional<std::string> mismatch(const proposed_version& proposed, const contract& declared);
 
+/// Whether activating this version runs the `migrate` of the contract. It does so only the
+/// first time, not when a rollback restores the version. Refusal: out_of_gas.
+result<bool, refusal> runs_migrate(transaction& tx, const contract& version);
+
 /// What a row that does not fit means for a version without `migrate`.
 enum class on_misfit : std::uint8_t { refuse, begin_steps };
 

@@ -242,6 +242,12 @@ result<void, refusal> roll_back(transaction& tx, const value_map& arguments) {
   if (target_digest == digest_value(active->source)) return refused("same_source");
   TALLYMESH_TRY(const auto kept, tx.get("mesh.versions", value_list{name, target_digest}));
   if (!kept) return refused("never_active");
+  // A rollback does not undo a migration. The old code would misread the rows, and the next
+  // version would migrate them again. Any later activation makes this proposal outdated.
+  TALLYMESH_TRY(const auto present,
+                tx.get("mesh.versions", value_list{name, digest_value(active->source)}));
+  if (present && number_in(*present, "migrations") != number_in(*kept, "migrations"))
+    return refused("migrated_since");
   return open_proposal(
       tx, "rollback", name,
       make_row({{"digest", target_digest}, {"version", number_in(*kept, "version")}}),
@@ -353,10 +359,11 @@ result<count, refusal> count_votes(transaction& tx, std::string_view proposal,
 }
 
 result<void, refusal> record_version(transaction& tx, const contracts::contract& contract,
-                                     value height, value proposal) {
+                                     value height, value proposal, value migrations = {}) {
   return tx.put("mesh.versions", make_row({{"contract", contract.name},
                                            {"digest", digest_value(contract.source)},
                                            {"height", std::move(height)},
+                                           {"migrations", std::move(migrations)},
                                            {"proposal", std::move(proposal)},
                                            {"version", std::int64_t{contract.version}}}));
 }
@@ -412,10 +419,29 @@ result<void, refusal> accept(transaction& tx, const value_map& proposal) {
   return close(tx, proposal, {"accepted", "in_force"});
 }
 
+/// How many activations of the contract have run a migration, including that of `now`, which is
+/// not recorded yet. Null if none has.
+result<value, refusal> count_migrations(transaction& tx, const contracts::contract& now,
+                                        const value_map& proposal) {
+  if (find(proposal, "base") == nullptr) return value(); // the first version
+  TALLYMESH_TRY(const auto before,
+                tx.get("mesh.versions", value_list{now.name, or_null(proposal, "base")}));
+  TALLYMESH_INVARIANT(before.has_value()); // see store_current_version
+  TALLYMESH_TRY(const bool has_run_function, runs_migrate(tx, now));
+  const bool has_migrated =
+      has_run_function
+      || std::ranges::count(now.tables, number_in(*before, "version"), &table::migrates_from)
+             > 0;
+  const std::int64_t count = number_in(*before, "migrations") + (has_migrated ? 1 : 0);
+  return count == 0 ? value() : value(count);
+}
+
 /// After its version has come into force.
 result<void, refusal> accept_version(transaction& tx, const value_map& proposal) {
   const auto& now = *tx.rules().find_contract(text_in(proposal, "contract"));
-  TALLYMESH_CHECK(record_version(tx, now, signed_height(tx), text_in(proposal, "id")));
+  TALLYMESH_TRY(auto migrations, count_migrations(tx, now, proposal));
+  TALLYMESH_CHECK(record_version(tx, now, signed_height(tx), text_in(proposal, "id"),
+                                 std::move(migrations)));
   TALLYMESH_CHECK(record_active(tx, now, tx.rules().is_frozen(now.name), proposal));
   return accept(tx, proposal);
 }

@@ -16,6 +16,7 @@ namespace tallymesh::contracts::lifecycle {
 /// | same_source      | this source is already active                                      |
 /// | unknown_contract | there is no such contract to roll back or freeze                   |
 /// | never_active     | a rollback names a source that was never active                    |
+/// | migrated_since   | a migration has run since that source was active                   |
 /// | same_state       | the contract is already frozen, or already not frozen              |
 /// | already_open     | the account has an open proposal of this kind for this contract    |
 /// | unknown_party    | the rules name a party or an account that the mesh does not have   |

@@ -42,7 +42,8 @@ return {
     versions = {
       key    = { "contract", "digest" },
       fields = { contract = name, digest = digest, version = int64{min=1},
-                 height = int64{min=0}, proposal = optional(id) },
+                 height = int64{min=0}, proposal = optional(id),
+                 migrations = optional(natural) }, -- of the contract, until it came into force
       index  = { {"contract"} },
       read   = anyone,
     },

@@ -603,6 +603,62 @@ BOOST_AUTO_TEST_CASE(a_roll_back_is_possible_only_to_a_version_that_was_in_force
   BOOST_TEST(rules_in_force(base, stored).value()->find_entry("shop")->source == first);
 }
 
+BOOST_AUTO_TEST_CASE(a_roll_back_cannot_pass_a_migration) {
+  const auto install = [&](const std::string& source) {
+    const auto proposal = propose(source);
+    all_good(proposal);
+    all_approve(proposal);
+    BOOST_TEST(state(proposal) == "accepted in_force");
+  };
+  const auto roll_back = [&](const std::string& source) {
+    return act("hq", "roll_back", {{"contract", "shop"}, {"digest", digest_of(source)}});
+  };
+  const auto in_cents = [](int version) {
+    auto source = shop(version, "amount = int64");
+    return source.insert(source.find("read ="),
+                         "migrate = { from = 1, row = function(old) old.amount = old.amount * "
+                         "100 return old end }, ");
+  };
+  put_order("a", 12);
+  install(in_cents(2));
+  BOOST_TEST(roll_back(first) == "migrated_since");
+  install(in_cents(3));
+  BOOST_TEST(roll_back(first) == "migrated_since");
+
+  BOOST_TEST(roll_back(in_cents(2)) == "done");
+  const auto back = last_id();
+  all_good(back);
+  all_approve(back);
+
+  BOOST_TEST(version() == 2u);
+  BOOST_TEST(number_in(row("shop.orders", {"a"}), "amount") == 1200);
+  BOOST_TEST(roll_back(first) == "migrated_since");
+}
+
+BOOST_AUTO_TEST_CASE(a_roll_back_does_not_run_the_migrate_of_a_contract_again) {
+  auto doubling = shop(2, "amount = int64");
+  doubling.insert(doubling.find("tables ="),
+                  "migrate = function(ctx) ctx.store('orders', { id = 'a', amount = 2 * "
+                  "ctx.get('orders', 'a').amount }) end, ");
+  put_order("a", 12);
+  for (const auto& source : {doubling, shop(3, "amount = int64")}) {
+    const auto proposal = propose(source);
+    all_good(proposal);
+    all_approve(proposal);
+  }
+  BOOST_TEST(act("hq", "roll_back", {{"contract", "shop"}, {"digest", digest_of(first)}})
+             == "migrated_since");
+
+  BOOST_TEST(act("hq", "roll_back", {{"contract", "shop"}, {"digest", digest_of(doubling)}})
+             == "done");
+  const auto back = last_id();
+  all_good(back);
+  all_approve(back);
+
+  BOOST_TEST(version() == 2u);
+  BOOST_TEST(number_in(row("shop.orders", {"a"}), "amount") == 24);
+}
+
 BOOST_AUTO_TEST_CASE(a_contract_stays_frozen_until_the_nodes_approve_unfreezing_it) {
   BOOST_TEST(act("hq", "propose_unfreeze", {{"contract", "shop"}}) == "same_state");
   BOOST_TEST(act("hq", "propose_freeze", {{"contract", "mesh"}}) == "unknown_contract");

@@ -20,6 +20,9 @@ std::string_view meaning_of(std::string_view code) {
       {"same_source", "this file is already in force"},
       {"unknown_contract", "there is no such contract"},
       {"never_active", "that version was never in force"},
+      {"migrated_since",
+       "the rows were migrated after that version, and a rollback cannot undo "
+       "this; propose a higher version, with the reverse migration if needed"},
       {"same_state", "the contract is already in this state"},
       {"already_open", "you already have an open proposal of this kind for this contract; see "
                        "`tally contract status`"},
