@@ -2,6 +2,7 @@
 
 #include "contracts/lua/loading/source_map.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace tallymesh::contracts {
@@ -30,6 +31,11 @@ std::string text_of(const grantee& x) {
   return x.role.empty() ? text : "role(" + x.role + ", " + text + ")";
 }
 
+/// Whether the entry depends on a value that `row` does not have.
+static bool is_open(const grantee& entry, const value_map& row) {
+  return entry.type == grantee::kind::party_in && find(row, entry.name) == nullptr;
+}
+
 static values_by_field own_values_by_field(const std::vector<grantee>& list,
                                            const actor& actor) {
   values_by_field by_field;
@@ -55,7 +61,7 @@ std::string missing_role(const std::vector<grantee>& list, const actor& actor,
   for (auto each : list)
     if (const auto role = std::exchange(each.role, {});
         !role.empty()
-        && (row.empty() ? covered_in_part({each}, actor) : covers(each, actor, row)))
+        && (is_open(each, row) ? covered_in_part({each}, actor) : covers(each, actor, row)))
       return role;
   return {};
 }
@@ -75,9 +81,11 @@ public:
       if (!explained.given) explained.needs_scope = needed.to_text();
       explained.granted_by = text_of(*entry);
       explained.line = lines_.line_of(path + "[" + std::to_string(entry->place + 1) + "]");
-      if (row.empty() && entry->type == grantee::kind::party_in) {
-        explained.only_where = own_values_text(list, actor_);
-        explained.only_values = own_values_by_field(list, actor_);
+      if (is_open(*entry, row)) {
+        auto open = list;
+        std::erase_if(open, [&](const grantee& each) { return !is_open(each, row); });
+        explained.only_where = own_values_text(open, actor_);
+        explained.only_values = own_values_by_field(open, actor_);
       }
     } else {
       explained.needs_role = missing_role(list, actor_, row);
@@ -93,7 +101,7 @@ private:
     for (const auto& each : list)
       if (covers(each, actor_, row)) return &each;
     for (const auto& each : list)
-      if ((row.empty() && !own_values(each, actor_).empty())
+      if ((is_open(each, row) && !own_values(each, actor_).empty())
           || (is_author_ && covers_author({each}, actor_)))
         return &each;
     return nullptr;
@@ -109,25 +117,28 @@ private:
 
 std::vector<explained_right> explain_access(const contract_entry& contract, const table& about,
                                             const actor& actor, bool is_author,
-                                            const value_map& row) {
+                                            const value_map& key) {
   explanation explained(contract, actor, is_author);
   const auto& name = contract.declared.name;
   const account_scope reading{permission::read, name};
   const auto path = "tables." + about.name + ".";
-  explained.add("read", path + "read", about.readers, row, reading);
-  explained.add("store", path + "store", about.storers, row, scope_of_action(name, "store"));
-  explained.add("delete", path + "delete", about.deleters, row,
+  explained.add("read", path + "read", about.readers, key, reading);
+  explained.add("store", path + "store", about.storers, key, scope_of_action(name, "store"));
+  explained.add("delete", path + "delete", about.deleters, key,
                 scope_of_action(name, "delete"));
-  explained.add("erase", path + "erase", about.erasers, row, scope_of_action(name, "erase"));
-  explained.add("distribute", path + "distribute", about.distributors, row,
+  explained.add("erase", path + "erase", about.erasers, key, scope_of_action(name, "erase"));
+  explained.add("distribute", path + "distribute", about.distributors, key,
                 scope_of_action(name, "distribute"));
   for (const auto& [field, list] : about.hidden) {
     const auto& hidden = about.fields[field].name;
-    explained.add("see " + hidden, path + "hide." + hidden, list, row, reading);
+    explained.add("see " + hidden, path + "hide." + hidden, list, key, reading);
   }
-  for (const auto& each : contract.declared.actions)
-    explained.add("call " + each.name, "actions." + each.name + ".may", each.may, {},
-                  scope_of_action(name, each.name));
+  for (const auto& each : contract.declared.actions) {
+    const bool names_row = std::ranges::all_of(
+        key, [&](const auto& part) { return find_field(each.params, part.first) != nullptr; });
+    explained.add("call " + each.name, "actions." + each.name + ".may", each.may,
+                  names_row ? key : value_map(), scope_of_action(name, each.name));
+  }
   return explained.take();
 }
 

@@ -22,10 +22,11 @@ struct explained_right {
 };
 
 /// Lists rights on the table, then hidden fields, then actions. `is_author`: `actor` created
-/// the row in question. `row`: its values that decide rights; empty for the whole table.
+/// the row in question. `key`: its values by field; empty for the whole table. An action whose
+/// parameters include the key is explained for these arguments.
 std::vector<explained_right> explain_access(const contract_entry& contract, const table& about,
                                             const actor& actor, bool is_author,
-                                            const value_map& row = {});
+                                            const value_map& key = {});
 
 /// The values for which the party_in entries of a list cover `actor`: "province is 37 or 38".
 std::string own_values_text(const std::vector<grantee>& list, const actor& actor);

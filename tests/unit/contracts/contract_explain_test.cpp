@@ -62,6 +62,29 @@ BOOST_AUTO_TEST_CASE(the_author_of_a_row_has_the_rights_given_to_authors) {
   BOOST_TEST(explained(courier).find("call accept by level3 at 16") != std::string::npos);
 }
 
+BOOST_AUTO_TEST_CASE(the_key_of_a_row_decides_the_actions_that_take_it) {
+  const std::string shop = R"lua(local name = text{max=8}
+    local function action(may, params) return { may = may, params = params, run = function() end } end
+    return { contract = "shop", version = 1,
+      tables = { items = { key = {"owner", "id"}, fields = { owner = name, id = name } } },
+      actions = {
+        create  = action({ party_in("owner") }, { owner = name }),
+        hand    = action({ party_in("owner"), party_in("to") }, { owner = name, id = name, to = name }),
+        receive = action({ party_in("owner") }, { owner = name, id = name }) } })lua";
+  const contract_entry entry{parse(shop, "shop.lua").value(), shop, nullptr};
+  const auto calls_on = [&](const std::string& owner) {
+    std::string text;
+    for (const auto& each :
+         explain_access(entry, entry.declared.tables.front(), {"clerk", "hq", tier::level1},
+                        false, {{"id", value("a")}, {"owner", value(owner)}}))
+      if (each.given) text += each.right + " (" + each.only_where + ")\n";
+    return text;
+  };
+
+  BOOST_TEST(calls_on("sd") == "call create (owner is hq)\ncall hand (to is hq)\n");
+  BOOST_TEST(calls_on("hq") == "call create (owner is hq)\ncall hand ()\ncall receive ()\n");
+}
+
 BOOST_AUTO_TEST_SUITE_END()
 
 } // namespace contract_explain_tests

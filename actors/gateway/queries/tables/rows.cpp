@@ -179,28 +179,31 @@ result<access_report> explain_access(const query_context& context, const row_nam
   const auto subject =
       account ? *contracts::actor_named(context.mesh(), *account) : context.reader.actor();
   bool is_author = false;
-  value_map owners;
+  value_map key_values;
   if (!name.key.empty()) {
     TALLYMESH_TRY(const auto key, encoded_key(*table, name.key));
-    owners = contracts::owners_in(*table, key);
+    TALLYMESH_TRY(const auto parts, decoded_key(*table, key));
+    for (std::size_t i = 0; i < parts.size(); ++i)
+      put(key_values, table->fields[table->key[i]].name, parts[i]);
     // Only accounts that see the row may learn who its author is.
     if (const auto row = get_row(context.for_checks(), name); row) {
       const auto created = context.node.ledger.tables.row(name.table, key);
       is_author = created && context.rights.is_author(created->created, subject);
     } else if (row.error().code != errc::not_found && row.error().code != errc::forbidden) {
       return row.error();
-    } else if (owners.empty()) { // otherwise the key decides, whether the row exists or not
+    } else if (table->owner_fields == 0) { // otherwise the key decides, also without a row
       return no_such_row(*table);
     }
   }
   const auto& entry = *context.rules->find_entry(name.table.substr(0, name.table.find('.')));
-  access_report report{std::string(subject.account) + "@" + std::string(subject.party),
-                       known == nullptr || known->is_active,
-                       is_author,
-                       subject.at,
-                       subject.roles ? *subject.roles : contracts::role_set(),
-                       &entry.declared,
-                       contracts::explain_access(entry, *table, subject, is_author, owners)};
+  access_report report{
+      std::string(subject.account) + "@" + std::string(subject.party),
+      known == nullptr || known->is_active,
+      is_author,
+      subject.at,
+      subject.roles ? *subject.roles : contracts::role_set(),
+      &entry.declared,
+      contracts::explain_access(entry, *table, subject, is_author, key_values)};
   if (subject.is_admin) report.roles.emplace(contracts::admin_role);
   const bool is_read_only =
       !subject.is_admin && subject.has_role(contracts::audit::auditor_role);
