@@ -100,11 +100,14 @@ bool read_rights::may_know_action(const operation& executed, const receipt& resu
   if (entry == nullptr || !reader.scopes.allows(permission::read, executed.contract))
     return false;
   if (entry->native != nullptr) return true;
-  // An earlier version may have had other hidden fields.
-  return result.height > origins.activation_of(executed.contract).value_or(UINT64_MAX)
-         && std::ranges::all_of(entry->declared.tables, [&](const table& each) {
-              return sees_everything(each, reader.actor());
-            });
+  // The action has written to the tables of its own version. Their past rows are read with the
+  // present rights, but that version may have hidden fields which no longer exist.
+  const auto then = origins.version_at(executed.contract, result);
+  return then != nullptr && std::ranges::all_of(then->tables, [&](const table& past) {
+           const auto* present = entry->declared.find_table(past.name);
+           return sees_everything(past, reader.actor())
+                  && (present == nullptr || sees_everything(*present, reader.actor()));
+         });
 }
 
 bool read_rights::may_read_arguments(const operation& executed, const receipt& result,

@@ -20,6 +20,9 @@ public:
                                                   block_height height) const = 0;
   /// The height from which the present version of the contract is in force.
   virtual std::optional<block_height> activation_of(const std::string& contract) const = 0;
+  /// The version of the contract under which this operation has run.
+  virtual std::shared_ptr<const contract> version_at(const std::string& name,
+                                                     const receipt& executed) const = 0;
   /// The clear value of `stored`, or why it is unreadable (encryption/unreadable.hpp). It does
   /// not check rights.
   virtual value shown_value(const table& declared, const field& type, bytes_view key,

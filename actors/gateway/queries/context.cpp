@@ -5,6 +5,7 @@
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/conversion.hpp"
 #include "contracts/execution/floors.hpp"
+#include "contracts/execution/members.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/rows/placeholder.hpp"
 #include "contracts/rows/row.hpp"
@@ -176,6 +177,57 @@ std::optional<block_height> query_context::activation_of(const std::string& cont
   const auto version = row_of("mesh.versions", {contract, *find(*state, "digest")});
   if (!version || version->empty()) return std::nullopt;
   return contracts::number_in(*version, "height");
+}
+
+result<std::shared_ptr<const contracts::contract>>
+query_context::version_of(const contracts::contract& present, const digest& source) const {
+  if (source == present.source) return parsed_versions::version_ptr(rules, &present);
+  if (auto kept = node.versions->find(source)) return kept;
+  const auto& sources = *rules->find_table("mesh.sources");
+  const auto key = *contracts::key_of(sources, value_list{value(to_bytes(source.raw))});
+  TALLYMESH_TRY(const auto stored, node.ledger.tables.row(sources.full_name, key));
+  if (!stored.row)
+    return make_error(errc::damaged, "a version of " + present.name + " has no source");
+  const auto row = contracts::stored_row(*stored.row);
+  TALLYMESH_TRY(auto declared,
+                contracts::parse(contracts::text_in(row, "source"), present.name));
+  auto made = std::make_shared<const contracts::contract>(std::move(declared));
+  node.versions->keep(made);
+  return made;
+}
+
+result<digest> query_context::source_at(const std::string& name,
+                                        const receipt& executed) const {
+  const auto& states = *rules->find_table("mesh.contracts");
+  const auto key = *contracts::key_of(states, value_list{name});
+  const auto& tables = node.ledger.tables;
+  auto state = tables.row_at(states.full_name, key, executed.height);
+  if (!state && state.error().code != errc::not_found) return state.error();
+  // A later operation of the same block can have activated a version.
+  while (state && state->last.height == executed.height) {
+    TALLYMESH_TRY(const auto past, tables.history(states.full_name, key, state->last, 1));
+    const auto& changed = past.entries.at(0).change;
+    if (changed.position < executed.position) break;
+    *state = {changed.before, changed.previous, {}};
+  }
+  if (state && state->row)
+    return contracts::raw_in<digest>(contracts::stored_row(*state->row), "digest");
+  const auto* first = node.first_rules ? node.first_rules->find_contract(name) : nullptr;
+  if (first == nullptr) return make_error(errc::not_found, name + " did not exist yet");
+  return first->source;
+}
+
+std::shared_ptr<const contracts::contract>
+query_context::version_at(const std::string& name, const receipt& executed) const {
+  const auto* present = rules->find_contract(name);
+  if (present == nullptr) return nullptr;
+  if (executed.height > activation_of(name).value_or(UINT64_MAX)) return {rules, present};
+  const auto source = source_at(name, executed);
+  // Otherwise an answer would silently lack the name of the action.
+  if (!source && storage::is_archived(source.error())) throw request_failure{source.error()};
+  if (!source) return nullptr;
+  const auto version = version_of(*present, *source);
+  return version ? *version : nullptr;
 }
 
 value masked_value(const contracts::field& type, const value& clear) {

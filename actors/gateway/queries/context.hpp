@@ -41,6 +41,10 @@ public:
   /// Errors: not_found; forbidden, if the reader can see none of its rows.
   result<const contracts::table*> readable_table(const std::string& name) const;
 
+  /// The present or an earlier version of a contract. Errors: damaged, those of the ledger.
+  result<std::shared_ptr<const contracts::contract>>
+  version_of(const contracts::contract& present, const digest& source) const;
+
   /// Restricts a cursor to this list, table, selection and account.
   bytes cursor_binding(const contracts::table& declared, std::string_view list,
                        bytes_view selected) const;
@@ -95,6 +99,10 @@ private:
   std::optional<change_place> creation_of(const contracts::table& declared, bytes_view key,
                                           block_height height) const override;
   std::optional<block_height> activation_of(const std::string& contract) const override;
+  std::shared_ptr<const contracts::contract> version_at(const std::string& name,
+                                                        const receipt& executed) const override;
+  /// Errors: not_found, if the contract did not exist yet; those of the ledger.
+  result<digest> source_at(const std::string& name, const receipt& executed) const;
 
   const std::optional<std::vector<std::string>> shown_fields_; ///< none: all
   const bool is_logged_ = true;

@@ -105,19 +105,7 @@ result<std::size_t> table_versions::index_before(moment operation_at) {
 }
 
 result<parsed_versions::version_ptr> table_versions::parsed(const digest& source) const {
-  if (source == contract_.source)
-    return parsed_versions::version_ptr(context_.rules, &contract_);
-  if (auto kept = context_.node.versions->find(source)) return kept;
-  const auto key = builtin_key(context_, "mesh.sources", {value(to_bytes(source.raw))});
-  TALLYMESH_TRY(const auto stored, context_.node.ledger.tables.row("mesh.sources", key));
-  if (!stored.row)
-    return make_error(errc::damaged, "a version of " + contract_.name + " has no source");
-  const auto row = contracts::stored_row(*stored.row);
-  TALLYMESH_TRY(auto declared,
-                contracts::parse(contracts::text_in(row, "source"), contract_.name));
-  auto made = std::make_shared<const contracts::contract>(std::move(declared));
-  context_.node.versions->keep(made);
-  return made;
+  return context_.version_of(contract_, source);
 }
 
 result<bool> table_versions::was_migrated(std::size_t index) const {

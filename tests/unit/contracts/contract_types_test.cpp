@@ -84,12 +84,18 @@ std::string shown(const value_map& row) {
 }
 
 struct unknown_origins final : row_origins {
+  std::shared_ptr<const contract> earlier_version;
+
   std::optional<account_id> author_of(change_place) const override { return {}; }
   std::optional<change_place> creation_of(const table&, bytes_view,
                                           block_height) const override {
     return {};
   }
   std::optional<block_height> activation_of(const std::string&) const override { return {}; }
+  std::shared_ptr<const contract> version_at(const std::string&,
+                                             const receipt&) const override {
+    return earlier_version;
+  }
   void note_row(const table&, bytes_view) const override {}
   value shown_value(const table&, const field&, bytes_view, const value&) const override {
     return {};
@@ -488,6 +494,34 @@ BOOST_AUTO_TEST_CASE(appending_a_row_again_does_not_confirm_a_guess) {
     node = guessing;
     BOOST_TEST(store({{"id", 1L}, {"pin", 5L}}) == store({{"id", 1L}, {"pin", 6L}}));
   }
+}
+
+BOOST_AUTO_TEST_CASE(
+    an_old_action_is_named_unless_its_version_or_the_present_one_hides_a_field) {
+  const auto version = [](const std::string& rights, const std::string& more_tables = "") {
+    return parse("return { contract = 'desk', version = 1, tables = { " + more_tables
+                     + "files = { key = {'id'}, fields = { id = int64, state = int64 }, "
+                       "read = {'anyone'}, "
+                     + rights + " } } }",
+                 "desk.lua")
+        .value();
+  };
+  const auto is_named = [](contract then, contract now) {
+    const auto in_force =
+        contract_set::make(five_nodes(), {{std::move(now), "", nullptr}}).value();
+    unknown_origins origins;
+    origins.earlier_version = std::make_shared<const contract>(std::move(then));
+    const principal reader{
+        .name = "clerk", .party = "coop", .tier = tier::level2, .scopes = scope_set::all()};
+    return read_rights{*in_force, origins, reader}.may_know_action(
+        {.contract = "desk", .action = "reject"}, {.author = {"other", 0}});
+  };
+  const std::string hides = "hide = { state = {'hq'} }";
+
+  BOOST_TEST(
+      is_named(version(""), version("", "log = { key = {'id'}, fields = { id = int64 } }, ")));
+  BOOST_TEST(!is_named(version(hides), version("")));
+  BOOST_TEST(!is_named(version(""), version(hides)));
 }
 
 BOOST_AUTO_TEST_SUITE_END()
