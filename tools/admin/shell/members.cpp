@@ -23,6 +23,8 @@ void shell_members::read_files(const std::filesystem::path& directory) {
     for (const auto& name : *names)
       if (auto config = configs::load_node(directory / name / "node.toml"))
         local.push_back(std::move(*config));
+  for (const auto& each : local)
+    local_nodes.push_back(each.node);
   const auto epochs = configs::load_epochs(membership::newest_epochs_file(directory), mesh);
   const auto newest = epochs && !epochs->empty() ? epochs->back().next : mesh.first_voter_set();
   for (const auto& each : newest.voters) {

@@ -11,7 +11,8 @@ namespace tallymesh::tally {
 struct shell_members {
   configs::genesis mesh; ///< its nodes are replaced by those of today
   std::set<node_index> present = {}, without_vote = {};
-  std::optional<signing_key> member_key{}; ///< the link key of a node of the directory
+  std::vector<std::string> local_nodes = {}; ///< that have a directory here
+  std::optional<signing_key> member_key{};   ///< the link key of a node of the directory
 
   /// Uses the files `epochs` and the node directories in a mesh directory.
   void read_files(const std::filesystem::path& directory);

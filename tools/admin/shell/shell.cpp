@@ -51,18 +51,18 @@ result<signing_key> key_of(const shell_options& options, bool is_vouched) {
   return key;
 }
 
-result<std::vector<node_index>> chosen_of(const shell_options& options,
+result<std::vector<node_index>> chosen_of(const shell_options& options, const std::string& node,
                                           const shell_members& members) {
   const auto& mesh = members.mesh;
   std::vector<node_index> out;
   std::string names;
   for (const auto i : members.present) {
     (names += names.empty() ? "" : ", ") += mesh.nodes[i].name;
-    if (options.all || options.node == mesh.nodes[i].name) out.push_back(i);
+    if (options.all || node == mesh.nodes[i].name) out.push_back(i);
   }
   if (!out.empty()) return out;
-  if (options.node.empty()) return std::vector<node_index>{*members.present.begin()};
-  return make_error(errc::not_found, "there is no node " + configs::in_quotes(options.node)
+  if (node.empty()) return std::vector<node_index>{*members.present.begin()};
+  return make_error(errc::not_found, "there is no node " + configs::in_quotes(node)
                                          + " in this mesh; known nodes: " + names);
 }
 
@@ -142,8 +142,11 @@ exit_code run_shell(const shell_options& options, const invocation& args) {
     client->wait_for(members.everyone(), std::chrono::seconds(options.wait_s));
   };
   connect();
-  if (members.ask_nodes(*client, options.node)) connect();
-  auto chosen = chosen_of(options, members);
+  // On a node's host, the first node of the mesh belongs to another organisation.
+  const bool takes_local = options.node.empty() && !options.all && !members.local_nodes.empty();
+  const auto node = takes_local ? members.local_nodes.front() : options.node;
+  if (members.ask_nodes(*client, node)) connect();
+  auto chosen = chosen_of(options, node, members);
   if (!chosen) return report(chosen.error());
   shell_session session{members.mesh, *client, {}, members.everyone(), std::move(*chosen)};
   session.without_vote = members.without_vote;
@@ -193,7 +196,8 @@ void add_shell(command& program) {
       {"tally shell hq", "tally shell --all -c 'why'",
        "tally shell hq -c 'tree; ps --sort mailbox'", "tally shell hq -o json -c consensus",
        "tally shell coop --mesh genesis.toml --key my.key"});
-  shell.optional_argument("NODE", options->node, "Node to select (default: the first)");
+  shell.optional_argument("NODE", options->node,
+                          "Node to select (default: the first in the mesh directory)");
   shell.flag("--all", options->all, "Select all nodes");
   shell.option("--mesh", options->mesh, "Mesh directory, or a genesis.toml", "TALLYMESH_MESH");
   shell.option("--key", options->key, "Key file of the operator");
