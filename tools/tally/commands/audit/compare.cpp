@@ -1,11 +1,11 @@
 // `tally compare`. If the mesh directory has all members, it asks each for its digests.
 // Otherwise it orders them through the chain, which needs only one node.
+#include "tools/tally/commands/audit/compare.hpp"
+
 #include "contracts/builtin/reconciliation.hpp"
 #include "messages/base/limits.hpp"
-#include "tools/common/membership/overview.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/tally/certificates/signature_wait.hpp"
-#include "tools/tally/comparison.hpp"
 #include "tools/tally/groups.hpp"
 
 #include <algorithm>
@@ -129,11 +129,25 @@ result<std::vector<std::string>> false_books(const std::string& node,
   return found;
 }
 
+/// `signature`: a row of reconciliation.signatures, for an order of this table.
+result<api::table_digests> digests_in(const json::value& signature, std::string_view table) {
+  if (table == contracts::reconciliation::all_tables)
+    return api::parse<api::table_digests>(text_at(signature, "digests"));
+  TALLYMESH_TRY(const auto salt, parse_json(text_at(signature, "digests")));
+  api::table_digests digests;
+  digests.salt_digest = text_at(salt, "salt_digest");
+  auto& state = digests.tables.emplace_back();
+  state.table = table;
+  state.records = static_cast<std::uint64_t>(number_at(signature, "records"));
+  state.digest = text_at(signature, "content");
+  return digests;
+}
+
 class mesh_comparison {
 public:
-  mesh_comparison(const compare_options& options, gateway own, membership::overview members)
+  mesh_comparison(gateway own, membership::overview members, std::chrono::seconds timeout)
       : own_(std::move(own)), client_(own_.target), overview_(std::move(members)),
-        deadline_(std::chrono::steady_clock::now() + std::chrono::seconds(options.timeout_s)) {}
+        deadline_(std::chrono::steady_clock::now() + timeout) {}
 
   void ask_each(const std::vector<gateway>& gateways) {
     auto clients = clients_of(gateways);
@@ -154,30 +168,38 @@ public:
   }
 
   result<void> ask_through_chain() {
-    result<std::string> id = std::string();
-    repeat([&] {
-      id = order();
-      return id || id.error().code != errc::overloaded;
-    });
-    result<bool> is_done = true;
-    if (id)
-      await_signatures(client_, time_left(), [&](const api::status&) {
-        is_done = collect(*id);
-        return signature_state{!is_done || *is_done, has_answered(own_.node)};
-      });
-    else
-      for (const auto& name : overview_.members())
-        nodes.push_back(node_digest::from(name, make_error(errc::unavailable, state_of(name))));
-    if (!is_done) return is_done.error();
+    TALLYMESH_TRY(const auto not_ordered,
+                  read_through_chain(contracts::reconciliation::all_tables));
     verdict = compare(nodes);
-    if (!id) { // nobody was asked
-      verdict.differences = {id.error().context};
+    if (not_ordered) { // nobody was asked
+      verdict.differences = {*not_ordered};
       for (const auto& name : overview_.missing())
         verdict.differences.push_back(name + ": " + state_of(name));
     }
     add_attested_differences();
-    if (id && verdict.complete) check_books(own_.node, client_);
+    if (!not_ordered && verdict.complete) check_books(own_.node, client_);
     return {};
+  }
+
+  /// Fills `nodes`. If the digests could not be ordered, it returns why.
+  result<std::optional<std::string>> read_through_chain(std::string_view table) {
+    result<std::string> id = std::string();
+    repeat([&] {
+      id = order(table);
+      return id || id.error().code != errc::overloaded;
+    });
+    if (!id) {
+      for (const auto& name : overview_.members())
+        nodes.push_back(node_digest::from(name, make_error(errc::unavailable, state_of(name))));
+      return std::optional(id.error().context);
+    }
+    result<bool> is_done = true;
+    await_signatures(client_, time_left(), [&](const api::status&) {
+      is_done = collect(*id, table);
+      return signature_state{!is_done || *is_done, has_answered(own_.node)};
+    });
+    if (!is_done) return is_done.error();
+    return std::optional<std::string>();
   }
 
   std::vector<node_digest> nodes;
@@ -264,17 +286,16 @@ private:
   }
 
   /// Returns the id of the order. Errors: overloaded if a later attempt can succeed.
-  result<std::string> order() {
+  result<std::string> order(std::string_view table) {
     TALLYMESH_TRY(overview_, membership::read_overview(client_));
     if (overview_.alive() < overview_.answer.quorum)
       return make_error(errc::overloaded,
                         "the others cannot be asked, because " + own_.node + " sees no quorum");
     // The nodes add a secret salt, so this one need not be random.
-    TALLYMESH_TRY(const auto receipt,
-                  perform(client_, {"reconciliation",
-                                    "certify",
-                                    {{"table", contracts::reconciliation::all_tables},
-                                     {"salt", digest().hex()}}}));
+    TALLYMESH_TRY(const auto receipt, perform(client_, {"reconciliation",
+                                                        "certify",
+                                                        {{"table", std::string(table)},
+                                                         {"salt", digest().hex()}}}));
     if (receipt.ok) return receipt.event_text("certificate");
     if (receipt.detail == "busy")
       return make_error(errc::overloaded,
@@ -287,7 +308,7 @@ private:
   }
 
   /// True if all members have answered.
-  result<bool> collect(const std::string& id) {
+  result<bool> collect(const std::string& id, std::string_view table) {
     TALLYMESH_TRY(
         const auto rows,
         list_table(client_, contracts::reconciliation::signatures_table, {{"id", id}}));
@@ -300,7 +321,7 @@ private:
       have_all_answered &= row != rows.end();
       nodes.push_back(node_digest::from(
           name, row == rows.end() ? make_error(errc::unavailable, state_of(name))
-                                  : api::parse<api::table_digests>(text_at(*row, "digests"))));
+                                  : digests_in(*row, table)));
     }
     return have_all_answered;
   }
@@ -337,22 +358,11 @@ private:
   clock::duration reading_time_{}; ///< of the last attempt
 };
 
-/// Empty unless the account has a token for each member in the mesh directory.
-std::vector<gateway> gateways_of_all(const place& where, const membership::overview& now) {
-  if (!where.url.empty() || !where.token.empty() || !where.node.empty()) return {};
-  auto gateways = find_gateways(where);
-  if (!gateways) return {};
-  std::vector<std::string> names;
-  for (const auto& each : *gateways)
-    names.push_back(each.node);
-  return now.members_besides(names).empty() ? std::move(*gateways) : std::vector<gateway>();
-}
-
 result<exit_code> run_compare(const compare_options& options, const invocation& args) {
   TALLYMESH_TRY(const auto answering, membership::answering_gateways(options.where, ""));
   client::connection client(answering.front().target);
   TALLYMESH_TRY(const auto now, membership::read_overview(client));
-  mesh_comparison job(options, answering.front(), now);
+  mesh_comparison job(answering.front(), now, std::chrono::seconds(options.timeout_s));
   if (const auto all = gateways_of_all(options.where, now); !all.empty())
     job.ask_each(all);
   else
@@ -370,6 +380,26 @@ result<exit_code> run_compare(const compare_options& options, const invocation& 
 }
 
 } // namespace
+
+std::vector<gateway> gateways_of_all(const place& where, const membership::overview& now) {
+  if (!where.url.empty() || !where.token.empty() || !where.node.empty()) return {};
+  auto gateways = find_gateways(where);
+  if (!gateways) return {};
+  std::vector<std::string> names;
+  for (const auto& each : *gateways)
+    names.push_back(each.node);
+  return now.members_besides(names).empty() ? std::move(*gateways) : std::vector<gateway>();
+}
+
+result<std::vector<node_digest>> digests_through_chain(const gateway& own,
+                                                       const membership::overview& now,
+                                                       const std::string& table,
+                                                       std::chrono::seconds timeout) {
+  mesh_comparison job(own, now, timeout);
+  TALLYMESH_TRY(const auto not_ordered, job.read_through_chain(table));
+  if (not_ordered) return make_error(errc::unavailable, *not_ordered);
+  return std::move(job.nodes);
+}
 
 void add_compare(command& program) {
   const auto options = std::make_shared<compare_options>();

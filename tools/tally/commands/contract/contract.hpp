@@ -10,7 +10,7 @@ struct contract_options {
   place where;
   std::string name, file, other, proposal, reason, version, misfits_of;
   std::string propose = "admins", approve = "admins";
-  std::uint64_t approvals = 0, verdicts = 0;
+  std::uint64_t approvals = 0, verdicts = 0, timeout_s = 30;
   bool all = false, wait = false;
   row_source source; ///< rows that a new contract is for
 };

@@ -6,7 +6,7 @@
 #include "tools/common/contract/encrypted_fields.hpp"
 #include "tools/common/contract/proposals.hpp"
 #include "tools/common/contract/steps.hpp"
-#include "tools/common/membership/overview.hpp"
+#include "tools/tally/commands/audit/compare.hpp"
 #include "tools/tally/commands/contract/contract.hpp"
 
 #include <algorithm>
@@ -267,14 +267,81 @@ result<json::value> proposal_in_force(client::connection& client, const std::str
   return with_votes(client, *found);
 }
 
-/// The members of the mesh that are not among `gateways`.
-result<std::vector<std::string>> unasked_members(const place& where,
-                                                 const std::vector<gateway>& gateways) {
-  TALLYMESH_TRY(const auto now, membership::find_overview(where));
-  std::vector<std::string> asked{now.answer.node};
-  for (const auto& each : gateways)
-    asked.push_back(each.node);
-  return now.members_besides(asked);
+/// The version that a node has in force.
+struct node_version {
+  std::string node;
+  std::string version = {}, digest = {}; ///< empty if it has none, or if they are not known
+  std::string problem = {};              ///< why they are empty
+  bool has_answered = true;
+};
+
+node_version version_in(std::string node, const auto& answer) {
+  if (answer) return {std::move(node), std::to_string(answer->version), answer->digest};
+  return {.node = std::move(node),
+          .problem = answer.error().context,
+          .has_answered = answer.error().code == errc::not_found};
+}
+
+/// For an account with a token of only one node. The table mesh.contracts has the digest of
+/// each version that has replaced one of genesis, and all nodes have the same genesis. So a
+/// node with the same table as `own` has the same version.
+result<std::vector<node_version>> versions_through_chain(const contract_options& options,
+                                                         const gateway& own,
+                                                         const membership::overview& now) {
+  client::connection client(own.target);
+  const auto first = version_in(now.answer.node, client.contract(options.name));
+  std::vector versions{first};
+  if (first.digest.empty()) return versions;
+  TALLYMESH_TRY(const auto digests,
+                digests_through_chain(own, now, "mesh.contracts",
+                                      std::chrono::seconds(options.timeout_s)));
+  if (version_in(first.node, client.contract(options.name)).digest != first.digest)
+    return make_error(errc::conflict, options.name + " has just changed; verify it again");
+  const auto ours = std::ranges::find(digests, first.node, &node_digest::node);
+  if (ours == digests.end() || ours->failure)
+    return make_error(errc::unavailable, first.node + " has not reported its own digest");
+  for (const auto& each : digests) {
+    if (each.node == first.node) continue;
+    if (each.failure)
+      versions.push_back({each.node, {}, {}, each.failure->context, false});
+    else if (each.salt_digest != ours->salt_digest)
+      versions.push_back(
+          {each.node, {}, {}, "its digest has another salt; verify again", false});
+    else if (each.tables != ours->tables)
+      versions.push_back({each.node, {}, {}, "has other contracts than " + first.node});
+    else
+      versions.push_back({each.node, first.version, first.digest});
+  }
+  return versions;
+}
+
+result<std::vector<node_version>> versions_of_all(const contract_options& options,
+                                                  const gateway& own) {
+  client::connection client(own.target);
+  TALLYMESH_TRY(const auto now, membership::read_overview(client));
+  const auto gateways = gateways_of_all(options.where, now);
+  if (gateways.empty()) return versions_through_chain(options, own, now);
+  auto clients = clients_of(gateways);
+  const auto answers =
+      ask_all(clients, [&](client::connection& each) { return each.contract(options.name); });
+  std::vector<node_version> versions;
+  for (std::size_t i = 0; i < answers.size(); ++i)
+    versions.push_back(version_in(gateways[i].node, answers[i]));
+  return versions;
+}
+
+void print_versions(const std::vector<node_version>& versions, const std::string& file_digest) {
+  std::vector<std::vector<cell>> lines;
+  for (const auto& each : versions) {
+    const bool is_known = !each.digest.empty(), is_same = each.digest == file_digest;
+    lines.push_back({each.node, is_known ? each.version : "-",
+                     is_known ? each.digest.substr(0, 16) : "-",
+                     cell(is_same    ? "this file"
+                          : is_known ? "another"
+                                     : each.problem,
+                          is_same ? colour::green : colour::red)});
+  }
+  print_table(std::cout, {{"node"}, {"version", true}, {"digest in force"}, {"is"}}, lines);
 }
 
 /// Asks all nodes, because a single node could be wrong.
@@ -282,72 +349,53 @@ exit_code run_verify(const contract_options& options, const invocation& args) {
   const auto source = read_contract_file(options.file);
   if (!source) return report(source.error());
   const auto file_digest = hash(digest_kind::contract, as_bytes(*source)).hex();
-  const auto gateways = find_gateways(options.where);
-  if (!gateways) return report(gateways.error());
-  auto clients = clients_of(*gateways);
-  const auto answers = ask_all(
-      clients, [&](client::connection& client) { return client.contract(options.name); });
-  std::size_t same = 0, other = 0;
-  client::connection* knows = nullptr; // the contract
-  json::array nodes;
-  std::vector<std::vector<cell>> lines;
-  for (std::size_t i = 0; i < answers.size(); ++i) {
-    const auto reported = answers[i] ? answers[i]->digest : std::string();
-    const bool match = reported == file_digest;
-    if (match)
-      ++same;
-    else if (answers[i] || answers[i].error().code == errc::not_found)
-      ++other;
-    if (answers[i] && knows == nullptr) knows = &clients[i];
-    const auto verdict = !answers[i] ? answers[i].error().context
-                         : match     ? "this file"
-                                     : "another";
-    nodes.push_back({{"node", (*gateways)[i].node}, {"digest", reported}, {"same", match}});
-    lines.push_back({(*gateways)[i].node,
-                     answers[i] ? std::to_string(answers[i]->version) : "-",
-                     reported.empty() ? "-" : reported.substr(0, 16),
-                     cell(verdict, match ? colour::green : colour::red)});
-  }
-  const auto unasked = unasked_members(options.where, *gateways);
-  if (!unasked) return report(unasked.error());
-  const bool is_partial = same == answers.size() && !unasked->empty();
-  const bool verified = same == answers.size() && !is_partial;
-  const auto ended = verified     ? exit_code::ok
-                     : is_partial ? exit_code::failed
-                                  : exit_code::differs;
-  const auto proposal =
-      knows == nullptr ? json::value() : proposal_in_force(*knows, options.name);
+  const auto answering = membership::answering_gateways(options.where, "");
+  if (!answering) return report(answering.error());
+  const auto versions = versions_of_all(options, answering->front());
+  if (!versions) return report(versions.error());
+  const auto all = std::ssize(*versions),
+             same = std::ranges::count(*versions, file_digest, &node_version::digest),
+             silent = std::ranges::count(*versions, false, &node_version::has_answered);
+  const auto ended = same == all            ? exit_code::ok
+                     : same + silent == all ? exit_code::failed
+                                            : exit_code::differs;
+  const bool exists = std::ranges::count(*versions, "", &node_version::digest) < all;
+  client::connection client(answering->front().target);
+  const auto proposal = exists ? proposal_in_force(client, options.name) : json::value();
   if (!proposal) return report(proposal.error());
   if (args.json()) {
+    json::array nodes;
+    for (const auto& each : *versions)
+      nodes.push_back({{"node", each.node},
+                       {"answered", each.has_answered},
+                       {"digest", each.digest},
+                       {"same", each.digest == file_digest}});
     print_json({{"file_digest", file_digest},
-                {"same", verified},
+                {"same", same == all},
                 {"nodes", nodes},
-                {"not_asked", json::array(unasked->begin(), unasked->end())},
                 {"proposal", *proposal}});
     return ended;
   }
-  print_table(std::cout, {{"node"}, {"version", true}, {"digest in force"}, {"is"}}, lines);
+  print_versions(*versions, file_digest);
   if (!proposal->is_null()) {
     std::cout << "\napproved by this proposal\n";
     print_proposal(*proposal);
-  } else if (knows != nullptr) {
+  } else if (exists) {
     std::cout << "\ninstalled by genesis\n";
   }
   std::cout << '\n'
-            << (verified ? painted(colour::green, "verified")
-                         : painted(colour::red, "not verified"))
+            << (same == all ? painted(colour::green, "verified")
+                            : painted(colour::red, "not verified"))
             << ": ";
   const auto name = printable(options.name);
-  if (verified)
+  if (same == all)
     std::cout << name << " on all nodes is identical to this file\n";
-  else if (is_partial)
-    std::cout << printable(joined(*unasked)) << " cannot be asked from here; on the others, "
-              << name << " is identical to this file. `tally compare` covers all nodes\n";
-  else if (other > 0 || same == 0)
+  else if (ended == exit_code::differs)
     std::cout << name << " is not identical to this file on all nodes\n";
   else
-    std::cout << answers.size() - same << " of " << answers.size() << " nodes did not answer; "
-              << name << " on the others is identical to this file\n";
+    std::cout << silent << " of " << all << " nodes did not answer"
+              << (same > 0 ? "; " + name + " on the others is identical to this file" : "")
+              << '\n';
   return ended;
 }
 
@@ -395,10 +443,15 @@ void add_contract_queries(command& group) {
 
   const auto proving = std::make_shared<contract_options>();
   auto& verify = add_contract_command(
-      group, "verify", "Check that all nodes run exactly this file, and show who approved it.",
+      group, "verify",
+      "Check that all nodes run exactly this file, and show who approved it.\nOne account at "
+      "one node is enough. The exit code is 1 if a node runs another file,\nand 2 if a node "
+      "did "
+      "not answer.",
       {"tally contract verify orders orders.lua"}, proving, run_verify);
   verify.argument("CONTRACT", proving->name, "Name of the contract");
   verify.argument("FILE", proving->file, "The file");
+  verify.timeout_option(proving->timeout_s, "How long to wait for the other nodes", 0, 3600);
 }
 
 } // namespace tallymesh::tally

@@ -1,0 +1,20 @@
+// What `tally compare` shares with other commands that need an answer of every member, although
+// an organisation has a token only for its own node. Main thread.
+#pragma once
+
+#include "tools/common/membership/overview.hpp"
+#include "tools/tally/comparison.hpp"
+
+namespace tallymesh::tally {
+
+/// Empty unless the account has a token for each member in the mesh directory.
+std::vector<gateway> gateways_of_all(const place& where, const membership::overview& now);
+
+/// Orders through the chain that all members report their digests of a table at one height.
+/// Returns an entry for each member.
+result<std::vector<node_digest>> digests_through_chain(const gateway& own,
+                                                       const membership::overview& now,
+                                                       const std::string& table,
+                                                       std::chrono::seconds timeout);
+
+} // namespace tallymesh::tally
