@@ -41,7 +41,7 @@ def setUpModule():
     for node, name in COMPANIES.items():
         mesh.call("mesh.set_display_name", {"display_name": name}, node=node)
     mesh.call("mesh.set_display_name", {"name": "wang", "display_name": "王芳"})
-    mesh.call("orders.store", {"table": "routes", "row": {"province": "coop", "platform": "platform"}})
+    mesh.call("orders.store", {"table": "routes", "row": {"province": "platform", "platform": "platform", "system": "coop"}})
     store("customers", *({"code": f"K{i}", "name": f"客户{i}"} for i in range(6)))
     browser = Browser(scratch)
     unittest.addModuleCleanup(browser.driver.quit)
@@ -185,13 +185,13 @@ class Differences(Clerk):
 
 class Documents(Clerk):
     def test_an_order_shows_its_steps_and_its_number_cannot_be_used_again(self):
-        mesh.call("orders.start", {"province": "coop", "order_id": "G-2", "subject": "其他", "note": "别的工单"})
+        mesh.call("orders.start", {"province": "platform", "platform": "platform", "order_id": "G-2", "subject": "其他", "note": "别的工单"})
         self.log_in("hq", "wang")
         for is_first in (True, False):
             browser.go("table/orders.orders")
             self.click("summary", "业务操作")
             self.click(".dropdown button", "发起")
-            for name, text in {"province": "coop", "order_id": "G-1", "subject": "SIM 卡", "note": "加急"}.items():
+            for name, text in {"province": "platform", "platform": "platform", "order_id": "G-1", "subject": "SIM 卡", "note": "加急"}.items():
                 browser.fill(f"[name=field-{name}]", text)
             self.click("dialog .primary")
             browser.find(*((".toast", "已写入") if is_first else ("dialog [role=alert]", "该工单号已存在")))

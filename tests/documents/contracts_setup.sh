@@ -4,7 +4,7 @@
 # edit_as_shown [GUIDE FILE]: applies the next `diff` block of the guide to the file. A line `@@` separates the places of a block.
 edits_made=0
 edit_as_shown() {
-  python3 - "$TESTS/../${1:-CONTRACTS.md}" $((edits_made++)) "${2:-orders.lua}" << 'END'
+  python3 - "$TESTS/../${1:-CONTRACTS.md}" $((edits_made++)) "${2:-supply.lua}" << 'END'
 import pathlib, re, sys
 
 block = re.findall(r"^```diff\n(.*?)^```$", pathlib.Path(sys.argv[1]).read_text(encoding="utf-8"), re.M | re.S)[int(sys.argv[2])]
@@ -27,4 +27,4 @@ await_verdicts() {
 has_all_verdicts() { [ "$(tally list mesh.verdicts | grep -c "$ID")" = 4 ]; }
 
 await_floor() { eventually has_floor; }
-has_floor() { tally tables orders.shipments | grep -E '[0-9]{4}-[0-9]{2}-[0-9]{2}'; }
+has_floor() { tally tables supply.shipments | grep -E '[0-9]{4}-[0-9]{2}-[0-9]{2}'; }

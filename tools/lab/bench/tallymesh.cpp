@@ -46,13 +46,14 @@ constexpr auto orders_source =
 #include <orders.lua.inc>
     ;
 
-/// Up to ten nodes are level 1, the next one is level 2, and the others are provinces.
+/// Up to ten nodes are level 1, the next one is level 2, and the others are provinces. Each
+/// province is its own platform.
 struct order_step {
   const char *action, *arguments;
   std::size_t party; ///< the level, from 0
 };
 constexpr std::size_t order_parties = 3;
-std::size_t platform_of(std::size_t nodes) { return std::clamp<std::size_t>(nodes, 3, 12) - 2; }
+std::size_t level2_node(std::size_t nodes) { return std::clamp<std::size_t>(nodes, 3, 12) - 2; }
 constexpr order_step order_flow[] = {{"start", R"("subject":"SIM cards","quantity":200)", 0},
                                      {"process", R"("note":"packed")", 1},
                                      {"receive", R"("note":"arrived")", 2},
@@ -103,10 +104,11 @@ public:
     if (kind == request_kind::observer_store) local_mesh::add_observers(1);
     if (has_orders_) {
       json::array routes;
-      for (const auto& province : std::span(nodes_).subspan(platform_of(count) + 1))
-        routes.push_back(json::array{province.name, nodes_[platform_of(count)].name});
-      call(client::operation::store_rows({"orders", "routes"}, {"province", "platform"},
-                                         routes));
+      for (const auto& province : std::span(nodes_).subspan(level2_node(count) + 1))
+        routes.push_back(
+            json::array{province.name, province.name, nodes_[level2_node(count)].name});
+      call(client::operation::store_rows({"orders", "routes"},
+                                         {"province", "platform", "system"}, routes));
     }
     if (kind != request_kind::settle) return;
     call({"settlement",
@@ -388,10 +390,10 @@ private:
   std::size_t sockets_per_client() const { return has_orders_ ? order_parties : 1; }
 
   node& party_of(std::size_t client, std::size_t party) {
-    const auto platform = platform_of(nodes_.size());
-    return nodes_[party == 0   ? client % platform
-                  : party == 1 ? platform
-                               : platform + 1 + client % (nodes_.size() - platform - 1)];
+    const auto level2 = level2_node(nodes_.size());
+    return nodes_[party == 0   ? client % level2
+                  : party == 1 ? level2
+                               : level2 + 1 + client % (nodes_.size() - level2 - 1)];
   }
 
   void configure(std::size_t count, request_kind kind) {
@@ -409,8 +411,8 @@ private:
     std::string names = "n0:level1";
     for (std::size_t i = 1; i < count; ++i)
       names += ",n" + std::to_string(i)
-               + (!has_orders_ || i < platform_of(count) ? ":level1"
-                  : i == platform_of(count)              ? ":level2"
+               + (!has_orders_ || i < level2_node(count) ? ":level1"
+                  : i == level2_node(count)              ? ":level2"
                                                          : ":level3");
     space_.run(
         {programs_ / "tally", "init", "mesh", "--nodes", names, "--contract", "bench.lua"});
@@ -478,6 +480,7 @@ private:
     append_operation_id(body_ += R"({"id":")", number);
     body_.append(R"(","contract":"orders","action":")").append(step.action);
     body_.append(R"(","arguments":{"province":")").append(party_of(client, 2).name);
+    body_.append(R"(","platform":")").append(party_of(client, 2).name);
     body_.append(R"(","order_id":")").append(record(order.number).id).append("\",");
     body_.append(step.arguments) += "}}";
   }

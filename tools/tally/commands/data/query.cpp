@@ -340,7 +340,7 @@ void add_query(command& program) {
   const auto get_options = std::make_shared<query_options>();
   auto& get = add_query_command(
       program, "get", "Show a row (exit code 1 if it does not exist).",
-      {"tally get divisions.cities 1101", "tally get orders.steps sd,A-17,1 -o json"},
+      {"tally get divisions.cities 1101", "tally get orders.steps sd,mall,A-17,1 -o json"},
       get_options, run_get);
   get.argument("TABLE", get_options->table, "contract.table");
   get.argument("KEY", get_options->key, "Key of the row; separate its parts by commas");

@@ -1,6 +1,6 @@
 -- Orders that platforms place and headquarters accepts.
 return {
-  contract = "orders", version = 1,
+  contract = "purchases", version = 1,
   tables = {
     orders = {
       key    = { "order_id" },
