@@ -306,7 +306,7 @@ void add_proof(command& program) {
   auto& group = program.add("proof",
                             "Prove a row, a table or an operation to an outsider.\nAnyone can "
                             "check the file with `tally verify` and a trust file.",
-                            {"tally proof row orders.orders sd,A-17 --to order.proof",
+                            {"tally proof row orders.orders sd,mall,A-17 --to order.proof",
                              "tally proof table orders.orders --to orders.json",
                              "tally proof trust --to mesh.trust"});
   const auto options = std::make_shared<proof_options>();
@@ -324,7 +324,7 @@ void add_proof(command& program) {
   auto& row = add("row",
                   "Prove the last change of a row.\nIt does not prove that no later one "
                   "exists. For a retired row, it is the last\nchange before it retired.",
-                  "tally proof row orders.orders sd,A-17 --to order.proof", prove_row);
+                  "tally proof row orders.orders sd,mall,A-17 --to order.proof", prove_row);
   row.argument("TABLE", options->table, "contract.table");
   row.argument("KEY", options->key, "Key of the row; separate its parts by commas");
   auto& operation =

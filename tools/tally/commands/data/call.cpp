@@ -145,10 +145,10 @@ void add_call(command& program) {
       "Call an action of a contract, and wait until it is final.\nThe node converts each VALUE "
       "to the type of the parameter. If the contract refuses the\noperation, the exit code is "
       "1.",
-      {"tally call orders start province=sd order_id=A-17 subject='200 SIM cards'",
+      {"tally call orders start province=sd platform=mall order_id=A-17 subject='SIM cards'",
        "tally call settlement open_period period=2026-11 --node hq",
        "tally call orders distribute --json '{\"table\": \"orders\", \"key\": [\"sd\", "
-       "\"A-17\"], "
+       "\"mall\", \"A-17\"], "
        "\"to\": "
        "{\"tier\": \"level3\"}}'"});
   call.argument("CONTRACT", options->contract, "Name of the contract");

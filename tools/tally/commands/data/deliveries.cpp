@@ -287,15 +287,15 @@ exit_code run_distribute(const distribute_options& options, const invocation& ar
 void add_deliveries(command& program) {
   auto& group = program.add(
       "delivery", "Distribute rows, and follow who has received them.",
-      {"tally delivery send orders.orders sd,A-17 --to level3", "tally delivery list --late"});
+      {"tally delivery send orders.orders sd,mall,A-17 --to level3", "tally delivery list --late"});
   const auto sending = std::make_shared<distribute_options>();
   auto& distribute = group.add(
       "send",
       "Distribute a row to tiers, nodes or accounts.\n`tally delivery list` shows who "
       "has received it. Separate the parts of a key by commas; write \\, for\na "
       "comma inside a part.",
-      {"tally delivery send orders.orders sd,A-17 --to level3 --deadline 3600",
-       "tally delivery send orders.orders sd,A-17 --to coop --to clerk@hq"});
+      {"tally delivery send orders.orders sd,mall,A-17 --to level3 --deadline 3600",
+       "tally delivery send orders.orders sd,mall,A-17 --to coop --to clerk@hq"});
   distribute.argument("TABLE", sending->table, "contract.table");
   distribute.argument("KEY", sending->key, "Key of the row");
   distribute.option("--to", sending->recipients,

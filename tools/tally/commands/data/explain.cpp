@@ -57,7 +57,7 @@ void add_explain_access(command& program) {
       "Show the rights of an account to a table or row.\nFor each "
       "right it shows the line of the contract that grants it.",
       {"tally account explain clerk@hq orders.orders",
-       "tally account explain clerk@north orders.orders sd,A-17"});
+       "tally account explain clerk@north orders.orders sd,mall,A-17"});
   explain.argument("ACCOUNT", options->account, "account@node");
   explain.argument("TABLE", options->table, "contract.table");
   explain.optional_argument("KEY", options->key, "Key of a row; separate its parts by commas");

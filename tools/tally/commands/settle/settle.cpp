@@ -220,7 +220,7 @@ void add_transfers(command& group) {
   auto& transfer =
       add_action(group, "transfer", "Record that your node owes another node an amount.",
                  {"tally settle transfer hq 1250.50 --reference 'invoice 17'",
-                  "tally settle transfer hq 80 --table orders.orders --key sd,A-17"},
+                  "tally settle transfer hq 80 --table orders.orders --key sd,mall,A-17"},
                  moved, "transfer", [](const settle_options& x, json::object& to) {
                    to["to"] = x.first;
                    to["amount"] = x.second;
