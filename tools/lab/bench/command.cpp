@@ -443,6 +443,9 @@ exit_code run(options parameters, const invocation& args) {
   if (parameters.programs.empty()) parameters.programs = program_directory();
   catch_interrupts();
   require_optimised(parameters.programs);
+  for (const std::string name : {"large", "years", "join", "network", "sync"})
+    if (parameters.parties > 0 && std::ranges::count(parameters.workloads, name) > 0)
+      fail("--parties does not apply to " + name);
   if (std::ranges::count(parameters.workloads, "large") > 0) return run_large(parameters, args);
   if (std::ranges::count(parameters.workloads, "years") > 0) return run_years(parameters, args);
   if (std::ranges::count(parameters.workloads, "join") > 0) return run_join(parameters, args);
@@ -510,6 +513,7 @@ void tallymesh::tally::add_bench(command& program) {
   added.option("--programs", parameters->programs,
                "Directory of tally and tallyd (default: this build)");
   added.option("--nodes", parameters->nodes, "Number of nodes", 1, 128);
+  added.option("--parties", parameters->parties, "Idle parties that the nodes host besides", 0, 1000);
   added.option("--observers", parameters->observers, "With upload: their number", 1, 1024);
   added.option("--runs", parameters->runs, "Repetitions; the median is reported", 1, 100);
   added.option("--seconds", parameters->seconds, "Duration of a measurement", 1, 3600);

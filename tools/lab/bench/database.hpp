@@ -79,14 +79,16 @@ public:
 };
 
 /// `programs`: the directory of tally and tallyd. With `line`, all links go through a proxy.
+/// The nodes host `parties` more parties, which send nothing.
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
                                           request_kind kind,
-                                          const std::optional<faults::line_quality>& line = {});
+                                          const std::optional<faults::line_quality>& line = {}, std::size_t parties = 0);
 
 struct mesh_setup {
   std::string contract;      ///< empty: the usual one
   std::string node_settings; ///< appended to each node.toml
   environment_variables environment;
+  std::size_t hosted_parties = 0;
 };
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
                                           const mesh_setup& setup);

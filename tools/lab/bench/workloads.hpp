@@ -13,6 +13,7 @@ struct settings {
   std::uint64_t nodes = 4, seconds = 5;
   std::uint64_t operations = 0, table_rows = 0, clients = 0, request_rows = 0;
   std::uint64_t observers = 24; ///< of the workload `upload`
+  std::uint64_t parties = 0;    ///< hosted by the nodes of a mesh, and idle
   std::uint64_t delay_ms = 0;   ///< one way, between all nodes of a mesh
 };
 
