@@ -513,7 +513,8 @@ void tallymesh::tally::add_bench(command& program) {
   added.option("--programs", parameters->programs,
                "Directory of tally and tallyd (default: this build)");
   added.option("--nodes", parameters->nodes, "Number of nodes", 1, 128);
-  added.option("--parties", parameters->parties, "Idle parties that the nodes host besides", 0, 1000);
+  added.option("--parties", parameters->parties, "Idle parties that the nodes host besides", 0,
+               1000);
   added.option("--observers", parameters->observers, "With upload: their number", 1, 1024);
   added.option("--runs", parameters->runs, "Repetitions; the median is reported", 1, 100);
   added.option("--seconds", parameters->seconds, "Duration of a measurement", 1, 3600);

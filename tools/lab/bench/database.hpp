@@ -82,7 +82,8 @@ public:
 /// The nodes host `parties` more parties, which send nothing.
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
                                           request_kind kind,
-                                          const std::optional<faults::line_quality>& line = {}, std::size_t parties = 0);
+                                          const std::optional<faults::line_quality>& line = {},
+                                          std::size_t parties = 0);
 
 struct mesh_setup {
   std::string contract;      ///< empty: the usual one

@@ -414,7 +414,8 @@ private:
                + (!has_orders_ || i < level2_node(count) ? ":level1"
                   : i == level2_node(count)              ? ":level2"
                                                          : ":level3");
-    std::vector<std::string> init{programs_ / "tally", "init", "mesh", "--nodes", names, "--contract", "bench.lua"};
+    std::vector<std::string> init{programs_ / "tally", "init",     "mesh", "--nodes", names,
+                                  "--contract",        "bench.lua"};
     for (std::size_t i = 0; i < setup_.hosted_parties; ++i)
       init.push_back("--party=p" + std::to_string(i) + ":level3@n" + std::to_string(i % count));
     space_.run(init);
@@ -512,8 +513,10 @@ private:
 
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,
                                           request_kind kind,
-                                          const std::optional<faults::line_quality>& line, std::size_t parties) {
-  return std::make_unique<local_mesh>(fs::absolute(programs), nodes, kind, line, mesh_setup{.hosted_parties = parties});
+                                          const std::optional<faults::line_quality>& line,
+                                          std::size_t parties) {
+  return std::make_unique<local_mesh>(fs::absolute(programs), nodes, kind, line,
+                                      mesh_setup{.hosted_parties = parties});
 }
 
 std::unique_ptr<mesh_database> start_mesh(const fs::path& programs, std::size_t nodes,

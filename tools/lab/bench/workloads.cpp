@@ -80,8 +80,10 @@ std::unique_ptr<database> start(const std::string& system, request_kind kind,
   std::optional<faults::line_quality> line;
   if (parameters.delay_ms > 0) line = delayed_line(parameters.delay_ms);
   if (system == unencrypted_mesh)
-    return start_mesh(parameters.programs, parameters.nodes, request_kind::store, line, parameters.parties);
-  return start_mesh(programs_of(system, parameters), parameters.nodes, kind, line, parameters.parties);
+    return start_mesh(parameters.programs, parameters.nodes, request_kind::store, line,
+                      parameters.parties);
+  return start_mesh(programs_of(system, parameters), parameters.nodes, kind, line,
+                    parameters.parties);
 }
 
 void add_latencies(figures& out, load_result& done) {

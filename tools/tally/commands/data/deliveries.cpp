@@ -285,9 +285,9 @@ exit_code run_distribute(const distribute_options& options, const invocation& ar
 } // namespace
 
 void add_deliveries(command& program) {
-  auto& group = program.add(
-      "delivery", "Distribute rows, and follow who has received them.",
-      {"tally delivery send orders.orders sd,mall,A-17 --to level3", "tally delivery list --late"});
+  auto& group = program.add("delivery", "Distribute rows, and follow who has received them.",
+                            {"tally delivery send orders.orders sd,mall,A-17 --to level3",
+                             "tally delivery list --late"});
   const auto sending = std::make_shared<distribute_options>();
   auto& distribute = group.add(
       "send",
