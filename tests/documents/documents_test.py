@@ -125,7 +125,7 @@ def check_readme(bin_directory):
         if f"  {script.text}  " not in usage:
             yield f"--help does not know `{script.text}`"
     for step in re.findall(r"^== (.*)", read("README.md"), re.M):
-        if step not in read("tools/demo").replace("$victim", "service"):
+        if step not in read("tools/demo").replace("$victim", "coop"):
             yield f"the demo has no step `{step}`"
     yield from run([command for command in commands if command not in scripts], bin_directory)
 
@@ -191,16 +191,18 @@ def check_translation(_):
                 break
 
     def outline(document):
+        links = [target for target in link_targets(document) if not target.startswith("#")]  # headings are translated
         return {
             "code in the text": re.findall(r"`([^`\n]+)`", prose(document)),
-            "links": [target.replace(".zh-CN", "") for target in link_targets(document) if not target.startswith("README")],
+            "links": [target.replace(".zh-CN", "") for target in links if not target.startswith("README")],
             "headings, list items and table rows": re.findall(r"^(#+|-|\|) ", prose(document), re.M),
         }
 
-    english, chinese = outline("README.md"), outline("README.zh-CN.md")
-    for part in english:
-        if english[part] != chinese[part]:
-            yield f"README.md and README.zh-CN.md have different {part}:\n{english[part]}\n{chinese[part]}"
+    for name in "README", "PATENT", "COMPARISON":
+        english, chinese = outline(f"{name}.md"), outline(f"{name}.zh-CN.md")
+        for part in english:
+            if english[part] != chinese[part]:
+                yield f"{name}.md and {name}.zh-CN.md have different {part}:\n{english[part]}\n{chinese[part]}"
 
 
 if __name__ == "__main__":
