@@ -3,8 +3,8 @@
 -- answers, and level 1 files the result, which settles the fee. No other platform or province reads
 -- the order.
 
-local own_platform = node_in("platform")
-local readers = { "level1", "level2", node_in("province"), own_platform }
+local own_platform = party_in("platform")
+local readers = { "level1", "level2", party_in("province"), own_platform }
 local managers = { role("manager", "level1"), role("admin", "level1") }
 local day_s = 24 * 3600 -- deadline for delivery
 local party = text{max=64, min=1}
@@ -47,8 +47,8 @@ end
 -- party that has started the order may act on it, because this party pays the fee.
 local function order_for(ctx, action, p)
   local order = ctx.require(ctx.get("orders", key_of(p)), "no_such_order")
-  ctx.require(ctx.author.tier ~= "level1" or ctx.author.node == order.started_by, "not_your_order")
-  ctx.require(ctx.author.tier ~= "level2" or ctx.author.node == system_of(ctx, order), "not_your_order")
+  ctx.require(ctx.author.tier ~= "level1" or ctx.author.party == order.started_by, "not_your_order")
+  ctx.require(ctx.author.tier ~= "level2" or ctx.author.party == system_of(ctx, order), "not_your_order")
   ctx.require(follows[action][order.state], "wrong_state")
   return order
 end
@@ -64,9 +64,9 @@ local function step(ctx, order, action, changes, note)
   changes.steps = order.steps + 1
   ctx.store("orders", with_key(order, changes))
   ctx.store("steps", with_key(order, { step = changes.steps, action = action, state = changes.state,
-                                       party = ctx.author.node, account = ctx.author.account,
+                                       party = ctx.author.party, account = ctx.author.account,
                                        note = note, time = datetime(ctx.time) }))
-  ctx.distribute("orders", key_of(order), { node = parties, within_s = day_s })
+  ctx.distribute("orders", key_of(order), { party = parties, within_s = day_s })
 end
 
 local function advance(ctx, action, p, changes)
@@ -117,7 +117,7 @@ end
 
 local function deliveries(t, ...)
   local counts = {}
-  for i, name in ipairs({ ... }) do counts[i] = #t.find("distribution.deliveries", { node = name }) end
+  for i, name in ipairs({ ... }) do counts[i] = #t.find("distribution.deliveries", { party = name }) end
   return counts
 end
 
@@ -183,7 +183,7 @@ return {
         ctx.require(not ctx.get("orders", key_of(p)), "order_exists")
         step(ctx, with_key(p, { steps = 0 }), "start",
              { subject = p.subject, quantity = p.quantity, fee = p.fee, state = "new", passed_on = false,
-               started_by = ctx.author.node, started = datetime(ctx.time) }, p.note)
+               started_by = ctx.author.party, started = datetime(ctx.time) }, p.note)
       end },
     change = {
       label = { en = "Change", zh = "变更" },
