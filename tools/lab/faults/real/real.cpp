@@ -489,12 +489,12 @@ node_numbers real_run::resolve(const node_set& set) {
 
 std::optional<std::uint16_t> real_run::leader() {
   std::optional<std::uint16_t> found;
-  std::uint64_t highest = -1;
+  std::uint64_t highest = 0;
   for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
     if (!mesh_->running(i) || mesh_->stopped(i)) continue;
     client::connection over(mesh_->gateway(i), {.timeout = 300ms});
     const auto status = over.status();
-    if (!status || status->view <= highest) continue;
+    if (!status || status->view < highest) continue;
     const auto name = status->leader;
     for (std::uint16_t k = 0; k < mesh_->size(); ++k)
       if (real_mesh::name_of(k) == name) found = k, highest = status->view;
