@@ -143,6 +143,7 @@ fault_scripts(
 real_fault_scripts(
   actors_killed
   actors_paused
+  business_a
   clock_of_the_leader_jumps
   crash_between_sends
   dead_leader_is_skipped

@@ -41,6 +41,36 @@ BOOST_AUTO_TEST_CASE(an_acknowledged_operation_that_a_ledger_lacks_is_lost) {
             "operation b, acknowledged by n2 at 3s, is not on n1");
 }
 
+BOOST_AUTO_TEST_CASE(a_call_is_lost_if_its_own_node_lacks_it) {
+  client_history clients;
+  clients.submitted("a", 1, 1s, "line 9: sd calls orders.receive");
+  clients.acknowledged("a", 1, 2s);
+  const block_copy without{1, "x1", {}};
+  BOOST_TEST(judge(clients, {{0, {without}}, {1, {first}}}).empty());
+  found_one(judge(clients, {{0, {first}}, {1, {without}}}), check::no_lost_ack, "is not on n2");
+}
+
+BOOST_AUTO_TEST_CASE(balances_must_add_up_to_zero_in_each_currency) {
+  const balance debt{"CNY", "hq", {-300, 1}};
+  BOOST_TEST(judge_balances({0, {debt, {"CNY", "mall", {300, 1}}}, 1}, 1).empty());
+  found_one(judge_balances({0, {debt, {"CNY", "mall", {299, 1}}}, 1}, 1), check::balances_zero,
+            "CNY do not add up to zero");
+  BOOST_TEST(judge_balances({0, {debt, {"EUR", "mall", {300, 1}}}, 1}, 1).size() == 2u);
+}
+
+BOOST_AUTO_TEST_CASE(a_transfer_that_is_lost_or_doubled_is_found_although_the_sum_is_zero) {
+  const settlement_copy copy{0, {{"CNY", "hq", {-60, 0}}, {"CNY", "mall", {60, 0}}}, 2};
+  found_one(judge_balances(copy, 1), check::balances_zero,
+            "2 transfers, but the receipts report 1");
+  found_one(judge_balances(copy, 3), check::balances_zero,
+            "2 transfers, but the receipts report 3");
+}
+
+BOOST_AUTO_TEST_CASE(balances_zero_fails_if_nothing_was_settled) {
+  found_one(judge_balances({0, {{"CNY", "hq", {0, 0}}}, 0}, 0), check::balances_zero,
+            "nothing to check");
+}
+
 BOOST_AUTO_TEST_CASE(a_refused_operation_is_on_no_ledger) {
   auto clients = two_acknowledged();
   clients.submitted("c", 0, 4s);

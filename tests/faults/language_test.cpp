@@ -112,7 +112,7 @@ BOOST_AUTO_TEST_CASE(every_act_is_parsed) {
                            "every 500ms from 1s until 9s kill random for 300ms",
                            "load * rate 5/s from 2s until 3s",
                            "load {n1 n3} shared rate 5/s size 1KiB",
-                           "always exactly_once, balances_zero bounded_memory # a comment",
+                           "always exactly_once, no_lost_ack bounded_memory # a comment",
                            ""})
     read(each);
 }
@@ -170,6 +170,56 @@ BOOST_AUTO_TEST_CASE(a_shared_load_belongs_to_a_node_that_is_never_byzantine) {
              != std::string::npos);
   refuse("load {n1 n2} shared rate 5/s\nat 1s mute {n1 n2}",
          "1: all nodes of this load are Byzantine, so nothing is guaranteed: add another");
+}
+
+BOOST_AUTO_TEST_CASE(a_script_names_parties_a_contract_and_its_calls) {
+  const auto written = read("node n2 hq level1\nat 1s kill hq\nparty mall level3 at n4\n"
+                            "contract \"orders.lua\"\nsetup n2 orders.store row.id=1\n"
+                            "load calls rate 2/s with id=A-$n\n"
+                            "  call hq orders.start subject=\"SIM cards\" # a comment\n"
+                            "  call mall orders.receive\nalways balances_zero");
+  const auto again = parse_script(written.text(), "y.fault");
+  BOOST_REQUIRE_MESSAGE(again.has_value(), (again ? "" : again.error().context));
+  for (const auto* script : {&written, &*again}) {
+    BOOST_TEST(script->needs_processes());
+    BOOST_TEST(script->contracts == std::vector<std::string>{"orders.lua"});
+    BOOST_TEST(script->named_by(verb::kill) == std::vector<std::uint16_t>{1});
+    const auto calls = script->calls();
+    BOOST_REQUIRE(calls.size() == 3u);
+    BOOST_TEST(describe(*calls[0], *script) == "hq calls orders.store");
+    BOOST_TEST(
+        (calls[1]->arguments == call_arguments{{"id", "A-$n"}, {"subject", "SIM cards"}}));
+    const auto& hosted = script->parties[calls[2]->author];
+    BOOST_TEST((hosted.name == "mall" && hosted.tier == "level3" && hosted.node == 3));
+  }
+}
+
+BOOST_AUTO_TEST_CASE(a_wrong_name_or_call_is_refused) {
+  refuse("node n1 leader level1", "9: 'leader' has a meaning already: write another name");
+  refuse("node n1 n9 level1", "9: 'n9' has a meaning already: write another name");
+  refuse("node n1 ../hq level1",
+         "9: found '../hq': write a name of a-z, 0-9 and -, such as hq");
+  refuse("party mall level3 at *", "22: this is about one node: write n1, or its name");
+  refuse("setup hq orders.start",
+         "7: there is no 'hq': write n1, or a name that a line 'node' or 'party' above gives");
+  refuse("setup n1 start", "10: write CONTRACT.ACTION, such as orders.start");
+  refuse("setup n1 a.b fee", "14: found 'fee': write NAME=VALUE, such as fee=30.00");
+  refuse("setup n1 a.b row=1 row.id=2", "20: 'row.id' is given twice: leave one");
+  refuse("call n1 a.b", "1: a call belongs to a load: write 'load calls rate 5/s' above it, or "
+                        "'setup' to call once");
+  refuse("load calls rate 5/s",
+         "1: this load has no calls: write them below it, such as 'call n1 orders.start'");
+  refuse("setup n2 a.b\nat 1s mute n2",
+         "1: the node of this party is Byzantine, added or removed, so the call may get no "
+         "answer: write another party");
+}
+
+BOOST_AUTO_TEST_CASE(balances_zero_is_refused_if_it_could_check_nothing) {
+  refuse("always balances_zero\nload * rate 5/s",
+         "1: balances_zero has nothing to check: write 'load calls' and calls that settle");
+  refuse("always balances_zero\nsetup n2 a.b\nnode n1 sd level3\nat 1s mute n5",
+         "1: only level 1 reads all balances: give an honest node this tier, as in 'node n1 hq "
+         "level1'");
 }
 
 BOOST_AUTO_TEST_CASE(a_script_must_end_in_healing_and_recovery) {

@@ -161,7 +161,7 @@ result<recorded_mesh> record_mesh(const fs::path& scratch) {
   auto mesh = real_mesh::make(node_count, scratch / "mesh");
   if (!mesh) return mesh.error();
   const auto log_of = [&](std::uint16_t i) {
-    return scratch / ("record-" + real_mesh::name_of(i));
+    return scratch / ("record-" + (*mesh)->name_of(i));
   };
   std::vector<client::http_target> gateways;
   for (std::uint16_t i = 0; i < node_count; ++i) {

@@ -141,14 +141,14 @@ void recovers(real_mesh& mesh, const std::vector<std::string>& acknowledged) {
     for (const auto& id : acknowledged)
       BOOST_REQUIRE_MESSAGE(
           in_time([&] { return over.row_details("faults.entries", {id}).has_value(); }),
-          real_mesh::name_of(i) + " has lost " + id);
+          mesh.name_of(i) + " has lost " + id);
   }
   for (std::uint16_t i = 1; i < mesh.size(); ++i)
     BOOST_REQUIRE_MESSAGE(in_time([&] {
                             return executed_height(mesh.gateway(i))
                                    == executed_height(mesh.gateway(0));
                           }),
-                          real_mesh::name_of(i) + " does not catch up");
+                          mesh.name_of(i) + " does not catch up");
   for (std::uint16_t i = 0; i < mesh.size(); ++i)
     mesh.kill(i);
 }

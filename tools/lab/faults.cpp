@@ -115,6 +115,16 @@ exit_code keep_failure(const faults_options& parameters, const faults::script& s
 
 exit_code run_in_simulation(const invocation& args, const faults_options& parameters,
                             const faults::script& script) {
+  if (script.needs_processes()) {
+    const auto why =
+        script.file
+        + ": the simulator has no contracts and no hosted parties; run it with --real";
+    // A folder can have scripts of both kinds.
+    if (std::ranges::count(parameters.files, script.file) > 0)
+      return report(make_error(errc::unsupported, why));
+    std::cerr << "skipped " << printable(why) << '\n';
+    return exit_code::ok;
+  }
   faults::simulated_campaign campaign;
   campaign.first_seed = parameters.first_seed > 0 ? parameters.first_seed : script.seed;
   campaign.seeds = parameters.seeds > 0 ? parameters.seeds : 1;
@@ -135,6 +145,18 @@ exit_code run_in_simulation(const invocation& args, const faults_options& parame
 volatile std::sig_atomic_t interrupted = 0;
 void interrupt(int) { interrupted = 1; }
 
+void print_balances(const faults::settlement_copy& settlement) {
+  constexpr std::size_t max_shown = 6;
+  const auto& balances = settlement.balances;
+  std::cout << "        balances after " << grouped(settlement.transfers) << " transfers:";
+  for (std::size_t i = 0; i < std::min(balances.size(), max_shown); ++i)
+    std::cout << (i ? ", " : " ") << printable(balances[i].party) << ' '
+              << balances[i].amount.to_text() << ' ' << printable(balances[i].currency);
+  if (balances.size() > max_shown)
+    std::cout << ", and " << balances.size() - max_shown << " more";
+  std::cout << '\n';
+}
+
 void print_real(const invocation& args, const faults::script& script, std::uint64_t seed,
                 const faults::real_outcome& done) {
   if (args.json()) {
@@ -147,6 +169,7 @@ void print_real(const invocation& args, const faults::script& script, std::uint6
                 {"kills", done.kills},
                 {"actors_killed", done.actors_killed},
                 {"misdeeds", done.misdeeds},
+                {"transfers", done.settlement ? done.settlement->transfers : 0},
                 {"slow", done.slow.size()}});
     return;
   }
@@ -161,6 +184,7 @@ void print_real(const invocation& args, const faults::script& script, std::uint6
   if (done.misdeeds > 0)
     std::cout << ", " << grouped(done.misdeeds) << " actions of malicious nodes";
   std::cout << '\n';
+  if (done.settlement && !done.settlement->balances.empty()) print_balances(*done.settlement);
   for (const auto& each : done.not_applied)
     std::cout << "        " << each << '\n';
   for (const auto& each : done.slow)

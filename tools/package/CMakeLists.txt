@@ -24,6 +24,8 @@ foreach(program tally tallyd)
   install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${program} DESTINATION bin)
 endforeach()
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/tests/faults DESTINATION share/tallymesh FILES_MATCHING PATTERN *.fault)
+# For business_a.fault; in the repository, it is a link.
+install(FILES ${CMAKE_SOURCE_DIR}/contracts/library/orders.lua DESTINATION share/tallymesh/faults)
 install(FILES tallyd@.service tally-sync@.service tally-reconcile@.service tally-reconcile@.timer
   DESTINATION lib/systemd/system)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/tally.1.gz DESTINATION share/man/man1)

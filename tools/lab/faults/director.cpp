@@ -44,8 +44,6 @@ void director::begin(sim::stage& stage) {
   stage.at(look_every_us, [this] { poll_clients(); });
   if (script_.expects(check::bounded_memory))
     stage.at(look_every_us, [this] { check_memory(); });
-  if (script_.expects(check::balances_zero))
-    not_applied_.insert("balances_zero is not checked: no settlement tables");
 }
 
 void director::carry_out(const timed_act& x) {

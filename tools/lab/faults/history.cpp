@@ -4,8 +4,9 @@
 
 namespace tallymesh::faults {
 
-void client_history::submitted(const operation_name& name, std::uint16_t node, duration when) {
-  entries_.try_emplace(name, entry{node, when, std::nullopt, {}});
+void client_history::submitted(const operation_name& name, std::uint16_t node, duration when,
+                               std::string call) {
+  entries_.try_emplace(name, entry{node, when, std::nullopt, {}, std::move(call)});
 }
 
 void client_history::acknowledged(const operation_name& name, std::uint16_t node,
@@ -74,7 +75,8 @@ void check_operations(const client_history& clients, const ledger_copy& ledger,
                                                   + name_of(ledger.node) + ", again at height "
                                                   + std::to_string(block.height)});
   for (const auto& [name, entry] : clients.entries())
-    if (entry.acknowledged && ran.contains(name) == !entry.refusal.empty()) {
+    if (entry.acknowledged && (entry.call.empty() || entry.node == ledger.node)
+        && ran.contains(name) == !entry.refusal.empty()) {
       found.push_back(
           {check::no_lost_ack,
            "operation " + name + ", acknowledged by " + name_of(entry.node) + " at "
@@ -87,16 +89,42 @@ void check_operations(const client_history& clients, const ledger_copy& ledger,
 
 /// All operations of the clients are valid, but a wrong clock can make them expire.
 void check_refusals(const client_history& clients, std::vector<finding>& found) {
-  for (const auto& [name, x] : clients.entries())
-    if (!x.refusal.empty() && x.refusal != "expired" && x.refusal != "valid_too_long")
-      found.push_back({std::nullopt, "operation " + name + " was refused at " + name_of(x.node)
-                                         + ": " + x.refusal});
+  std::set<std::string> reported; // a wrong call is refused in every round
+  for (const auto& [name, entry] : clients.entries()) {
+    if (entry.refusal.empty() || has_expired(entry.refusal)) continue;
+    const auto subject = entry.call.empty() ? "operation " + name : entry.call + ", which";
+    if (reported.insert(subject).second)
+      found.push_back({std::nullopt, subject + " was refused at " + name_of(entry.node) + ": "
+                                         + entry.refusal});
+  }
 }
 
 } // namespace
 
 std::string to_string(const finding& x) {
   return x.violated ? std::string(to_string(*x.violated)) + ": " + x.text : x.text;
+}
+
+bool has_expired(std::string_view result) {
+  return result == "expired" || result == "valid_too_long";
+}
+
+std::vector<finding> judge_balances(const settlement_copy& copy, std::uint64_t settled) {
+  std::vector<finding> found;
+  const auto report = [&](const std::string& text) {
+    found.push_back({check::balances_zero, "on " + name_of(copy.node) + ", " + text});
+  };
+  __extension__ std::map<std::string, __int128> sums; // cannot overflow
+  for (const auto& each : copy.balances)
+    sums[each.currency] += each.amount.units;
+  for (const auto& [currency, sum] : sums)
+    if (sum != 0) report("the balances of " + currency + " do not add up to zero");
+  if (copy.transfers != settled)
+    report("there are " + std::to_string(copy.transfers)
+           + " transfers, but the receipts report " + std::to_string(settled));
+  else if (settled == 0 || copy.balances.empty())
+    report("there is nothing to check, because no call has settled anything");
+  return found;
 }
 
 std::vector<finding> judge(const client_history& clients,

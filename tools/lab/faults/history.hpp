@@ -3,6 +3,7 @@
 // as a client can read it. Values; one thread.
 #pragma once
 
+#include "messages/encoding/value.hpp"
 #include "tools/lab/faults/language/script.hpp"
 
 #include <map>
@@ -18,9 +19,13 @@ public:
     duration submitted{0};
     std::optional<duration> acknowledged; ///< when the client was told that it is final
     std::string refusal;                  ///< why it is final but without effect, or empty
+    /// Describes a call of the script; otherwise empty. The rights of its contract may hide its
+    /// rows from other nodes, so only the ledger of its own node must show it.
+    std::string call;
   };
 
-  void submitted(const operation_name& name, std::uint16_t node, duration when);
+  void submitted(const operation_name& name, std::uint16_t node, duration when,
+                 std::string call = {});
   /// Later calls for the same operation are ignored.
   void acknowledged(const operation_name& name, std::uint16_t node, duration when);
   /// The operation is final, but its receipt says that it had no effect, and why.
@@ -52,6 +57,22 @@ struct finding {
 };
 /// The check, if there is one, and the text.
 std::string to_string(const finding& x);
+
+/// Whether this result of an operation can be caused by a wrong clock.
+bool has_expired(std::string_view result);
+
+struct balance {
+  std::string currency, party;
+  decimal amount; ///< with the same scale in all balances
+};
+/// The tables of `settlement` at one node.
+struct settlement_copy {
+  std::uint16_t node = 0;
+  std::vector<balance> balances;
+  std::uint64_t transfers = 0; ///< number of entries of this kind
+};
+/// Checks balances_zero. `settled`: how many transfers the receipts have reported.
+std::vector<finding> judge_balances(const settlement_copy& copy, std::uint64_t settled);
 
 /// Checks no_divergence, no_lost_ack, exactly_once, converged and all_acked_final after
 /// healing.

@@ -48,6 +48,7 @@ finding to_finding(const simulation::violation& x) {
 } // namespace
 
 simulated_outcome run_simulated(const script& script, const simulated_options& settings) {
+  TALLYMESH_INVARIANT(!script.needs_processes());
   director directing(script, settings.seed);
   simulation::options options;
   options.nodes = script.nodes;

@@ -1,5 +1,6 @@
 #include "tools/lab/faults/language/parser.hpp"
 
+#include "messages/base/bytes.hpp"
 #include "tools/lab/faults/language/words.hpp"
 
 #include <algorithm>
@@ -22,6 +23,11 @@ private:
 
   void read_line(std::string_view line);
   void read_header(words& words, std::size_t which);
+  void read_contract(words& words);
+  void read_node(words& words);
+  void read_party(words& words);
+  call read_call(words& words, call_arguments common);
+  void add_call_to_load(words& words);
   void read_statement(words& words, kind type);
   void read_checks(words& words, statement& into);
   void read_load(words& words, load& into);
@@ -40,6 +46,8 @@ private:
   void finish();
   void check_byzantine();
   void check_members();
+  void check_calls();
+  void check_balances_can_be_read();
   void fail(std::size_t line, std::size_t column, const std::string& text);
 
   std::string_view text_;
@@ -81,11 +89,11 @@ void parser::read_line(std::string_view line) {
     if (!line.empty()) script_.about.emplace_back(line);
     return;
   }
-  words words(line, script_.nodes);
+  words words(line, script_);
   if (!words.failed() && !words.at_end()) {
-    const auto which =
-        words.one_of("a statement", {"name", "nodes", "seed", "link", "load", "at", "every",
-                                     "always", "within", "after"});
+    const auto which = words.one_of(
+        "a statement", {"name", "nodes", "seed", "link", "load", "at", "every", "always",
+                        "within", "after", "contract", "call", "node", "party", "setup"});
     if (words.failed()) {
     } else if (which < 3) {
       read_header(words, which);
@@ -94,6 +102,15 @@ void parser::read_line(std::string_view line) {
     } else if (script_.statements.size() == script_limits::statements) {
       words.fail_here("more than " + std::to_string(script_limits::statements)
                       + " statements: split the script");
+    } else if (which == 10) {
+      read_contract(words);
+    } else if (which == 11) {
+      add_call_to_load(words);
+    } else if (which > 11) {
+      if (which == 12) read_node(words);
+      if (which == 13) read_party(words);
+      if (which == 14) script_.setup.push_back(read_call(words, {}));
+      script_.declarations.emplace_back(words.text());
     } else {
       constexpr kind kinds[] = {kind::link,   kind::load,   kind::at,        kind::every,
                                 kind::always, kind::within, kind::after_idle};
@@ -115,11 +132,60 @@ void parser::read_header(words& words, std::size_t which) {
   } else if (which == 1) {
     once(has_nodes_, "nodes");
     script_.nodes = words.mesh_size();
+    script_.parties = unnamed_nodes(script_.nodes);
     script_.nodes_line = line_;
     script_.nodes_column = words.last_column();
   } else {
     script_.seed = words.number("42", 0, UINT64_MAX / 2);
   }
+}
+
+void parser::read_contract(words& words) {
+  const auto& path = script_.contracts.emplace_back(words.quoted("\"orders.lua\""));
+  if (path.empty() || path.size() > script_limits::path_bytes)
+    words.fail_here("write the path of a file, with at most "
+                    + std::to_string(script_limits::path_bytes) + " bytes");
+}
+
+std::string read_tier(words& words) {
+  const std::initializer_list<std::string_view> tiers{"level1", "level2", "level3", "service"};
+  return std::string(tiers.begin()[words.one_of("a tier", tiers)]);
+}
+
+void parser::read_node(words& words) {
+  const auto number = words.node();
+  auto& node = script_.parties[number];
+  if (node.name != "n" + std::to_string(number + 1))
+    words.fail_here("this node is called " + node.name + " already: leave one name");
+  node = {words.new_name(), read_tier(words), number};
+}
+
+void parser::read_party(words& words) {
+  party hosted{words.new_name(), read_tier(words)};
+  words.expect("at", "'at' and the node that hosts it");
+  hosted.node = words.node();
+  script_.parties.push_back(std::move(hosted));
+}
+
+call parser::read_call(words& words, call_arguments common) {
+  const auto author = words.author();
+  const auto called = words.word("orders.start");
+  const auto dot = called.find('.');
+  call parsed{line_, author, called.substr(0, dot), called.substr(dot + 1), std::move(common)};
+  if (dot == called.npos || !is_name(parsed.contract, true) || parsed.action.empty())
+    words.fail_here("write CONTRACT.ACTION, such as orders.start");
+  while (!words.failed() && !words.at_end())
+    words.argument(parsed.arguments);
+  return parsed;
+}
+
+void parser::add_call_to_load(words& words) {
+  auto* above = script_.statements.empty() ? nullptr : &script_.statements.back();
+  if (!above || above->type != kind::load || !above->puts.makes_calls())
+    return words.fail_here("a call belongs to a load: write 'load calls rate 5/s' above it, or "
+                           "'setup' to call once");
+  above->puts.calls.push_back(read_call(words, above->puts.common_arguments));
+  above->text += '\n' + std::string(words.text());
 }
 
 void parser::read_statement(words& words, kind type) {
@@ -201,19 +267,26 @@ void parser::read_checks(words& words, statement& into) {
 }
 
 void parser::read_load(words& words, load& into) {
-  into.at = words.set();
+  const bool makes_calls = words.take("calls");
+  if (!makes_calls) into.at = words.set();
   for (const auto& each : into.at)
     if (each.kind != node_selector::scope::node && each.kind != node_selector::scope::all)
       words.fail_here("a load goes to nodes by name: write n1..n4 or *");
-  into.is_shared = words.take("shared");
+  into.is_shared = !makes_calls && words.take("shared");
   if (into.is_shared && script_.nodes_of(into).size() < 2)
     words.fail_here("one node shares nothing: write two nodes or more, such as {n1 n2}");
   words.expect("rate", "'rate' and how many a second, such as 'rate 50/s'");
   into.rate_per_s = words.rate("50/s", script_limits::rate_per_s);
-  if (words.take("size")) into.size_bytes = words.size("256B", script_limits::size_bytes);
+  if (!makes_calls && words.take("size"))
+    into.size_bytes = words.size("256B", script_limits::size_bytes);
   if (words.take("from")) into.from = words.time("2s");
   if (words.take("until")) into.until = words.time("9s");
-  words.expect_end("after the rate may stand size, from and until, in this order");
+  if (makes_calls && words.take("with"))
+    while (!words.failed() && !words.at_end())
+      words.argument(into.common_arguments);
+  words.expect_end(makes_calls
+                       ? "after the rate may stand from, until and with, in this order"
+                       : "after the rate may stand size, from and until, in this order");
 }
 
 void parser::read_quality(words& words, line_quality& into, std::optional<duration>* lasting) {
@@ -476,6 +549,43 @@ void parser::finish() {
                 "nothing says that the mesh recovers: write 'within 60s after heal converged'");
   check_members();
   check_byzantine();
+  check_calls();
+  check_balances_can_be_read();
+}
+
+/// Whether the node is honest and a member from the start to the end.
+bool is_always_there(const script& script, std::uint16_t node) {
+  return node < script.founders() && std::ranges::count(script.byzantine(), node) == 0
+         && std::ranges::count(script.named_by(verb::remove), node) == 0;
+}
+
+void parser::check_calls() {
+  for (const auto& each : script_.statements)
+    if (each.type == kind::load && each.puts.makes_calls() && each.puts.calls.empty())
+      return fail(
+          each.line, 1,
+          "this load has no calls: write them below it, such as 'call n1 orders.start'");
+  for (const auto* each : script_.calls())
+    if (!is_always_there(script_, script_.parties[each->author].node))
+      return fail(
+          each->line, 1,
+          "the node of this party is Byzantine, added or removed, so the call may get no "
+          "answer: write another party");
+}
+
+void parser::check_balances_can_be_read() {
+  const auto asking = std::ranges::find_if(script_.statements, [](const auto& each) {
+    return std::ranges::count(each.checks, check::balances_zero) > 0;
+  });
+  if (asking == script_.statements.end()) return;
+  if (script_.calls().empty())
+    return fail(asking->line, 1,
+                "balances_zero has nothing to check: write 'load calls' and calls that settle");
+  for (std::uint16_t i = 0; i < script_.nodes; ++i)
+    if (script_.parties[i].tier == "level1" && is_always_there(script_, i)) return;
+  fail(asking->line, 1,
+       "only level 1 reads all balances: give an honest node this tier, as in 'node n1 hq "
+       "level1'");
 }
 
 void parser::check_members() {

@@ -43,6 +43,24 @@ std::string_view to_string(byzantine_habit x) {
   return names[static_cast<std::size_t>(x)];
 }
 
+std::vector<party> unnamed_nodes(std::uint16_t count) {
+  static constexpr const char* tiers[] = {"level1", "level2", "level3", "service"};
+  std::vector<party> nodes;
+  for (std::uint16_t i = 0; i < count; ++i)
+    nodes.push_back({"n" + std::to_string(i + 1), tiers[i % std::size(tiers)], i});
+  return nodes;
+}
+
+std::vector<const call*> script::calls() const {
+  std::vector<const call*> all;
+  for (const auto& each : setup)
+    all.push_back(&each);
+  for (const auto& statement : statements)
+    for (const auto& each : statement.puts.calls)
+      all.push_back(&each);
+  return all;
+}
+
 bool script::expects(check x) const {
   return std::any_of(statements.begin(), statements.end(), [&](const auto& each) {
     return std::find(each.checks.begin(), each.checks.end(), x) != each.checks.end();
@@ -112,6 +130,10 @@ std::string script::text() const {
     out += "# " + each + '\n';
   out += "name   \"" + name + "\"\nnodes  n1..n" + std::to_string(nodes) + "\nseed   "
          + std::to_string(seed) + '\n';
+  for (const auto& each : contracts)
+    out += "contract \"" + each + "\"\n";
+  for (const auto& each : declarations)
+    out += each + '\n';
   using kind = statement::kind;
   for (const auto& each : statements)
     if (each.type <= kind::every) out += each.text + '\n';
@@ -329,6 +351,18 @@ static std::string in_words(const act& action) {
   return "everything works again";
 }
 
+std::string describe(const call& call, const script& script) {
+  return script.parties[call.author].name + " calls " + call.contract + '.' + call.action;
+}
+
+static std::string in_words(const load& load) {
+  const auto rate = std::to_string(load.rate_per_s);
+  if (load.makes_calls()) return "rounds of these calls, " + rate + " a second:";
+  return rate + " operations a second of " + std::to_string(load.size_bytes) + " bytes, "
+         + (load.is_shared ? "each submitted under one id to " : "submitted to ")
+         + in_words(load.at);
+}
+
 std::string explain(const script& script) {
   using kind = statement::kind;
   std::string text = script.name + "\n";
@@ -340,19 +374,27 @@ std::string explain(const script& script) {
     text +=
         "  " + head + std::string(head.size() < 22 ? 22 - head.size() : 1, ' ') + tail + '\n';
   };
+  for (std::size_t i = 0; i < script.parties.size(); ++i) {
+    const auto& [name, tier, node] = script.parties[i];
+    const auto number = "n" + std::to_string(node + 1);
+    if (name != number)
+      line(name, tier + (i < script.nodes ? ", is " : ", hosted by ") + number);
+  }
+  for (const auto& each : script.contracts)
+    line("contract", each);
+  for (const auto& each : script.setup)
+    line("before the start", describe(each, script));
   for (const auto& statement : script.statements) {
     auto tail = in_words(statement.does);
     if (statement.does.lasting) tail += ", for " + duration_text(*statement.does.lasting);
     if (statement.type == kind::link) line("from the start", tail);
     if (statement.type == kind::at) line("at " + duration_text(statement.when), tail);
     if (statement.type == kind::load)
-      line(
-          duration_text(statement.puts.from) + " to "
-              + duration_text(statement.puts.until.value_or(script.heal)),
-          std::to_string(statement.puts.rate_per_s) + " operations a second of "
-              + std::to_string(statement.puts.size_bytes) + " bytes, "
-              + (statement.puts.is_shared ? "each submitted under one id to " : "submitted to ")
-              + in_words(statement.puts.at));
+      line(duration_text(statement.puts.from) + " to "
+               + duration_text(statement.puts.until.value_or(script.heal)),
+           in_words(statement.puts));
+    for (const auto& each : statement.puts.calls)
+      line("", "  " + describe(each, script));
     if (statement.type == kind::every)
       line("every " + duration_text(statement.when),
            tail + (statement.from ? ", from " + duration_text(*statement.from) : "")

@@ -1,4 +1,4 @@
-// A parsed fault script: nodes, lines, acts with their times, and checks. ../README.md has the
+// A parsed fault script: parties, loads, acts with their times, and checks. FAULTS.md has the
 // grammar. Values; any thread.
 #pragma once
 
@@ -6,6 +6,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,7 +20,8 @@ namespace script_limits {
 constexpr std::size_t script_bytes = 64 * 1024;
 constexpr std::size_t line_bytes = 1000;
 constexpr std::size_t statements = 500;
-constexpr std::uint64_t nodes = 31;
+constexpr std::uint64_t nodes = 64;
+constexpr std::size_t path_bytes = 512;
 constexpr std::size_t repetitions = 10'000; ///< of all `every` statements together
 constexpr duration max_duration = std::chrono::hours(24);
 constexpr std::uint64_t rate_per_s = 100'000;
@@ -147,16 +149,41 @@ bool changes_members(verb x);
 std::string_view to_string(flood_of x);
 std::string_view to_string(byzantine_habit x);
 
+/// A node, or a party that a node hosts.
+struct party {
+  std::string name, tier;
+  std::uint16_t node = 0; ///< its own, or its host
+};
+/// Nodes that a script does not name: n1, n2 and so on, which take the four tiers in turn.
+std::vector<party> unnamed_nodes(std::uint16_t count);
+
+/// By name. "row.id" is the member `id` of the argument `row`.
+using call_arguments = std::map<std::string, std::string>;
+
+/// The administrator of a party calls an action of a contract.
+struct call {
+  std::size_t line = 0;
+  std::size_t author = 0; ///< in script::parties
+  std::string contract, action;
+  call_arguments arguments;
+};
+
+/// Either stores rows at the nodes `at`, or starts rounds in each of which all `calls` are
+/// made, one after the other.
 struct load {
   node_set at;
-  bool is_shared = false;       ///< each operation goes to all these nodes, under one id
-  std::uint64_t rate_per_s = 0; ///< for all these nodes together
+  std::vector<call> calls;
+  call_arguments common_arguments; ///< of all `calls`
+  bool is_shared = false;          ///< each operation goes to all these nodes, under one id
+  std::uint64_t rate_per_s = 0;    ///< for all these nodes together
   std::uint64_t size_bytes = 256;
   duration from{0};
   std::optional<duration> until; ///< default: healing
+
+  bool makes_calls() const { return at.empty(); }
 };
 
-/// Any line except name, nodes, seed and heal.
+/// A line that says what happens or what must hold, except `heal`. A load includes its calls.
 struct statement {
   enum class kind { link, load, at, every, always, within, after_idle };
   kind type = kind::at;
@@ -178,8 +205,18 @@ struct script {
   std::size_t nodes_line = 0, nodes_column = 1; ///< position of this statement
   std::uint64_t seed = 1;
   duration heal{0};
-  std::vector<statement> statements; ///< in the order of the script
+  std::vector<statement> statements;     ///< in the order of the script
+  std::vector<party> parties;            ///< the nodes by number, then the hosted parties
+  std::vector<std::string> contracts;    ///< paths, relative to the folder of `file`
+  std::vector<call> setup;               ///< made before time 0
+  std::vector<std::string> declarations; ///< the text of the lines `node`, `party` and `setup`
 
+  /// Those of `setup`, then those of the loads.
+  std::vector<const call*> calls() const;
+  /// The simulator has neither contracts nor accounts.
+  bool needs_processes() const {
+    return !contracts.empty() || parties.size() > nodes || !calls().empty();
+  }
   /// Of the smallest set of voters that the script can have.
   std::uint16_t faulty() const { return static_cast<std::uint16_t>((fewest_voters() - 1) / 3); }
   int fewest_voters() const;
@@ -203,6 +240,9 @@ struct script {
   /// Converts the script back to text.
   std::string text() const;
 };
+
+/// Such as "hq calls orders.start".
+std::string describe(const call& call, const script& script);
 
 /// One execution of an act.
 struct timed_act {

@@ -1,5 +1,7 @@
 #include "tools/lab/faults/language/words.hpp"
 
+#include "messages/base/bytes.hpp"
+
 #include <algorithm>
 #include <charconv>
 #include <utility>
@@ -95,7 +97,8 @@ std::string nearest(std::string_view wrong, std::initializer_list<std::string_vi
   return std::string(best);
 }
 
-words::words(std::string_view line, std::uint16_t nodes) : text_(line), nodes_(nodes) {
+words::words(std::string_view line, const script& so_far)
+    : text_(line), nodes_(so_far.nodes), parties_(so_far.parties) {
   split();
 }
 
@@ -323,6 +326,55 @@ std::optional<std::uint64_t> words::node_number(std::string_view x) {
   return number;
 }
 
+std::optional<std::size_t> words::party_named(std::string_view name) const {
+  const auto found = std::ranges::find(parties_, name, &party::name);
+  if (found == parties_.end()) return std::nullopt;
+  return static_cast<std::size_t>(found - parties_.begin());
+}
+
+std::size_t words::author() {
+  const auto name = word("n1");
+  if (const auto number = node_number(name); number && *number <= nodes_) return *number - 1;
+  if (const auto found = party_named(name)) return *found;
+  fail_here("there is no " + quote(name)
+            + ": write n1, or a name that a line 'node' or 'party' above gives");
+  return 0;
+}
+
+std::uint16_t words::node() {
+  const auto nodes = set();
+  if (nodes.size() == 1 && nodes[0].kind == node_selector::scope::node) return nodes[0].number;
+  fail_here("this is about one node: write n1, or its name");
+  return 0;
+}
+
+std::string words::new_name() {
+  auto name = word("hq");
+  constexpr std::string_view keywords[] = {"leader", "killed", "stopped",
+                                           "random", "for",    "calls"};
+  if (!is_name(name))
+    fail_here("found " + quote(name) + ": write a name of a-z, 0-9 and -, such as hq");
+  else if (party_named(name) || node_number(name) || std::ranges::count(keywords, name) > 0)
+    fail_here(quote(name) + " has a meaning already: write another name");
+  return name;
+}
+
+void words::argument(call_arguments& into) {
+  const auto text = word("fee=30.00");
+  const auto equals = text.find('=');
+  const auto name = text.substr(0, equals);
+  if (equals == text.npos || name.empty())
+    return fail_here("found " + quote(text) + ": write NAME=VALUE, such as fee=30.00");
+  // `row` and `row.id` would be the same argument, too.
+  const auto overlaps = [&](const auto& earlier) {
+    return earlier.first == name || earlier.first.starts_with(name + '.')
+           || name.starts_with(earlier.first + '.');
+  };
+  if (std::ranges::any_of(into, overlaps))
+    return fail_here(quote(name) + " is given twice: leave one");
+  into[name] = equals + 1 < text.size() ? text.substr(equals + 1) : quoted("\"SIM cards\"");
+}
+
 /// False if `text` is not an item of a set.
 bool words::set_item(std::string_view text, node_set& into) {
   using scope = node_selector::scope;
@@ -331,6 +383,12 @@ bool words::set_item(std::string_view text, node_set& into) {
   if (text == "killed") return into.push_back({scope::killed, 0}), true;
   if (text == "stopped") return into.push_back({scope::stopped, 0}), true;
   if (text == "random") return into.push_back({scope::random, 1}), true;
+  if (const auto named = party_named(text)) {
+    const auto node = parties_[*named].node;
+    if (*named != node)
+      fail_here(quote(text) + " has no node: write its host " + parties_[node].name);
+    return into.push_back({scope::node, node}), true;
+  }
   const auto dots = text.find("..");
   const auto first = node_number(text.substr(0, dots));
   const auto last = dots == std::string_view::npos ? first : node_number(text.substr(dots + 2));

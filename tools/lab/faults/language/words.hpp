@@ -11,7 +11,8 @@ namespace tallymesh::faults {
 
 class words {
 public:
-  words(std::string_view line, std::uint16_t nodes);
+  /// `so_far`: the lines above this one, which declare the nodes and parties.
+  words(std::string_view line, const script& so_far);
 
   bool failed() const { return !problem_.empty(); }
   bool at_end() const { return next_ == items_.size(); }
@@ -44,6 +45,14 @@ public:
   std::uint64_t size(std::string_view example, std::uint64_t max);
   std::uint64_t byte_rate(std::string_view example, std::uint64_t max);
   node_set set();
+  /// One node, by number or by name.
+  std::uint16_t node();
+  /// A node or a hosted party. Returns its place in script::parties.
+  std::size_t author();
+  /// A name that nothing has yet.
+  std::string new_name();
+  /// Adds NAME=VALUE or NAME="A VALUE".
+  void argument(call_arguments& into);
   /// n1..nN in the nodes statement.
   std::uint16_t mesh_size();
 
@@ -60,11 +69,13 @@ private:
   void split();
   bool set_item(std::string_view text, node_set& into);
   std::optional<std::uint64_t> node_number(std::string_view x);
+  std::optional<std::size_t> party_named(std::string_view name) const;
   void fail(std::size_t column, std::string text);
   std::string found() const; ///< describes the next word in an error
 
   std::string_view text_;
   std::uint16_t nodes_;
+  const std::vector<party>& parties_;
   std::vector<item> items_;
   std::size_t next_ = 0;
   std::string problem_;

@@ -2,6 +2,7 @@
 add_library(tallymesh_faults_real STATIC
   accounts.cpp
   actor_killer.cpp
+  calls.cpp
   clients.cpp
   false_history.cpp
   ledgers.cpp

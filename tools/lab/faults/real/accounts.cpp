@@ -36,7 +36,7 @@ result<account_gateways> add_shared_account(const real_mesh& mesh, const std::st
                                             std::uint16_t home,
                                             const std::vector<std::uint16_t>& nodes) {
   const auto key = (mesh.directory() / (name + ".key")).string();
-  const auto home_name = real_mesh::name_of(home), account = name + "@" + home_name;
+  const auto home_name = mesh.name_of(home), account = name + "@" + home_name;
   TALLYMESH_CHECK(account_command(mesh, {"key", key}));
   TALLYMESH_CHECK(account_command(
       mesh, {"add", account, "--key", key + ".pub", "--scope", "write,decrypt,settle,erase"}));
@@ -45,7 +45,7 @@ result<account_gateways> add_shared_account(const real_mesh& mesh, const std::st
     tally::place where;
     where.is_about_nodes = true;
     where.mesh = mesh.directory().string();
-    where.node = real_mesh::name_of(node);
+    where.node = mesh.name_of(node);
     where.key_file = key;
     if (node != home)
       TALLYMESH_CHECK(account_command(mesh, {"admit", account, "--node", where.node}));

@@ -2,6 +2,7 @@
 
 #include "tools/client/request_signer.hpp"
 #include "tools/common/mesh.hpp"
+#include "tools/lab/faults/real/calls.hpp"
 
 #include <algorithm>
 #include <set>
@@ -10,7 +11,7 @@ namespace tallymesh::faults {
 
 constexpr std::size_t max_at_once = 100;
 constexpr std::uint64_t max_filler = 4000; ///< limit of the field in the contract
-constexpr std::chrono::milliseconds answer_within{3000}, again_after{150}, idle_poll{20};
+constexpr std::chrono::milliseconds answer_within{3000}, again_after{150};
 
 std::string random_id(simulation::random_source& chance) {
   static constexpr char digits[] = "0123456789abcdef";
@@ -42,21 +43,24 @@ static std::string signed_line(const std::string& id, std::uint64_t size_bytes,
   return signed_text ? *signed_text : line; // the node is down
 }
 
+static bool is_temporary_refusal(std::string_view code) {
+  return code == "overloaded" || code == "unavailable" || code == "archived";
+}
+
 clients::clients(const script& script, std::uint64_t seed,
-                 std::vector<client::http_target> nodes, clock::time_point began,
+                 std::vector<client::http_target> gateways, clock::time_point began,
                  const std::vector<account_gateways>& accounts)
-    : began_(began) {
-  simulation::random_source chance(simulation::mix(seed ^ 0x636C69656E74));
-  for (auto& each : nodes) {
+    : script_(script), began_(began), chance_(simulation::mix(seed ^ 0x636C69656E74)) {
+  for (auto& each : gateways) {
     clients_.emplace_back();
-    clients_.back().node = static_cast<std::uint16_t>(clients_.size() - 1);
+    clients_.back().node = script.parties[clients_.size() - 1].node;
     clients_.back().target = std::move(each);
   }
   auto account = accounts.begin();
   for (const auto& each : script.statements)
     if (each.type == statement::kind::load)
-      plan(each.puts, script,
-           each.puts.is_shared ? add_clients(*account++) : std::vector<std::size_t>(), chance);
+      plan(each.puts,
+           each.puts.is_shared ? add_clients(*account++) : std::vector<std::size_t>());
   const auto unreliable = script.byzantine();
   for (auto& each : clients_) {
     each.believes =
@@ -73,7 +77,7 @@ clients::~clients() {
     const std::scoped_lock lock(guard_);
     stopping_ = true;
   }
-  stopped_.notify_all();
+  changed_.notify_all();
   for (auto& each : clients_)
     each.worker.join();
 }
@@ -91,17 +95,21 @@ std::vector<std::size_t> clients::add_clients(const account_gateways& account) {
 }
 
 /// `sharing`: the clients that all submit each operation. If there are none, one node gets it.
-void clients::plan(const load& load, const script& script,
-                   const std::vector<std::size_t>& sharing, simulation::random_source& chance) {
-  const auto at = script.nodes_of(load);
-  const auto unreliable = script.byzantine();
-  const auto until = std::min(load.until.value_or(script.heal), script.heal);
+void clients::plan(const load& load, const std::vector<std::size_t>& sharing) {
+  const auto at = script_.nodes_of(load);
+  const auto unreliable = script_.byzantine();
+  const auto until = std::min(load.until.value_or(script_.heal), script_.heal);
   const auto gap_us = static_cast<std::int64_t>(1'000'000 / load.rate_per_s);
   for (auto when = load.from; when < until;
        when +=
-       duration(std::max<std::int64_t>(1, chance.between(gap_us / 2, gap_us * 3 / 2)))) {
-    const auto node = chance.pick(at);
-    planned next{when, random_id(chance), {}};
+       duration(std::max<std::int64_t>(1, chance_.between(gap_us / 2, gap_us * 3 / 2)))) {
+    if (load.makes_calls()) {
+      clients_[load.calls.front().author].to_come.push_back(
+          plan_call(load.calls, ++rounds_, when));
+      continue;
+    }
+    const auto node = chance_.pick(at);
+    planned next{when, random_id(chance_), {}};
     if (!sharing.empty()) {
       next.line = signed_line(next.id, load.size_bytes, clients_[sharing.front()].target);
       for (const auto each : sharing)
@@ -113,6 +121,21 @@ void clients::plan(const load& load, const script& script,
     if (std::find(unreliable.begin(), unreliable.end(), node) == unreliable.end())
       clients_[node].to_come.push_back(std::move(next));
   }
+}
+
+clients::planned clients::plan_call(std::span<const call> calls, std::uint64_t round,
+                                    duration when) {
+  auto operation = operation_of(calls.front(), round);
+  operation.id = random_id(chance_);
+  return {when, operation.id, operation.to_json() + '\n', calls, round};
+}
+
+void clients::begin(submitter& self, planned operation) {
+  const bool is_call = !operation.calls.empty();
+  history_.submitted(operation.id, self.node, now(),
+                     is_call ? describe_with_line(operation.calls.front(), script_) : "");
+  if (is_call) self.calls.push_back(operation.id);
+  self.unanswered.push_back(std::move(operation));
 }
 
 duration clients::now() const {
@@ -137,29 +160,38 @@ std::size_t clients::open() const {
   return found.size();
 }
 
+std::uint64_t clients::settled() const {
+  const std::scoped_lock lock(guard_);
+  return settled_;
+}
+
+std::vector<operation_name> clients::calls_of(std::size_t party) const {
+  const std::scoped_lock lock(guard_);
+  return clients_[party].calls;
+}
+
 void clients::work(submitter& self) {
   client::connection over(self.target);
   std::unique_lock lock(guard_);
   while (!stopping_) {
     for (; !self.to_come.empty() && self.to_come.front().when <= now();
-         self.to_come.pop_front()) {
-      history_.submitted(self.to_come.front().id, self.node, now());
-      self.unanswered.push_back(std::move(self.to_come.front()));
-    }
+         self.to_come.pop_front())
+      begin(self, std::move(self.to_come.front()));
     // Another node may have answered.
     std::erase_if(self.unanswered,
                   [&](const planned& each) { return history_.is_acknowledged(each.id); });
-    if (self.unanswered.empty()) {
-      if (self.to_come.empty()) return;
-      stopped_.wait_for(lock, idle_poll);
-      continue;
-    }
-    if (!hand_in(over, self)) stopped_.wait_for(lock, again_after);
+    if (self.unanswered.empty() && self.to_come.empty())
+      changed_.wait(lock);
+    else if (self.unanswered.empty())
+      changed_.wait_until(lock,
+                          began_ + self.to_come.front().when + std::chrono::milliseconds(1));
+    else if (!hand_in(over, self))
+      changed_.wait_for(lock, again_after, [this] { return stopping_; });
   }
 }
 
 /// Submits the open operations. Called with the lock, which is released during the request.
-/// False if there was no answer.
+/// Meanwhile, other threads only append to them. False if there was no answer.
 bool clients::hand_in(client::connection& over, submitter& self) {
   std::string lines;
   std::size_t count = 0;
@@ -180,16 +212,34 @@ bool clients::hand_in(client::connection& over, submitter& self) {
 void clients::take_answers(const submitter& self, const std::string& body) {
   for (std::size_t at = 0; at < body.size();) {
     const auto end = std::min(body.find('\n', at), body.size());
-    const auto line = api::parse<api::receipt>(std::string_view(body).substr(at, end - at));
+    const auto line = api::parse<api::result_line>(std::string_view(body).substr(at, end - at));
     at = end + 1;
     if (!line) continue;
-    const auto id = line->id;
-    // For example, an operation that expired because the clock of the node is wrong.
-    if (!line->ok)
-      history_.refused(id, self.node, now(), line->result);
-    else
-      history_.acknowledged(id, self.node, now());
+    if (const auto* receipt = std::get_if<api::receipt>(&*line)) take_receipt(self, *receipt);
+    // The runner's own operations are valid, so they are repeated whatever the gateway says. A
+    // call can have a mistake, and then the author of the script should learn of it at once.
+    const auto* refused = std::get_if<api::refused_line>(&*line);
+    if (!refused || is_temporary_refusal(refused->code)) continue;
+    if (refused->line == 0 || refused->line > self.unanswered.size()) continue;
+    if (const auto& operation = self.unanswered[refused->line - 1]; !operation.calls.empty())
+      history_.refused(operation.id, self.node, now(), refused->code + ": " + refused->detail);
   }
+}
+
+void clients::take_receipt(const submitter& self, const api::receipt& receipt) {
+  if (history_.is_acknowledged(receipt.id)) return;
+  if (!receipt.ok)
+    return history_.refused(receipt.id, self.node, now(),
+                            has_expired(receipt.result) ? receipt.result
+                                                        : receipt.explanation());
+  history_.acknowledged(receipt.id, self.node, now());
+  settled_ += receipt.effects.settled;
+  const auto done = std::ranges::find(self.unanswered, receipt.id, &planned::id);
+  if (done == self.unanswered.end() || done->calls.size() < 2) return;
+  auto next = plan_call(done->calls.subspan(1), done->round, now());
+  auto& author = clients_[next.calls.front().author];
+  begin(author, std::move(next));
+  changed_.notify_all();
 }
 
 } // namespace tallymesh::faults

@@ -2,9 +2,11 @@
 
 #include "messages/base/clock.hpp"
 #include "tools/common/mesh.hpp"
+#include "tools/lab/faults/language/parser.hpp"
 #include "tools/lab/faults/meaning.hpp"
 #include "tools/lab/faults/real/accounts.hpp"
 #include "tools/lab/faults/real/actor_killer.hpp"
+#include "tools/lab/faults/real/calls.hpp"
 #include "tools/lab/faults/real/clients.hpp"
 #include "tools/lab/faults/real/ledgers.hpp"
 #include "tools/lab/faults/real/malicious_clients.hpp"
@@ -21,6 +23,7 @@
 #include <set>
 #include <sstream>
 #include <stdlib.h>
+#include <thread>
 
 namespace tallymesh::faults {
 
@@ -126,6 +129,8 @@ private:
   std::string why_not_settled();
   void watch_silence();
   void check_ledgers(int rounds_left = max_idle_rounds);
+  std::vector<node_gateway> honest_gateways() const;
+  void check_balances();
   void check_memory();
   bool honest(std::uint16_t node) const { return mesh_->honest(node); }
   bool has_all_blocks(std::uint16_t node) const {
@@ -136,6 +141,7 @@ private:
     std::uint64_t height = 0;
     bool operator==(const place&) const = default;
   };
+  std::vector<std::optional<api::status>> statuses(std::chrono::milliseconds timeout);
   std::vector<place> heights(); ///< empty if a node does not answer
   std::vector<place> heights_in_the_end();
   node_numbers resolve(const node_set& set);
@@ -155,6 +161,8 @@ private:
   std::vector<timed_act> acts_;
   scratch scratch_;
   std::unique_ptr<real_mesh> mesh_;
+  std::vector<client::http_target> party_gateways_;
+  std::uint64_t settled_by_setup_ = 0;
   std::unique_ptr<clients> clients_;
   std::unique_ptr<malicious_clients> malicious_clients_;
   std::unique_ptr<actor_killer> actor_killer_; ///< only if the script names actors
@@ -205,8 +213,9 @@ result<real_outcome> real_run::run() {
     return make_error(errc::storage, "no temporary directory can be made");
   began_ = clock::now();
   auto mesh = real_mesh::make(script_.nodes, scratch_.path() / "mesh",
-                              {script_.byzantine(), script_.byzantine(byzantine_habit::twin),
-                               options_.seed, script_.named_by(verb::add)});
+                              {script_.parties, script_.contracts, script_.byzantine(),
+                               script_.byzantine(byzantine_habit::twin), options_.seed,
+                               script_.named_by(verb::add)});
   if (!mesh) return mesh.error();
   mesh_ = std::move(*mesh);
   if (auto up = start_all(); !up) return up.error();
@@ -223,21 +232,23 @@ result<real_outcome> real_run::run() {
   }
   const auto accounts = add_accounts(*mesh_, script_);
   if (!accounts) return accounts.error();
+  TALLYMESH_TRY(party_gateways_, mesh_->gateways_of_parties());
+  TALLYMESH_TRY(settled_by_setup_, make_setup_calls(script_, party_gateways_, all_up_within));
   began_ = clock::now();
-  clients_ = std::make_unique<clients>(script_, options_.seed, gateways, began_, *accounts);
+  clients_ =
+      std::make_unique<clients>(script_, options_.seed, party_gateways_, began_, *accounts);
   play();
   heal();
   settle();
   if (outcome_.passed() && script_.expects(check::quiet)) watch_silence();
   const auto history = clients_->history();
   if (outcome_.passed()) check_ledgers();
+  if (outcome_.passed() && script_.expects(check::balances_zero)) check_balances();
   if (script_.expects(check::bounded_memory)) check_memory();
   if (admitted_ > script_.founders() && std::ranges::any_of(acts_, [](const auto& each) {
         return each.does->kind <= verb::line;
       }))
     not_applied_.insert("lines to added nodes are not disturbed");
-  if (script_.expects(check::balances_zero))
-    not_applied_.insert("balances_zero is not checked: no settlement tables");
 
   outcome_.operations = history.entries().size();
   outcome_.acknowledged = history.acknowledgements();
@@ -252,13 +263,14 @@ result<real_outcome> real_run::run() {
 result<void> real_run::start_all() {
   for (std::uint16_t i = 0; i < admitted_; ++i)
     if (auto up = mesh_->start(i); !up) return up.error();
-  const auto end = clock::now() + all_up_within;
+  const auto began = clock::now();
   for (std::uint16_t i = 0; i < admitted_; ++i) {
     client::connection over(mesh_->gateway(i));
     while (!over.is_ready()) {
-      if (!mesh_->running(i) || clock::now() > end || stopped())
+      if (!mesh_->running(i) || clock::now() > began + pace_.stretched(all_up_within)
+          || stopped())
         return make_error(errc::unavailable,
-                          real_mesh::name_of(i) + " does not start: "
+                          mesh_->name_of(i) + " does not start: "
                               + tally::last_lines(tally::log_file(mesh_->directory_of(i)), 2));
       std::this_thread::sleep_for(look_every);
     }
@@ -275,9 +287,13 @@ void real_run::play() {
   for (const auto& each : acts_)
     at(began_ + each.when, [this, &each] { carry_out(each); });
   // Healing waits for open `live` checks, which would always pass afterwards. It also waits for
-  // killed actors, because their supervisor must restart them without help.
+  // killed actors, because their supervisor must restart them without help. And it
+  // waits for acts that are overdue, because this thread was busy.
   const auto healing = began_ + script_.heal;
-  const auto waits = [&] { return !live_checks_.empty() || actors_down_ > 0; };
+  const auto waits = [&] {
+    return !live_checks_.empty() || actors_down_ > 0
+           || (!tasks_.empty() && tasks_.top().when < healing);
+  };
   while ((clock::now() < healing || waits()) && outcome_.passed() && !stopped()) {
     if (!tasks_.empty() && tasks_.top().when <= clock::now()) {
       const auto next = tasks_.top();
@@ -321,19 +337,34 @@ void real_run::check_live() {
   });
 }
 
+/// By node; nothing if it is down, is stopped or does not answer. All are asked at once, so
+/// that acts wait for one timeout at most, however many nodes there are.
+std::vector<std::optional<api::status>> real_run::statuses(std::chrono::milliseconds timeout) {
+  std::vector<std::optional<api::status>> answers(mesh_->size());
+  std::vector<std::jthread> workers;
+  for (std::uint16_t i = 0; i < mesh_->size(); ++i)
+    if (mesh_->running(i) && !mesh_->stopped(i))
+      workers.emplace_back([&, i] {
+        client::connection over(mesh_->gateway(i), {.timeout = timeout});
+        if (auto status = over.status()) answers[i] = std::move(*status);
+      });
+  workers.clear();
+  return answers;
+}
+
 /// Adds the height and view of every node to the timeline, once a second.
 void real_run::log_progress() {
   if (clock::now() < reported_ + report_every) return;
   reported_ = clock::now();
   std::string text;
+  const auto answers = statuses(300ms);
   for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
-    text += (i ? ", " : "") + real_mesh::name_of(i) + ' ';
+    text += (i ? ", " : "") + mesh_->name_of(i) + ' ';
     if (!mesh_->running(i) || mesh_->stopped(i)) {
       text += mesh_->running(i) ? "stopped" : "down";
       continue;
     }
-    client::connection over(mesh_->gateway(i), {.timeout = 300ms});
-    const auto status = over.status();
+    const auto& status = answers[i];
     text += status ? "height " + std::to_string(status->executed_height) + " view "
                          + std::to_string(status->view)
                    : std::string("no answer");
@@ -470,7 +501,7 @@ void real_run::finish_decision() {
   const auto node = decisions_.front()->sets[0][0].number;
   decisions_.pop_front();
   vote_ids_.clear();
-  tell("decided: " + std::string(to_string(verb)) + ' ' + real_mesh::name_of(node));
+  tell("decided: " + std::string(to_string(verb)) + ' ' + mesh_->name_of(node));
   if (verb == verb::remove) removed_.insert(node);
   if (verb == verb::add) ++admitted_;
   if (verb == verb::rekey)
@@ -490,22 +521,21 @@ node_numbers real_run::resolve(const node_set& set) {
 std::optional<std::uint16_t> real_run::leader() {
   std::optional<std::uint16_t> found;
   std::uint64_t highest = 0;
-  for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
-    if (!mesh_->running(i) || mesh_->stopped(i)) continue;
-    client::connection over(mesh_->gateway(i), {.timeout = 300ms});
-    const auto status = over.status();
+  for (const auto& status : statuses(pace_.stretched(300ms))) {
     if (!status || status->view < highest) continue;
-    const auto name = status->leader;
     for (std::uint16_t k = 0; k < mesh_->size(); ++k)
-      if (real_mesh::name_of(k) == name) found = k, highest = status->view;
+      if (mesh_->name_of(k) == status->leader) found = k, highest = status->view;
   }
-  if (found) tell("the leader is " + real_mesh::name_of(*found));
+  if (found)
+    tell("the leader is " + mesh_->name_of(*found));
+  else
+    not_applied_.insert("an act on the leader was left out, because no node has named one");
   return found;
 }
 
 std::filesystem::path real_run::copy_of(std::uint16_t node, duration when) const {
   return mesh_->directory()
-         / (real_mesh::name_of(node) + "-at-" + std::to_string(when.count()) + "us");
+         / (mesh_->name_of(node) + "-at-" + std::to_string(when.count()) + "us");
 }
 
 void real_run::copy_disks(const act& x) {
@@ -539,14 +569,14 @@ void real_run::wipe(const act& action, const node_numbers& targets) {
 /// Later acts wait, because a node that is wiped too early would execute all blocks.
 void real_run::order_checkpoint(std::uint16_t node) {
   const auto done = run_tally(mesh_->directory(), {"node", "checkpoint", "--now", "--timeout",
-                                                   "120", "--node", real_mesh::name_of(node)});
+                                                   "120", "--node", mesh_->name_of(node)});
   if (!done) return report(std::nullopt, done.error().context);
   has_checkpoint_ = true;
   tell("the checkpoint is certified");
 }
 
 std::string real_run::why_not_joined(std::uint16_t node) {
-  const auto name = real_mesh::name_of(node);
+  const auto name = mesh_->name_of(node);
   std::ostringstream log;
   log << std::ifstream(tally::log_file(mesh_->directory_of(node))).rdbuf();
   if (log.view().find("joined from the checkpoint") == std::string_view::npos)
@@ -594,7 +624,7 @@ void real_run::kill(const node_numbers& targets, const std::optional<duration>& 
   for (const auto each : targets) {
     mesh_->kill(each);
     down_.insert(each);
-    tell(real_mesh::name_of(each) + " killed");
+    tell(mesh_->name_of(each) + " killed");
   }
   later(lasting, [this, targets] {
     for (const auto each : targets)
@@ -603,7 +633,7 @@ void real_run::kill(const node_numbers& targets, const std::optional<duration>& 
 }
 
 void real_run::pause_actor(std::uint16_t node, const act& pause) {
-  const auto text = real_mesh::name_of(node) + "'s " + pause.actor;
+  const auto text = mesh_->name_of(node) + "'s " + pause.actor;
   if (!mesh_->running(node) || mesh_->stopped(node))
     return tell(text + " cannot be paused: the node does not run");
   const auto done = actor_killer_->pause(
@@ -613,7 +643,7 @@ void real_run::pause_actor(std::uint16_t node, const act& pause) {
 }
 
 void real_run::kill_actor(std::uint16_t node, const std::string& actor) {
-  const auto text = real_mesh::name_of(node) + "'s " + actor;
+  const auto text = mesh_->name_of(node) + "'s " + actor;
   if (!mesh_->running(node) || mesh_->stopped(node))
     return tell(text + " cannot be killed: the node does not run");
   const auto done = actor_killer_->kill(node, actor);
@@ -630,12 +660,12 @@ void real_run::check_actor(const actor_killer::killed& x, pid_t process,
   const bool gone = !mesh_->running(x.node) || mesh_->process_of(x.node) != process;
   if (gone || actor_killer_->runs_again(x)) {
     --actors_down_;
-    if (!gone) tell(real_mesh::name_of(x.node) + "'s " + x.actor + " runs again");
+    if (!gone) tell(mesh_->name_of(x.node) + "'s " + x.actor + " runs again");
     return;
   }
   if (clock::now() - since > pace_.stretched(clock::duration(actor_runs_within))
       && !mesh_->stopped(x.node))
-    return report(std::nullopt, real_mesh::name_of(x.node) + "'s " + x.actor
+    return report(std::nullopt, mesh_->name_of(x.node) + "'s " + x.actor
                                     + " was killed and does not run again");
   at(clock::now() + look_at_actor_every,
      [this, x, process, since] { check_actor(x, process, since); });
@@ -696,9 +726,9 @@ void real_run::check_processes() {
     down_.insert(i);
     outcome_.kills += armed_.erase(i);
     const auto last = tally::last_lines(tally::log_file(mesh_->directory_of(i)), 1);
-    tell(real_mesh::name_of(i) + " has ended: " + last);
+    tell(mesh_->name_of(i) + " has ended: " + last);
     if (!may_die_.contains(i) && honest(i))
-      report(std::nullopt, real_mesh::name_of(i) + " ended by itself: " + last);
+      report(std::nullopt, mesh_->name_of(i) + " ended by itself: " + last);
   }
 }
 
@@ -724,15 +754,14 @@ void real_run::heal() {
 
 std::vector<real_run::place> real_run::heights() {
   std::vector<place> found;
+  const auto answers = statuses(pace_.stretched(2000ms));
   for (std::uint16_t i = 0; i < mesh_->size(); ++i) {
     if (!has_all_blocks(i)) continue;
-    client::connection over(mesh_->gateway(i), {.timeout = 2000ms});
-    const auto status = over.status();
+    const auto& status = answers[i];
     if (!status) return {};
     found.push_back({i, status->executed_height});
     if (status->evidence > 0 && script_.byzantine().empty())
-      report(check::no_double_vote,
-             real_mesh::name_of(i) + " has evidence of contradicting votes");
+      report(check::no_double_vote, mesh_->name_of(i) + " has evidence of contradicting votes");
   }
   return found;
 }
@@ -756,9 +785,9 @@ std::string real_run::why_not_settled() {
   if (all.empty()) return "a node does not answer";
   for (const auto& each : all)
     if (each.height != all.front().height)
-      return real_mesh::name_of(all.front().node) + " is at height "
-             + std::to_string(all.front().height) + ", " + real_mesh::name_of(each.node)
-             + " at " + std::to_string(each.height);
+      return mesh_->name_of(all.front().node) + " is at height "
+             + std::to_string(all.front().height) + ", " + mesh_->name_of(each.node) + " at "
+             + std::to_string(each.height);
   // An epoch that is still due would add blocks.
   for (const auto& each : all) {
     client::connection over(mesh_->gateway(each.node), {.timeout = 2000ms});
@@ -847,11 +876,36 @@ void real_run::watch_silence() {
   report(check::quiet, "there are still new operations");
 }
 
+std::vector<node_gateway> real_run::honest_gateways() const {
+  std::vector<node_gateway> gateways;
+  for (std::uint16_t node = 0; node < mesh_->size(); ++node) {
+    if (!has_all_blocks(node)) continue;
+    gateways.push_back({node, mesh_->gateway(node)});
+    for (std::size_t party = 0; party < script_.parties.size(); ++party)
+      if (script_.parties[party].node == node)
+        gateways.back().authors.push_back({party_gateways_[party], clients_->calls_of(party)});
+  }
+  return gateways;
+}
+
+/// Only level 1 reads the balances of all parties. The other nodes have the same, because
+/// check_ledgers() has compared the results of all blocks.
+void real_run::check_balances() {
+  for (const auto& gateway : honest_gateways()) {
+    if (script_.parties[gateway.node].tier != "level1") continue;
+    auto copy = read_settlement(gateway);
+    if (!copy) return report(check::balances_zero, copy.error().context);
+    for (const auto& each : judge_balances(*copy, settled_by_setup_ + clients_->settled()))
+      report(each.violated, each.text);
+    outcome_.settlement = std::move(*copy);
+  }
+}
+
 void real_run::check_ledgers(int rounds_left) {
-  std::vector<node_gateway> of_the_honest;
-  for (std::uint16_t i = 0; i < mesh_->size(); ++i)
-    if (has_all_blocks(i)) of_the_honest.push_back({i, mesh_->gateway(i)});
-  const auto copies = read_ledgers(of_the_honest);
+  std::set<std::string> called_contracts;
+  for (const auto* each : script_.calls())
+    called_contracts.insert(each->contract);
+  const auto copies = read_ledgers(honest_gateways(), called_contracts);
   // Operations of the nodes themselves can add blocks while the ledgers are read.
   if (rounds_left > 1 && heights_in_the_end() != settled_) {
     settle();
@@ -871,7 +925,7 @@ void real_run::check_memory() {
     outcome_.peak_memory_bytes = std::max(outcome_.peak_memory_bytes, peak);
     if (peak > max_memory_bytes)
       report(check::bounded_memory,
-             real_mesh::name_of(i) + " used " + std::to_string(peak / 1024 / 1024) + " MiB");
+             mesh_->name_of(i) + " used " + std::to_string(peak / 1024 / 1024) + " MiB");
   }
 }
 
@@ -907,7 +961,7 @@ std::string real_run::timeline_with_logs() const {
       const auto text = line.substr(std::min<std::size_t>(24, line.size()));
       for (const auto* level : {"warn", "error", "critical"})
         if (at && text.starts_with(level))
-          all.emplace(*at, real_mesh::name_of(i) + " logs " + text);
+          all.emplace(*at, mesh_->name_of(i) + " logs " + text);
     });
   }
   std::string out;
@@ -921,7 +975,7 @@ std::string real_run::timeline_with_logs() const {
 
 /// Saves the log, the status and the blocks of a node, or the error if it does not answer.
 void real_run::keep_dump(std::uint16_t node, const fs::path& folder) {
-  const auto name = real_mesh::name_of(node);
+  const auto name = mesh_->name_of(node);
   std::error_code ignored;
   fs::copy_file(tally::log_file(mesh_->directory_of(node)), folder / (name + ".log"),
                 fs::copy_options::overwrite_existing, ignored);
@@ -934,7 +988,7 @@ void real_run::keep_dump(std::uint16_t node, const fs::path& folder) {
   save("blocks", over.blocks({{"limit", 100}}));
 }
 
-/// Writes the folder of a failed run (README.md).
+/// Writes the folder of a failed run (FAULTS.md).
 fs::path real_run::keep_failure() {
   const auto folder =
       options_.keep
@@ -951,7 +1005,7 @@ fs::path real_run::keep_failure() {
   std::ofstream clients_file(folder / "clients.txt");
   const auto history = clients_->history();
   for (const auto& [id, entry] : history.entries())
-    clients_file << id << ' ' << real_mesh::name_of(entry.node) << " submitted "
+    clients_file << id << ' ' << mesh_->name_of(entry.node) << " submitted "
                  << duration_text(entry.submitted) << " acknowledged "
                  << (entry.acknowledged ? duration_text(*entry.acknowledged) : "never") << '\n';
   for (std::uint16_t i = 0; i < mesh_->size(); ++i)
@@ -985,6 +1039,10 @@ std::vector<std::string> simulation_only(const script& script) {
     if (changes_members(statement.does.kind) && !script.byzantine().empty())
       refuse_word(statement, to_string(statement.does.kind),
                   "on real processes, Byzantine nodes need fixed keys: delete this line");
+    if (statement.does.kind == verb::add && script.parties.size() > script.nodes)
+      refuse_word(
+          statement, "add",
+          "the runner cannot add a node to a mesh with hosted parties: delete this line");
     if (statement.does.kind == verb::line && statement.does.quality.duplicated_ppm > 0)
       refuse_word(statement, "duplicate",
                   "TCP delivers everything once between real nodes: delete this");
@@ -1002,7 +1060,8 @@ static void write_reduced(const script& original, const real_options& options,
   quietly.stop = [&] { return clock::now() > end || (options.stop && options.stop()); };
   const auto broken = failed.findings.front().violated;
   const auto fails_too = [&](const script& shorter) {
-    if (quietly.stop()) return false;
+    // For example, balances_zero is refused without calls.
+    if (quietly.stop() || !parse_script(shorter.text(), shorter.file)) return false;
     if (options.tell)
       options.tell("trying with " + std::to_string(shorter.statements.size()) + " lines");
     const auto again = real_run(shorter, quietly).run();
@@ -1015,10 +1074,15 @@ static void write_reduced(const script& original, const real_options& options,
 result<real_outcome> run_real(const script& script, const real_options& options) {
   if (const auto why = simulation_only(script); !why.empty())
     return make_error(errc::unsupported, why.front());
-  auto done = real_run(script, options).run();
+  // With absolute paths, the scripts in the folder of a failed run find the contracts, too.
+  auto located = script;
+  std::error_code ignored; // `tally init` reports a file that it cannot read
+  for (auto& each : located.contracts)
+    each = fs::absolute(fs::path(script.file).parent_path() / each, ignored);
+  auto done = real_run(located, options).run();
   if (done && !done->passed() && options.reduce_for.count() > 0
       && !(options.stop && options.stop()))
-    write_reduced(script, options, *done);
+    write_reduced(located, options, *done);
   return done;
 }
 

@@ -23,8 +23,9 @@ struct real_options {
 struct real_outcome {
   std::vector<finding> findings; ///< empty: passed
   std::uint64_t operations = 0, acknowledged = 0, blocks = 0, kills = 0, actors_killed = 0;
-  std::uint64_t peak_memory_bytes = 0; ///< highest of all nodes
-  std::uint64_t misdeeds = 0;          ///< actions of Byzantine nodes
+  std::uint64_t peak_memory_bytes = 0;       ///< highest of all nodes
+  std::uint64_t misdeeds = 0;                ///< actions of Byzantine nodes
+  std::optional<settlement_copy> settlement; ///< what balances_zero has checked
   std::vector<std::string> not_applied;
   std::vector<std::string> slow; ///< checks that held too late
   std::filesystem::path folder;  ///< of a failed run

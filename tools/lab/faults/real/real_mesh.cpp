@@ -14,6 +14,7 @@
 #include <fstream>
 #include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -23,7 +24,6 @@ namespace fs = std::filesystem;
 
 namespace {
 
-constexpr const char* tiers[] = {"level1", "level2", "level3", "service"};
 constexpr const char* preload_library = "libtallymesh_faults_preload.so";
 
 /// A table with one row for each operation. The key is the ID of the operation. `add` changes
@@ -74,6 +74,29 @@ std::string quoted_after(const std::string& text, const std::string& key, std::s
   return text.substr(begin, text.find('"', begin) - begin);
 }
 
+std::size_t find_node(const std::string& genesis, const std::string& node) {
+  return genesis.find("[[node]]\nname = \"" + node + '"');
+}
+
+result<std::string> read_token(const fs::path& node_directory, const std::string& account) {
+  TALLYMESH_TRY(const auto text, read_text(tally::token_file(node_directory, account)));
+  return text.substr(0, text.find('\n'));
+}
+
+/// Each pair of nodes needs four sockets of this process, so the usual soft limit of 1,024
+/// files ends at about 20 nodes.
+result<void> allow_sockets_for(std::uint16_t nodes) {
+  constexpr rlim_t other_files = 512;
+  const auto needed = 2 * rlim_t{nodes} * nodes + other_files;
+  rlimit files{};
+  ::getrlimit(RLIMIT_NOFILE, &files);
+  files.rlim_cur = files.rlim_max;
+  if (files.rlim_max >= needed && ::setrlimit(RLIMIT_NOFILE, &files) == 0) return {};
+  return make_error(errc::unavailable,
+                    std::to_string(nodes) + " nodes need " + std::to_string(needed)
+                        + " open files; raise the limit that `ulimit -Hn` shows");
+}
+
 std::uint16_t port_of(const std::string& address) {
   const auto parsed = configs::endpoint::from_text(address);
   return parsed ? parsed->port : std::uint16_t{0};
@@ -92,13 +115,13 @@ result<std::string> run_tally(const fs::path& mesh, std::vector<std::string> arg
 }
 
 std::uint16_t link_port_in(const std::string& genesis, const std::string& node) {
-  return port_of(quoted_after(genesis, "address", genesis.find("name = \"" + node + "\"")));
+  return port_of(quoted_after(genesis, "address", find_node(genesis, node)));
 }
 
 result<void> redirect_links(const fs::path& mesh, const std::string& name, std::string genesis,
                             const std::map<std::string, std::uint16_t>& ports) {
   for (const auto& [peer, port] : ports) {
-    const auto at = genesis.find("address = ", genesis.find("name = \"" + peer + "\""));
+    const auto at = genesis.find("address = ", find_node(genesis, peer));
     const auto end = genesis.find('\n', at);
     genesis.replace(at, end - at, "address = \"127.0.0.1:" + std::to_string(port) + "\"");
   }
@@ -113,8 +136,8 @@ result<void> redirect_links(const fs::path& mesh, const std::string& name, std::
 }
 
 result<std::unique_ptr<real_mesh>>
-real_mesh::make(std::uint16_t nodes, const fs::path& directory, const roles& assigned) {
-  std::unique_ptr<real_mesh> mesh(new real_mesh(directory, assigned));
+real_mesh::make(std::uint16_t nodes, const fs::path& directory, const mesh_plan& plan) {
+  std::unique_ptr<real_mesh> mesh(new real_mesh(directory, plan));
   if (auto done = mesh->set_up(nodes); !done) return done.error();
   return mesh;
 }
@@ -135,24 +158,48 @@ real_mesh::~real_mesh() {
   }
 }
 
-result<void> real_mesh::set_up(std::uint16_t nodes) {
-
-  std::string list;
-  for (std::uint16_t i = 0; i < nodes; ++i)
-    list += (i ? "," : "") + name_of(i) + ":" + tiers[i % 4];
+result<void> real_mesh::run_init(std::uint16_t nodes) {
   const fs::path contract = directory_.string() + ".lua";
-  if (auto done = write_text(contract, contract_text); !done) return done.error();
-  TALLYMESH_CHECK(run_tally(directory_, {"init", directory_, "--nodes", list, "--contract",
-                                         contract, "--operator-may-act"}));
+  TALLYMESH_CHECK(write_text(contract, contract_text));
+  std::vector<std::string> command{"init", directory_, "--operator-may-act", "--contract",
+                                   contract};
+  for (const auto& each : plan_.contracts)
+    command.insert(command.end(), {"--contract", each});
+  std::string list;
+  for (std::size_t i = 0; i < plan_.parties.size(); ++i) {
+    const auto& [name, tier, node] = plan_.parties[i];
+    if (i < nodes)
+      list += (i ? "," : "") + name + ':' + tier;
+    else
+      command.insert(command.end(), {"--party", name + ':' + tier + '@' + name_of(node)});
+  }
+  command.insert(command.end(), {"--nodes", list});
+  TALLYMESH_CHECK(run_tally(directory_, std::move(command)));
   fs::remove(contract);
+  return {};
+}
+
+result<std::vector<client::http_target>> real_mesh::gateways_of_parties() const {
+  std::vector<client::http_target> gateways;
+  for (const auto& each : plan_.parties) {
+    auto& target = gateways.emplace_back(gateway(each.node));
+    if (gateways.size() <= size()) continue;
+    TALLYMESH_TRY(target.token, read_token(directory_of(each.node), "admin@" + each.name));
+  }
+  return gateways;
+}
+
+result<void> real_mesh::set_up(std::uint16_t nodes) {
+  TALLYMESH_CHECK(allow_sockets_for(nodes));
+  TALLYMESH_CHECK(run_init(nodes));
   auto genesis = read_text(directory_ / "genesis.toml");
   if (!genesis) return genesis.error();
   genesis_ = std::move(*genesis);
   nodes_.resize(nodes);
   for (std::uint16_t i = 0; i < nodes; ++i)
     if (auto done = read_addresses(i); !done) return done.error();
-  for (const auto each : roles_.newcomers) {
-    const auto from = genesis_.find("[[node]]\nname = \"" + name_of(each) + '"');
+  for (const auto each : plan_.newcomers) {
+    const auto from = find_node(genesis_, name_of(each));
     const auto account = genesis_.find("[[account]]", from);
     genesis_.erase(from, genesis_.find("\n[", account) - from);
     TALLYMESH_CHECK(write_number(each));
@@ -165,7 +212,7 @@ result<void> real_mesh::set_up(std::uint16_t nodes) {
     nodes_[i].line_ports = std::move(*ports);
     if (auto done = map_control(i); !done) return done.error();
   }
-  for (const auto each : roles_.twins)
+  for (const auto each : plan_.twins)
     if (auto done = prepare_twin(each); !done) return done;
   if (byzantine_nodes_)
     if (auto done = byzantine_nodes_->start(); !done) return done;
@@ -190,7 +237,7 @@ result<std::string> real_mesh::prepare_decision(verb verb, std::uint16_t node) {
   TALLYMESH_TRY(const auto key, signing_key::load(file));
   arguments["link_key"] = key.public_part().hex();
   if (verb == verb::add) {
-    arguments["tier"] = tiers[node % 4];
+    arguments["tier"] = plan_.parties[node].tier;
     arguments["address"] = "127.0.0.1:" + std::to_string(link_port(node));
   }
   return tally::json::serialize(arguments);
@@ -205,7 +252,7 @@ result<void> real_mesh::use_new_key(std::uint16_t node) {
 }
 
 result<void> real_mesh::prepare_byzantine_nodes() {
-  if (roles_.byzantine_nodes.empty()) return {};
+  if (plan_.byzantine_nodes.empty()) return {};
   std::vector<byzantine_nodes::member> members;
   signing_domain domain;
   for (std::uint16_t i = 0; i < size(); ++i) {
@@ -217,12 +264,12 @@ result<void> real_mesh::prepare_byzantine_nodes() {
     members.push_back({keys->link, *keys->vote});
   }
   byzantine_nodes_ = std::make_unique<byzantine_nodes>(domain, std::move(members),
-                                                       roles_.byzantine_nodes, roles_.seed);
+                                                       plan_.byzantine_nodes, plan_.seed);
   return {};
 }
 
 bool real_mesh::honest(std::uint16_t node) const {
-  const auto& found = roles_.byzantine_nodes;
+  const auto& found = plan_.byzantine_nodes;
   return std::find(found.begin(), found.end(), node) == found.end();
 }
 
@@ -242,15 +289,13 @@ result<void> real_mesh::read_addresses(std::uint16_t node) {
   auto& x = nodes_[node];
   x.link_port = link_port_in(genesis_, name_of(node));
   const auto config = read_text(directory_of(node) / "node.toml");
-  const auto token = read_text(directory_of(node) / "admin.token");
   if (!config) return config.error();
-  if (!token) return token.error();
   x.gateway.host = "127.0.0.1";
   x.gateway.port = port_of(quoted_after(*config, "listen"));
   if (x.link_port == 0 || x.gateway.port == 0)
     return make_error(errc::unavailable,
                       "tally init made something unexpected in " + directory_of(node).string());
-  x.gateway.token = token->substr(0, token->find('\n'));
+  TALLYMESH_TRY(x.gateway.token, read_token(directory_of(node), "admin"));
   return {};
 }
 
@@ -259,7 +304,7 @@ result<std::vector<std::uint16_t>> real_mesh::redirect(std::uint16_t node,
                                                        const std::string& name, bool open) {
   std::vector<std::uint16_t> ports(size());
   std::map<std::string, std::uint16_t> by_name;
-  for (std::uint16_t peer = 0; peer < size() - roles_.newcomers.size(); ++peer) {
+  for (std::uint16_t peer = 0; peer < size() - plan_.newcomers.size(); ++peer) {
     if (peer == node) continue;
     const auto port =
         open ? join(node, peer, nodes_[peer].link_port) : lines_.add(node, peer, 0);
@@ -337,7 +382,7 @@ void real_mesh::end_byzantine_nodes() {
       each.process->wait_for_end(std::chrono::seconds(30));
       each.process.reset();
     }
-  for (const auto each : roles_.byzantine_nodes)
+  for (const auto each : plan_.byzantine_nodes)
     end(each);
 }
 

@@ -15,25 +15,27 @@ namespace tallymesh::faults {
 
 class real_mesh {
 public:
-  /// Nodes that may become Byzantine, and those of them that may get a twin.
-  struct roles {
-    std::vector<std::uint16_t> byzantine_nodes, twins;
+  struct mesh_plan {
+    std::vector<party> parties;           ///< as in a script
+    std::vector<std::string> contracts{}; ///< paths
+    /// Nodes that may become Byzantine, and those of them that may get a twin.
+    std::vector<std::uint16_t> byzantine_nodes{}, twins{};
     std::uint64_t seed = 1;
-    std::vector<std::uint16_t> newcomers = {}; ///< not in genesis
+    std::vector<std::uint16_t> newcomers{}; ///< not in genesis
   };
   /// `directory` must not exist. Errors: storage, unavailable, those of `tally init`.
   static result<std::unique_ptr<real_mesh>> make(std::uint16_t nodes,
                                                  const std::filesystem::path& directory) {
-    return make(nodes, directory, roles());
+    return make(nodes, directory, {unnamed_nodes(nodes)});
   }
   static result<std::unique_ptr<real_mesh>>
-  make(std::uint16_t nodes, const std::filesystem::path& directory, const roles& assigned);
+  make(std::uint16_t nodes, const std::filesystem::path& directory, const mesh_plan& plan);
   ~real_mesh();
   real_mesh(const real_mesh&) = delete;
   real_mesh& operator=(const real_mesh&) = delete;
 
   std::uint16_t size() const { return static_cast<std::uint16_t>(nodes_.size()); }
-  static std::string name_of(std::uint16_t node) { return "n" + std::to_string(node + 1); }
+  const std::string& name_of(std::uint16_t node) const { return plan_.parties[node].name; }
 
   /// Records all writes and syncs of the node in this file. Call it before start().
   void record(std::uint16_t node, std::filesystem::path file) {
@@ -73,6 +75,8 @@ public:
   lines& network() { return lines_; }
 
   const client::http_target& gateway(std::uint16_t node) const { return nodes_[node].gateway; }
+  /// For each party, the gateway of its node with the token of its administrator.
+  result<std::vector<client::http_target>> gateways_of_parties() const;
   std::uint16_t link_port(std::uint16_t node) const { return nodes_[node].link_port; }
   const std::filesystem::path& directory() const { return directory_; }
   std::filesystem::path directory_of(std::uint16_t node) const {
@@ -101,9 +105,10 @@ private:
     std::optional<tally::node_process> process;
   };
 
-  real_mesh(std::filesystem::path directory, roles assigned)
-      : directory_(std::move(directory)), roles_(std::move(assigned)) {}
+  real_mesh(std::filesystem::path directory, mesh_plan plan)
+      : directory_(std::move(directory)), plan_(std::move(plan)) {}
   result<void> set_up(std::uint16_t nodes);
+  result<void> run_init(std::uint16_t nodes);
   result<void> read_addresses(std::uint16_t node);
   result<void> write_number(std::uint16_t node);
   result<void> prepare_byzantine_nodes();
@@ -118,7 +123,7 @@ private:
                                           const std::filesystem::path& programs) const;
 
   std::filesystem::path directory_;
-  roles roles_;
+  mesh_plan plan_;
   std::vector<one_node> nodes_;
   std::vector<twin> twins_;
   std::string genesis_;

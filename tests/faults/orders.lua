@@ -1,0 +1,1 @@
+../../contracts/library/orders.lua
