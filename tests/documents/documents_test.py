@@ -98,7 +98,7 @@ def run(commands, bin_directory, path="/usr/bin:/bin"):
         scratch = pathlib.Path(scratch)
         (scratch / "build/dev").mkdir(parents=True)
         (scratch / "build/dev/bin").symlink_to(bin_directory)
-        for folder in "configs", "contracts", "tools":
+        for folder in "configs", "contracts", "tests", "tools":
             (scratch / folder).symlink_to(SOURCE / folder)
         script = [PRELUDE]
         for number, command in enumerate(commands):
