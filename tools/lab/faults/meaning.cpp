@@ -18,7 +18,7 @@ node_numbers resolve(const node_set& selectors, const mesh_state& mesh,
         found.insert(i);
       if (runs && !is_stopped) running.push_back(i);
     }
-    if (selector.kind == kind::party) found.insert(selector.number);
+    if (selector.kind == kind::node) found.insert(selector.number);
     if (selector.kind == kind::leader)
       if (const auto leader = mesh.leader()) found.insert(*leader);
     if (selector.kind == kind::random) {

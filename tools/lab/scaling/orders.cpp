@@ -11,7 +11,7 @@ static constexpr std::uint64_t confirmation_gas = 8'000;
 
 order_flow::order_flow(const mesh_size& size, const costs& prices)
     : size_(size), costs_(prices) {
-  mesh_.nodes.resize(size.voters + size.observers);
+  mesh_.parties.resize(size.voters + size.observers);
 }
 
 std::pair<node_index, operation> order_flow::next_step() {
@@ -21,7 +21,7 @@ std::pair<node_index, operation> order_flow::next_step() {
   const auto level1 = std::min<std::size_t>(size_.voters - 2, 10);
   const bool has_observers = size_.observers > 0;
   const node_index parties[] = {one_of(0, level1),
-                                has_observers ? one_of(size_.voters, mesh_.nodes.size())
+                                has_observers ? one_of(size_.voters, mesh_.parties.size())
                                               : one_of(level1, level1 + 1),
                                 one_of(has_observers ? level1 : level1 + 1, size_.voters)};
   constexpr std::size_t acting_party[steps_per_order] = {0, 1, 2, 2, 0};
