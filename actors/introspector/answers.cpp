@@ -69,12 +69,11 @@ hello_report hello(const node::context& context, const configs::node_operator& i
   out.operator_name = identity.name;
   out.role = to_string(identity.role);
   const auto rules = context.in_force.look();
-  for (const auto& each : rules->mesh().parties)
-    if (each.has_node())
-      out.nodes.push_back({.name = each.name,
-                           .role = std::string(to_string(each.role)),
-                           .address = each.address,
-                           .link_key = each.link_key.hex()});
+  for (const auto& each : rules->mesh().parties) // also hosted ones: the position is the number
+    out.nodes.push_back({.name = each.name,
+                         .role = std::string(to_string(each.role)),
+                         .address = each.address,
+                         .link_key = each.link_key.hex()});
   out.height = context.registry.look().height;
   if (const auto& plans = context.genesis().recoveries; !plans.empty())
     out.recovery = plans.back().fingerprint();
