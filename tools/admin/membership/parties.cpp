@@ -27,11 +27,18 @@ using list_entry = api::party_change::entry;
 using change_list = std::vector<list_entry>;
 
 struct party_options {
-  change_options change;
+  change_options change; ///< of the commands that vote
+  place where;           ///< of the others
   std::string file, list, name, tier, host, key_file, bytes_per_day, gas_per_second;
   std::vector<std::string> names;
   bool save = false;
 };
+
+/// A node that lags would make a change look unnecessary, or not know its new parties.
+result<api::party_list> latest_parties(client::http_target node, const std::string& list = {}) {
+  node.consistency = client::consistency::latest;
+  return client::connection(std::move(node)).parties(list);
+}
 
 const api::party_summary* find_party(const api::party_list& all, std::string_view name) {
   const auto found = std::ranges::find(all.parties, name, &api::party_summary::party);
@@ -116,7 +123,7 @@ public:
       : node_change(options.change, args), options_(options) {}
 
   result<void> read_parties() {
-    TALLYMESH_TRY(present_, client().parties(options_.list));
+    TALLYMESH_TRY(present_, latest_parties(client().target(), options_.list));
     return {};
   }
 
@@ -306,8 +313,8 @@ result<gateway> gateway_of_host(place where, const api::party_list& all,
 result<exit_code> limit_party(const party_options& options, const invocation& args) {
   TALLYMESH_TRY(auto arguments, limit_arguments(options.bytes_per_day, options.gas_per_second));
   arguments["name"] = options.name;
-  TALLYMESH_TRY(const auto all, ask_for_parties(options.change.where));
-  TALLYMESH_TRY(const auto host, gateway_of_host(options.change.where, all, options.name));
+  TALLYMESH_TRY(const auto all, ask_for_parties(options.where));
+  TALLYMESH_TRY(const auto host, gateway_of_host(options.where, all, options.name));
   client::connection client(host.target);
   return act(client, {"mesh", "limit_party", std::move(arguments)}, args);
 }
@@ -348,15 +355,18 @@ result<api::new_token> create_token(const gateway& host, const std::string& part
 }
 
 result<exit_code> create_tokens(const party_options& options, const invocation& args) {
-  const auto& where = options.change.where;
+  const auto& where = options.where;
   TALLYMESH_TRY(const auto all, ask_for_parties(where));
   TALLYMESH_TRY(const auto names,
                 options.names.empty() ? parties_without_token(where, all) : options.names);
   json::array listed;
   std::vector<std::vector<cell>> lines;
   std::optional<error> failure; // the tokens so far must still be shown
+  std::set<std::string> current_hosts;
   for (const auto& name : names) {
-    const auto host = gateway_of_host(where, all, name);
+    auto host = gateway_of_host(where, all, name);
+    if (host && current_hosts.insert(host->node).second)
+      if (const auto known = latest_parties(host->target); !known) host = known.error();
     const auto created = host ? create_token(*host, name, options.save) : host.error();
     if (!created) {
       failure = created.error();
@@ -480,7 +490,7 @@ void add_commands_of_hosts(command& party, const party_options_ptr& options) {
        "tally party token -o csv > tokens.csv"});
   token.optional_arguments("NAME", options->names, "Names of the parties");
   token.flag("--save", options->save, "Keep the tokens in the mesh directory, for --as");
-  options->change.where.declare_for_nodes(token, true);
+  options->where.declare(token, true);
   token.on_listing(running(create_tokens));
 
   auto& limit = party.add(
@@ -493,7 +503,7 @@ void add_commands_of_hosts(command& party, const party_options_ptr& options) {
   limit.option("--bytes-per-day", options->bytes_per_day, "A size such as 500MiB, or none");
   limit.option("--gas-per-second", options->gas_per_second,
                "1000000 gas is about a millisecond of execution; or none");
-  options->change.where.declare_for_nodes(limit, true);
+  options->where.declare(limit, true);
   limit.on_run(running(limit_party));
 }
 
@@ -517,9 +527,9 @@ void add_party(command& program) {
        "tally party add mall --tier level3 --host service"});
   auto& list = party.add("list", "List all parties, and the changes that wait for votes.",
                          {"tally party list", "tally party list -o json"});
-  options->change.where.declare_for_nodes(list, true);
+  options->where.declare(list, true);
   list.on_listing([options](const invocation& args) {
-    const auto all = membership::ask_for_parties(options->change.where);
+    const auto all = membership::ask_for_parties(options->where);
     if (!all) return report(all.error());
     args.json() ? print_json(*all) : membership::print_parties(*all, args.output);
     return exit_code::ok;
