@@ -119,7 +119,7 @@ class Responses(unittest.TestCase):
                      f"{ITEM}/access"):
             self.get(path)
         for path in ("status usage openapi.json tables digest search?q=A search?q=1 blocks?from=1&limit=1 blocks/1 epochs contracts "
-                     "contracts/shop session accounts mesh mesh/links mesh/load nodes why jobs events").split():
+                     "contracts/shop session parties accounts mesh mesh/links mesh/load nodes why jobs events").split():
             self.get(f"/v1/{path}")
         for path in ("rows?last_change=true", "rows?count=2&descending=true", "changes?calls=true", "access", "snapshot"):
             self.get(f"/v1/tables/shop.items/{path}")
