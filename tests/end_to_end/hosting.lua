@@ -10,4 +10,8 @@ return {
                read = own, store = own, delete = own, erase = own, distribute = own },
     cards  = { key = { "id" }, fields = { id = word, card = encrypted(word, { "hq" }) }, read = all, store = { "hq" } },
   },
+  actions = {
+    pay = { may = all, params = {},
+            run = function(ctx) ctx.settle{ from = ctx.author.party, to = "hq", amount = 1, reference = "fee" } end },
+  },
 }

@@ -401,6 +401,7 @@ class Service(unittest.TestCase):
         add = operation("mesh.add_account", name="thief")
         for request in (add, {"steps": [store("vault", "B", "unsigned"), add]}):
             self.assertRegex(vault.send("POST", "/v1/operations", request)[1], "unsigned_operation.*--key")
+        self.assertRegex(vault.send("POST", "/v1/operations?wait=finalized", operation("shop.pay"))[1], "unsigned_operation.*--key")
         (mesh.directory / "hq/admin@vault.token").write_text(token)
         (mesh.directory / "hq/admin@vault.token").chmod(0o600)
         mesh.tally("call", "mesh.add_account", "name=erp", "--as", "admin@vault", "--key", key)

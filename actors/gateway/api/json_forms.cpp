@@ -32,6 +32,12 @@ api::receipt published(const receipt& executed, std::string_view lane,
   if (executed.result == outcome::missing_scope)
     out.description = contracts::missing_scope_text(
         executed.author.name + "@" + executed.author_party, out.detail);
+  // No gateway can know beforehand whether an action will settle.
+  if (executed.result == outcome::unsigned_operation && out.detail == "settlement")
+    out.description = executed.author_party
+                      + " was admitted with a key, so its accounts must sign actions that "
+                        "settle; send it again "
+                        "with a new id, signed with the account's key (`tally` with --key)";
   if (out.ok && out.step) { // a client that checks only `ok` must not miss this
     out.ok = false;
     out.result = "rows_refused";

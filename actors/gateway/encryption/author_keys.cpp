@@ -121,7 +121,7 @@ result<std::optional<author_key>> author_keys::key_for(const query_context& cont
   const auto key = encryption::data_key::generate(values);
   auto arguments = encryption::sharing(key, values, readers.with_key);
   if (!arguments) return unreadable_scope(values, readers);
-  TALLYMESH_CHECK(count_new_key(context.reader.full_name()));
+  TALLYMESH_CHECK(count_new_key(context.reader.share_name()));
   put(*arguments, "payer", context.reader.full_name());
   if (std::max(by_scope_.size(), unshared_.size()) >= max_scopes) {
     by_scope_.clear();
