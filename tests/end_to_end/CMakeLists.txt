@@ -114,7 +114,7 @@ foreach(scenario recovery erasure soap_values lists webhooks proxies)
     $<TARGET_FILE_DIR:tallyd> ${CMAKE_CURRENT_SOURCE_DIR}/answers.lua ${modules} ${scenario})
 endforeach()
 extended(end_to_end_answers_lists end_to_end_answers_webhooks end_to_end_answers_proxies)
-foreach(name audit members responses sets)
+foreach(name audit members responses secrets sets)
   script_test(${name} ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py $<TARGET_FILE_DIR:tallyd>)
 endforeach()
 
