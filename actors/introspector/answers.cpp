@@ -69,7 +69,7 @@ hello_report hello(const node::context& context, const configs::node_operator& i
   out.operator_name = identity.name;
   out.role = to_string(identity.role);
   const auto rules = context.in_force.look();
-  for (const auto& each : rules->mesh().parties)
+  for (const auto& each : rules->mesh().parties) // also hosted ones: the position is the number
     out.nodes.push_back({.name = each.name,
                          .role = std::string(to_string(each.role)),
                          .address = each.address,
@@ -173,10 +173,11 @@ tree_report tree(const node::context& context) {
     return static_cast<std::int64_t>(std::min<std::uint64_t>(reported, INT64_MAX));
   };
   for (const auto& sync : context.syncs.all())
-    out.syncs.push_back({sync.name, sync.account, sync.state,
-                         sync.is_silent() ? sync.age().count() : 0,
-                         count(sync.oldest_pending_ms), count(sync.refused),
-                         count(sync.conflicts), count(sync.rejected), count(sync.unverified)});
+    if (sync.hosted_party.empty())
+      out.syncs.push_back(
+          {sync.name, sync.account, sync.state, sync.is_silent() ? sync.age().count() : 0,
+           count(sync.oldest_pending_ms), count(sync.refused), count(sync.conflicts),
+           count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
   out.erasure = context.reports.erasures.get();
   out.upgrade = context.upgrade();

@@ -100,7 +100,7 @@ result<void> encryptor::add_values(decoded_request& decoded) {
 /// The executor compares only bytes. So an equal value gets the same bytes again.
 result<void> encryptor::add_value(const operation& request, encryption::argument argument) {
   const auto& self = context_.mesh().parties.at(context_.node.lane);
-  if (context_.reader.standing == contracts::standing::guest
+  if (!context_.reader.is_at_home()
       && !argument.column->has_reader(self.name, self.at,
                                       contracts::owners_in(*argument.table, argument.row_key)))
     return make_error(

@@ -290,11 +290,22 @@ class Faults(WithProbe):
 
     def test_values_of_encrypted_fields_go_only_to_the_own_node(self):
         home, guest = self.gateway(problem(503, "catching_up")), self.gateway(reply(RECEIPT))
-        guest.published["session"] = {**VECTORS["session"], "node": "coop"}
+        guest.published["session"] = {**VECTORS["session"], "node": "coop", "standing": "guest"}
         for gateways, error in ((home, guest), "Unavailable"), ((guest, home), "InvalidValue"):
             self.connect(*gateways, signs=True)
             self.assertFails(self.ask("submit", operation=SECRET), error)
         self.assertEqual(guest.requests, [])
+
+    def test_a_delivery_with_a_value_that_is_not_decrypted_stays_open(self):
+        def deliveries(*causes):
+            return reply({"next": causes[-1][0], "deliveries": [
+                {"number": number, "table": "shop.notes", "key": [cause, "note"], "row": {"phone": {"encrypted": cause}}, "author": "li-na@hq"}
+                for number, cause in causes]})
+        gateway = self.gateway(deliveries((1, "no_scope")), deliveries((2, "no_key"), (3, "not_a_reader"), (4, "invalid")))
+        self.connect(gateway)
+        self.assertFails(self.ask("take", table="shop.notes", wait_ms=0, but=None), "Unavailable", "cannot_decrypt")
+        self.assertEqual(self.ask("take", table="shop.notes", wait_ms=0, but="not_a_reader"), [["not_a_reader", None]])
+        self.assertEqual(gateway.parameter("after"), [None, "1"])
 
     def test_a_value_that_only_another_gateway_cannot_decrypt_is_an_error(self):
         key, row = ["", "secret"], {"phone": {"encrypted": "no_key"}}
@@ -538,7 +549,7 @@ class RealNodes(WithProbe):
         take()
         for key in range(70, 80):
             self.submit("store", table="samples", row={"id": key, "name": "工单"})
-            self.submit("distribute", table="samples", key=[key], to={"node": "hq"})
+            self.submit("distribute", table="samples", key=[key], to={"party": "hq"})
         self.submit("delete", table="samples", key=[79])
         self.assertEqual(take(but=71), [[key, "工单" if key < 79 else None] for key in range(70, 80)])
         self.assertEqual(take(), [[71, "工单"]])

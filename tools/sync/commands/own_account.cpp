@@ -50,6 +50,12 @@ needed_scopes(const settings& file, chain_view& chain, std::span<const table_bin
                         : std::ranges::any_of(planned, decrypts))
       needed.push_back({decrypt, contract});
   }
+  for (const auto& table : file.tables) {
+    if (!file.acknowledges_deliveries || !table.receives()) continue;
+    TALLYMESH_TRY(const auto* declared, chain.table(table.chain));
+    if (declared != nullptr)
+      std::ranges::copy(scopes_to_acknowledge(*declared, account), std::back_inserter(needed));
+  }
   // Those that include `read` come first, so that it is not granted beside them.
   std::ranges::stable_sort(needed, std::greater(), &contracts::account_scope::kind);
   return needed;
@@ -64,8 +70,8 @@ result<void> own_account::prepare(const place& administrator, const std::string&
   if (!at || (new_name.empty() && chain.self.admin)) return {};
   client::connection node(at->target);
   const auto caller = node.whoami();
-  if (!caller || !caller->admin || caller->node != caller->home
-      || caller->chain != chain.self.chain || caller->home != chain.self.home)
+  if (!caller || !caller->admin || caller->is_guest() || caller->chain != chain.self.chain
+      || caller->home != chain.self.home)
     return {};
   auto future = chain.self;
   if (new_name.empty()) {
