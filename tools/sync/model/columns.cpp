@@ -77,9 +77,9 @@ std::vector<std::string> owned_values(const contracts::table& declared,
   if (writer.type != contracts::grantee::kind::party_in
       || writer.name != declared.fields[declared.key.front()].name)
     return {};
-  if (!writer.nodes) return {node};
+  if (!writer.parties) return {node};
   std::vector<std::string> values;
-  for (const auto& [content, owner] : *writer.nodes)
+  for (const auto& [content, owner] : *writer.parties)
     if (owner == node) values.push_back(content);
   return values;
 }
