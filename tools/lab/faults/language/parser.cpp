@@ -22,7 +22,8 @@ private:
   using kind = statement::kind;
 
   void read_line(std::string_view line);
-  void read_header(words& words, std::size_t which);
+  void read_line_of_words(words& words);
+  void read_header(words& words, std::string_view keyword);
   void read_contract(words& words);
   void read_node(words& words);
   void read_party(words& words);
@@ -91,46 +92,50 @@ void parser::read_line(std::string_view line) {
   }
   words words(line, script_);
   if (!words.failed() && !words.at_end()) {
-    const auto which = words.one_of(
-        "a statement", {"name", "nodes", "seed", "link", "load", "at", "every", "always",
-                        "within", "after", "contract", "call", "node", "party", "setup"});
-    if (words.failed()) {
-    } else if (which < 3) {
-      read_header(words, which);
-    } else if (!has_nodes_) {
-      words.fail_here("which nodes are there? write 'nodes n1..n4' before this line");
-    } else if (script_.statements.size() == script_limits::statements) {
-      words.fail_here("more than " + std::to_string(script_limits::statements)
-                      + " statements: split the script");
-    } else if (which == 10) {
-      read_contract(words);
-    } else if (which == 11) {
-      add_call_to_load(words);
-    } else if (which > 11) {
-      if (which == 12) read_node(words);
-      if (which == 13) read_party(words);
-      if (which == 14) script_.setup.push_back(read_call(words, {}));
-      script_.declarations.emplace_back(words.text());
-    } else {
-      constexpr kind kinds[] = {kind::link,   kind::load,   kind::at,        kind::every,
-                                kind::always, kind::within, kind::after_idle};
-      read_statement(words, kinds[which - 3]);
-    }
+    read_line_of_words(words);
     if (!words.failed()) words.expect_end("");
   }
   if (words.failed()) fail(line_, words.column(), words.problem());
 }
 
-void parser::read_header(words& words, std::size_t which) {
-  const auto once = [&](bool& seen, const char* keyword) {
-    if (seen) words.fail_here(std::string("a second ") + keyword + ": leave one");
+void parser::read_line_of_words(words& words) {
+  const std::initializer_list<std::string_view> keywords{
+      "name", "nodes", "seed", "node",  "party",  "contract", "setup", "link",
+      "load", "call",  "at",   "every", "always", "within",   "after"};
+  const auto keyword = keywords.begin()[words.one_of("a statement", keywords)];
+  if (words.failed()) return;
+  if (keyword == "name" || keyword == "nodes" || keyword == "seed")
+    return read_header(words, keyword);
+  if (!has_nodes_)
+    return words.fail_here("which nodes are there? write 'nodes n1..n4' before this line");
+  if (script_.statements.size() == script_limits::statements)
+    return words.fail_here("more than " + std::to_string(script_limits::statements)
+                           + " statements: split the script");
+  if (keyword == "contract") return read_contract(words);
+  if (keyword == "call") return add_call_to_load(words);
+  if (keyword == "link") return read_statement(words, kind::link);
+  if (keyword == "load") return read_statement(words, kind::load);
+  if (keyword == "at") return read_statement(words, kind::at);
+  if (keyword == "every") return read_statement(words, kind::every);
+  if (keyword == "always") return read_statement(words, kind::always);
+  if (keyword == "within") return read_statement(words, kind::within);
+  if (keyword == "after") return read_statement(words, kind::after_idle);
+  if (keyword == "node") read_node(words);
+  if (keyword == "party") read_party(words);
+  if (keyword == "setup") script_.setup.push_back(read_call(words, {}));
+  script_.declarations.emplace_back(words.text());
+}
+
+void parser::read_header(words& words, std::string_view keyword) {
+  const auto once = [&](bool& seen) {
+    if (seen) words.fail_here("a second " + std::string(keyword) + ": leave one");
     seen = true;
   };
-  if (which == 0) {
-    once(has_name_, "name");
+  if (keyword == "name") {
+    once(has_name_);
     script_.name = words.quoted("\"leader killed\"");
-  } else if (which == 1) {
-    once(has_nodes_, "nodes");
+  } else if (keyword == "nodes") {
+    once(has_nodes_);
     script_.nodes = words.mesh_size();
     script_.parties = unnamed_nodes(script_.nodes);
     script_.nodes_line = line_;

@@ -790,7 +790,7 @@ std::string real_run::why_not_settled() {
              + std::to_string(each.height);
   // An epoch that is still due would add blocks.
   for (const auto& each : all) {
-    client::connection over(mesh_->gateway(each.node), {.timeout = 2000ms});
+    client::connection over(mesh_->gateway(each.node), {.timeout = pace_.stretched(2000ms)});
     const auto rows = over.row_page("mesh.members", {{"limit", 100}});
     if (!rows) return rows.error().context;
     for (const auto* sign : {R"("candidate")", R"("leaving")", R"("rekeyed":true)"})
