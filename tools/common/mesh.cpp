@@ -26,6 +26,16 @@ result<std::string> kept_token(const std::filesystem::path& directory,
   return std::move(*text);
 }
 
+bool keeps_token(const place& where, const std::string& node) {
+  std::error_code ignored;
+  return exists(token_file(std::filesystem::path(where.mesh) / node, where.account), ignored);
+}
+
+/// Whether --as is one account, such as admin@mall, and not the one of that name at each node.
+bool names_party(const place& where) {
+  return where.token.empty() && where.account.find('@') != std::string::npos;
+}
+
 result<std::shared_ptr<client::request_signer>> signer_of(const place& where) {
   if (where.key_file.empty()) return std::shared_ptr<client::request_signer>();
   TALLYMESH_TRY(auto key, signing_key::load(where.key_file));
@@ -155,7 +165,11 @@ result<std::vector<gateway>> find_gateways(const place& where, with_retired all)
     out.push_back(std::move(found));
     return out;
   }
-  TALLYMESH_TRY(const auto names, nodes_here(where.mesh, all));
+  TALLYMESH_TRY(auto names, nodes_here(where.mesh, all));
+  if (names_party(where)) {
+    TALLYMESH_CHECK(find_gateway(where)); // its error says how to get a token
+    std::erase_if(names, [&](const auto& node) { return !keeps_token(where, node); });
+  }
   for (const auto& each : names) {
     TALLYMESH_TRY(auto found, gateway_of(std::filesystem::path(where.mesh) / each, where));
     out.push_back(std::move(found));
@@ -168,10 +182,7 @@ result<gateway> find_gateway(const place& where) {
   const std::filesystem::path mesh = where.mesh;
   TALLYMESH_TRY(const auto names,
                 nodes_here(mesh, where.node.empty() ? with_retired::no : with_retired::yes));
-  const auto has_token = [&](const std::string& node) {
-    std::error_code ignored;
-    return std::filesystem::exists(token_file(mesh / node, where.account), ignored);
-  };
+  const auto has_token = std::bind_front(keeps_token, where);
   auto selected = std::find(names.begin(), names.end(), where.node);
   if (!where.node.empty() && selected == names.end())
     return make_error(errc::not_found,
@@ -183,8 +194,7 @@ result<gateway> find_gateway(const place& where) {
     };
     selected = std::ranges::find_if(names, is_elsewhere);
     if (selected == names.end()) selected = std::ranges::find_if(names, has_token);
-    if (selected == names.end() && where.token.empty()
-        && where.account.find('@') != std::string::npos)
+    if (selected == names.end() && names_party(where))
       return make_error(errc::not_found,
                         "no token of " + where.account + " is kept in " + mesh.string()
                             + "; use --token, or let an administrator create one with: tally "

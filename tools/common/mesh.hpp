@@ -45,7 +45,8 @@ enum class with_retired : bool { no, yes };
 /// others by name. In production, this is one. Errors: not_found, bad_config.
 result<std::vector<std::string>> nodes_here(const std::filesystem::path& directory,
                                             with_retired all = with_retired::no);
-/// The gateways of these nodes, or the one of --url.
+/// The gateways of these nodes, or the one of --url. For an account such as admin@mall, only
+/// those that keep its token.
 result<std::vector<gateway>> find_gateways(const place& where,
                                            with_retired all = with_retired::no);
 /// The gateway of --node, or the first one where the account has a token.

@@ -118,6 +118,7 @@ static std::string party_refusal_in(const std::string& detail) {
       {"has_node",
        "{} has a node, so only its tier can change this way; see `tally node --help`"},
       {"too_many_parties", "with {}, the mesh would have too many parties"},
+      {"set_parties", "only the administrator of a voter can vote"},
       {"same_parties", "the parties are as in this list already"},
       {"settlement_rules", "no party could change the rules of settlement any more; give this "
                            "right to another one first"},

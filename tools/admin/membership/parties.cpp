@@ -290,10 +290,6 @@ result<api::party_list> ask_for_parties(const place& where) {
   return client::connection(gateways.front().target).parties();
 }
 
-bool names_one_gateway(const place& where) {
-  return !where.node.empty() || !where.url.empty() || !where.token.empty();
-}
-
 /// The gateway at which the host's administrator acts for a hosted party.
 result<gateway> gateway_of_host(place where, const api::party_list& all,
                                 const std::string& name) {
@@ -302,7 +298,9 @@ result<gateway> gateway_of_host(place where, const api::party_list& all,
     return make_error(errc::conflict, name
                                           + " has no host, because it runs a node; see `tally "
                                             "node budget` and `tally account token`");
-  if (!names_one_gateway(where)) where.node = *party->host;
+  if (!where.node.empty() && where.node != party->host)
+    return make_error(errc::forbidden, "the host of " + name + " is " + *party->host);
+  if (where.token.empty()) where.node = *party->host;
   auto host = find_gateway(where);
   if (!host)
     return make_error(host.error().code, "only an administrator of the host " + *party->host
