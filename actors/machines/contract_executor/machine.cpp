@@ -272,7 +272,9 @@ private:
     expected_answers_.clear();
     const auto admitted = admit(operation, answer);
     if (!admitted) return refused(admitted.error(), nullptr);
-    const auto& party = in_force_->mesh().parties[answer.author.home];
+    // The account `node` has no key. It needs none, because no host can vouch for it.
+    const bool must_sign = operation.author != contracts::node_account
+                           && in_force_->mesh().parties[answer.author.home].must_sign();
     // A migration writes no values of its operation.
     if (operation.contract == "mesh" && operation.action != "set_display_name")
       deferred_since = 0;
@@ -287,7 +289,7 @@ private:
                                  .epoch = epoch_,
                                  .deferred_since = deferred_since,
                                  .salt = operation.salt,
-                                 .lacks_signature = !answer.author_key && party.must_sign()},
+                                 .lacks_signature = must_sign && !answer.author_key},
                                 gas_limit);
     if (tables_.purse != nullptr) work.limit_activation(*tables_.purse);
     work.set_code_runner(&tables_.runs);

@@ -168,6 +168,12 @@ BOOST_AUTO_TEST_CASE(the_host_serves_a_party_until_its_own_node_has_started) {
   BOOST_TEST((role(e) == "voter" && balance("e") == -150'000));
 }
 
+BOOST_AUTO_TEST_CASE(a_party_with_a_key_can_get_a_node) {
+  change({{"name", "e"}, {"key", public_of("own")}});
+  add_voter();
+  BOOST_TEST(run(e, transfer(e)) == "done");
+}
+
 BOOST_AUTO_TEST_CASE(a_party_whose_node_never_starts_stays_hosted_and_can_try_again) {
   run(b, transfer(f));
   add(f, true);
