@@ -128,3 +128,17 @@ require_standby() {
   as_administrator db "alter system set synchronous_standby_names = '$1'"
   as_administrator db 'select pg_reload_conf()' > /dev/null
 }
+
+scenario a_hosted_party_acknowledges_only_its_own_deliveries sqlite
+a_hosted_party_acknowledges_only_its_own_deliveries() {
+  local party
+  down
+  rm -r "$mesh"
+  make_mesh hq:level1 --party mall:level3@hq --party shop:level3@hq
+  up
+  propose_deliveries
+  expect 0 "$tally" sync init sync.toml --db "$("${database}_target")" --as admin@mall --mirror app.jobs=jobs --acknowledge-deliveries
+  for party in hq mall shop; do deliver jobs 1 1 "$party"; done
+  once
+  chain_gives 'select party, state from distribution.deliveries order by party' 'hq|open' 'mall|handed_over' 'shop|open'
+}
