@@ -1041,12 +1041,12 @@ private:
                   "here");
       if (signed_contract_ == nullptr) return {};
       if (!signed_contract_->author_signs)
-        return make_refusal(outcome::unsigned_operation,
-                            rules_.author.party
-                                + " was admitted with a key, so its accounts must sign in "
-                                + in_quotes(signed_contract_->name)
-                                + "; use `tally` with --key, or a client library with the "
-                                  "account's key");
+        return make_refusal(
+            outcome::unsigned_operation,
+            rules_.author.party + " was admitted with a key, so its accounts must sign in "
+                + in_quotes(signed_contract_->name)
+                + "; use `tally` with --sign-with, or a client library with the "
+                  "account's key");
       return make_refusal(outcome::unsigned_operation,
                           "contract " + in_quotes(signed_contract_->name)
                               + " requires the author's signature");

@@ -7,7 +7,6 @@ import subprocess
 import sys
 import tempfile
 import unittest
-import uuid
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
@@ -160,9 +159,8 @@ class Victim:
         for name in ("nightly", "hidden-name"):
             self.admin.ask("POST", f"/v1/syncs/{name}", SYNC)
             self.admin.ask("POST", f"/v1/comparisons/{name}", COMPARISON)
-        self.discrepancy = uuid.uuid4().hex
-        question = operation("reconciliation.open", subject="shop.cards", height=self.receipt["height"], cause="hidden cause", rows=1, keys="C", to="coop")
-        assert self.admin.ask("POST", "/v1/operations?wait=finalized", {**question, "id": self.discrepancy})["ok"]
+        self.admin.perform("reconciliation.open", subject="shop.cards", height=self.receipt["height"], cause="hidden cause", rows=1, keys="C", to="coop")
+        self.discrepancy = self.admin.get("/v1/discrepancies")["discrepancies"][0]["id"]
 
     def state(self):
         get = self.admin.get
@@ -190,6 +188,7 @@ HARMLESS = {"isAlive": "/livez", "isReady": "/readyz", "getMetrics": "/metrics",
 NOT_SENT = {"getDescription",  # the test reads it
             "logIn", "logOut", "createLogInLink", "noteActivity",  # they take no name, so they reach only the caller's own sessions
             "beginOidcLogin", "logInWithOidc", "openInvitation", "acceptInvitation", "logInWithPassword"}  # they ignore who sends them
+HIDDEN = f"hidden[- ](note|key|name|cause|card)|/hidden|{b'hidden'.hex()}"
 DENIED, FILTERED, REFUSED = {403, 404}, {200}, "refused"
 
 
@@ -292,19 +291,26 @@ class Isolation(unittest.TestCase):
             for expected, *request in requests:
                 with self.subTest(route=route, victim=victim.party, path=request[1], is_session=is_session):
                     status, text = client.send(*request)
-                    self.assertNotRegex(text, f'hidden[- ](note|key|name|cause|card)|/hidden|{b"hidden".hex()}')
+                    self.assertNotRegex(text, HIDDEN)
                     if victim.webhook not in request[1] and route != "searchAuditLog":
                         self.assertNotIn(victim.webhook, text)
                     if route in ("listCredentials", "searchAuditLog", "listSyncs", "listWebhooks"):
                         self.assertNotIn(f'@{victim.party}"', text)
                     if expected is REFUSED:
                         self.assertNotRegex(text, r'"ok":(true|[1-9])|"effect":"(new|changed|unchanged)"')
-                    if not (is_session and status == 403):
+                    if not (is_session and status in (401, 403)):
                         self.assertIn(status, {200} if expected is REFUSED else expected, text)
 
     def test_every_route_is_tried(self):
         routes = {route["operationId"] for methods in mesh.get("/v1/openapi.json")["paths"].values() for route in methods.values()}
         self.assertEqual(routes - NOT_SENT, set(attacks_on(self.victims[0])), "say in attacks_on what a hosted party gets from this route")
+
+    def test_the_same_reads_show_the_owner_what_is_hidden(self):
+        host = self.victims[0]
+        showing = {route for route, requests in attacks_on(host).items() for _, *request in requests
+                   if (request[0] == "GET" or route == "sendSoapMessage" and "Store" not in request[2]) and re.search(HIDDEN, host.admin.send(*request)[1])}
+        self.assertLessEqual(set("sendSoapMessage traceOperation listRows getRow getRowHistory listChanges readSnapshot search listDiscrepancies getDiscrepancy "
+                                 "discloseValue listDeliveries streamEvents listEvents listWebhooks listSyncs getMetrics".split()), showing)
 
     def test_a_hosted_party_gets_nothing_of_its_host_or_its_neighbour(self):
         mall = admin_of("mall")
@@ -329,7 +335,7 @@ class Isolation(unittest.TestCase):
         host, bank = self.victims
         before = bank.state()
         attacks = attacks_on(bank)
-        for route in ("inviteAccount resetLogin removeWebhook replayWebhook rotateWebhookKey testWebhook decideSyncEntry").split():
+        for route in "inviteAccount resetLogin removeWebhook replayWebhook rotateWebhookKey testWebhook decideSyncEntry".split():
             for _, *request in attacks[route]:
                 self.assertIn(host.admin.send(*request)[0], DENIED | {409}, request)
         self.assertEqual(host.admin.send("POST", "/v1/accounts/erp@bank/token")[0], 403)
@@ -344,7 +350,7 @@ class Isolation(unittest.TestCase):
         wait_for(lambda: parties_seen_by("admin") >= {"hq", "bank", "mall"})
         self.assertEqual(parties_seen_by("admin@mall"), {"mall"})
         mall = admin_of("mall")
-        self.assertEqual({row["party"] for row in mall.get("/v1/tables/audit.activity/rows")["rows"]}, {"mall"})
+        self.assertEqual({entry["row"]["party"] for entry in mall.get("/v1/tables/audit.activity/rows")["rows"]}, {"mall"})
         self.assertEqual({entry["account"].split("@")[1] for entry in mall.get("/v1/audit/entries")["entries"]}, {"mall"})
         mesh.tally("audit", "verify")
 
@@ -398,13 +404,12 @@ class Service(unittest.TestCase):
         vault = Client(token)
         self.assertTrue(vault.get("/v1/session")["must_sign"])
         vault.perform("shop.store", table="orders", row={"owner": "vault", "id": "A", "note": "unsigned"})
-        add = operation("mesh.add_account", name="thief")
-        for request in (add, {"steps": [store("vault", "B", "unsigned"), add]}):
-            self.assertRegex(vault.send("POST", "/v1/operations", request)[1], "unsigned_operation.*--key")
-        self.assertRegex(vault.send("POST", "/v1/operations?wait=finalized", operation("shop.pay"))[1], "unsigned_operation.*--key")
+        for request in (operation("mesh.add_account", name="thief"), operation("shop.pay"), {"steps": [store("vault", "B", "unsigned"), operation("shop.pay")]}):
+            text = vault.send("POST", "/v1/operations?wait=finalized", request)[1]
+            self.assertTrue("unsigned_operation" in text and "--sign-with" in text, text)
         (mesh.directory / "hq/admin@vault.token").write_text(token)
         (mesh.directory / "hq/admin@vault.token").chmod(0o600)
-        mesh.tally("call", "mesh.add_account", "name=erp", "--as", "admin@vault", "--key", key)
+        mesh.tally("account", "add", "erp", "--as", "admin@vault", "--sign-with", key)
 
     def test_a_party_that_returns_finds_no_credentials_even_if_its_host_was_down(self):
         nomad = admin_of("nomad")

@@ -34,10 +34,11 @@ api::receipt published(const receipt& executed, std::string_view lane,
         executed.author.name + "@" + executed.author_party, out.detail);
   // No gateway can know beforehand whether an action will settle.
   if (executed.result == outcome::unsigned_operation && out.detail == "settlement")
-    out.description = executed.author_party
-                      + " was admitted with a key, so its accounts must sign actions that "
-                        "settle; send it again "
-                        "with a new id, signed with the account's key (`tally` with --key)";
+    out.description =
+        executed.author_party
+        + " was admitted with a key, so its accounts must sign actions that "
+          "settle; send it again "
+          "with a new id, signed with the account's key (`tally` with --sign-with)";
   if (out.ok && out.step) { // a client that checks only `ok` must not miss this
     out.ok = false;
     out.result = "rows_refused";
