@@ -249,6 +249,8 @@ class Documents(Clerk):
         printed = lambda: re.sub(r"\s", "", subprocess.check_output(["pdftotext", "-raw", "-", "-"], input=browser.pdf()).decode())
         for node, account in (("coop", "li-na"), ("hq", "wang")):
             self.log_in(node, account)
+            browser.find("a.line", "对账单")
+            self.assertEqual("仅显示与 coop 有关的账目。" in browser.texts("footer"), node == "coop")
             self.click("a.line", "对账单")
             browser.find("dd", COMPANIES["coop"])
             self.assertIn("尚未生效", printed())

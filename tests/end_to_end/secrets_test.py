@@ -92,7 +92,7 @@ class Books(unittest.TestCase):
                 "payments": "p,CNY,mall,coop"}
         paths = [f"/v1/tables/settlement.{table}/{rest}" for table, key in keys.items()
                  for rest in ("rows", "changes", f"rows/{key}", f"rows/{key}/history", f"rows/{key}/proof")]
-        paths += [f"/v1/operations/{self.charge}/trace?author=admin@shop", "/v1/events/page?after=0-0&contract=settlement&limit=1000",
+        paths += [f"/v1/operations/{self.charge}/trace?author=admin@shop", "/v1/events/page?after=0-0&contract=settlement",
                   "/v1/search?q=CNY,mall", "/v1/tables/settlement.entries/rows?period=p&currency=CNY&payer=mall&payee=coop"]
         # A proof has the amount in binary.
         shown = {path: '"proof"' in answer or "7777.77" in answer for path in paths for answer in [reader.text(path)]}
@@ -101,8 +101,12 @@ class Books(unittest.TestCase):
         return shown
 
     def test_only_payer_payee_and_level_1_read_an_entry(self):
-        for reader in (hq, mall):
-            wait_for(lambda: all(self.ways_that_show_the_amount(reader).values()), lambda: self.ways_that_show_the_amount(reader))
+        def closed_to(reader):
+            return [way for way, shows in self.ways_that_show_the_amount(reader).items() if not shows]
+
+        wait_for(lambda: closed_to(mall) == [], lambda: closed_to(mall))
+        # A proof would show which row an entry settles, and this is hidden from third parties.
+        wait_for(lambda: closed_to(hq) == ["/v1/tables/settlement.entries/rows/CNY,mall,1/proof"], lambda: closed_to(hq))
         self.assertEqual([row["reference"] for row in coop.rows("settlement.entries")], ["rent"])
         for reader in (shop, service, platform):  # its creator, the payer's host, a stranger
             self.assertEqual([way for way, shows in self.ways_that_show_the_amount(reader).items() if shows], [], reader.name)
@@ -244,7 +248,7 @@ class Erasure(unittest.TestCase):
 
     def test_when_a_party_is_suspended_all_nodes_wait(self):
         self.report(orphan)
-        mesh.tally("node", "remove", "spare", "--force", "--yes")
+        mesh.tally("node", "remove", "spare", "--force")
         voters.remove("spare")
         self.erase("d")
         self.assert_attesters(set())
