@@ -310,6 +310,7 @@ return {
     ["filing settles the fee once, and is final"] = function(t)
       started(t)
       take(t, "process", "receive", "answer")
+      t.as("clerk@hq") -- only level 1 reads all balances
       t.equal(balance(t, "mall"), decimal(0))
       take(t, "file")
       for _, action in ipairs({ "change", "cancel", "file" }) do t.refused("wrong_state", action, noted()) end

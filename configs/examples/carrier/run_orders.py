@@ -48,13 +48,12 @@ def main():
     parser.add_argument("mesh", type=pathlib.Path, help="the directory of the mesh")
     parser.add_argument("table", type=pathlib.Path, help="the table from which the mesh was founded")
     parser.add_argument("--at-once", type=int, default=50, help="orders that are open at the same time")
-    parser.add_argument("--repeat", action="store_true", help="start new orders until Ctrl-C or SIGTERM, then finish the open ones")
+    parser.add_argument("--repeat", action="store_true", help="start new orders until Ctrl-C, then finish the open ones")
     options = parser.parse_args()
 
     is_stopping = threading.Event()
     if options.repeat:
-        for number in signal.SIGINT, signal.SIGTERM:
-            signal.signal(number, lambda *_: is_stopping.set())
+        signal.signal(signal.SIGINT, lambda *_: is_stopping.set())
 
     parties = list(csv.DictReader(options.table.read_text().splitlines()))
     starters = [party["name"] for party in parties if party["tier"] == "level1"]
