@@ -199,7 +199,7 @@ class Auditing(Screen):
         mesh.tally("account", "token", "qian", "--node", "platform", "--save")
         log_in("qian", "platform")
         browser.go("audit/activity")
-        browser.find(".notice", "only your own node")
+        browser.find(".notice", "only the accounts of platform")
         click("Verify")
         click("Verify the log")
         browser.find(".verdict.warn", "Nothing is verified")

@@ -98,7 +98,7 @@ class Differences(Clerk):
         browser.fill("[name=where-value]", "K0")
         self.click("button", "开始比对")
         self.click("button", "询问合作方")
-        self.click("[name=node] [value=hq]")
+        self.click("[name=party] [value=hq]")
         self.click("button", "提交并附上")
         browser.find("h2", "已提交 2 张差异单")
 

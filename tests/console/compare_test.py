@@ -242,7 +242,7 @@ class Comparing(Clerk):
         self.settle()
         self.compare("drop")
         self.click("button", "询问合作方")
-        self.pick("node", "")
+        self.pick("party", "")
         self.click("button", "不附值")
         browser.find("footer", "1 条记录未经合作方修改")
         self.click("a.line", "答复方 hq")

@@ -51,6 +51,9 @@ result<void> check_node_vote(const query_context& context, const std::string& ac
     return refused("move its own node");
   if (action == "remove_node" && subject == context.reader.party)
     return refused("remove its own node");
+  // As with a new key, whoever runs that node gets the party's accounts and balance.
+  if (action == "add_node" && context.mesh().index_of(subject))
+    return refused("give a node to an existing party");
   TALLYMESH_TRY(const auto votes,
                 list_rows(context, {.table = "mesh.node_votes",
                                     .conditions = {condition::from_text("action", action),

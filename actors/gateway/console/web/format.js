@@ -1,16 +1,18 @@
 // Texts, numbers, money and times in the chosen language.
-import { live } from './live.js';
+import { live, mayOperateNode } from './live.js';
 import admin from './texts/admin.js';
 import audit from './texts/audit.js';
 import codes from './texts/codes.js';
 import compare from './texts/compare.js';
 import health from './texts/health.js';
 import login from './texts/login.js';
+import parties from './texts/parties.js';
 import screens from './texts/screens.js';
 import sums from './texts/sums.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...audit, ...codes, ...compare, ...health, ...login, ...screens, ...sums, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...audit, ...codes, ...compare, ...health, ...login, ...parties, ...screens, ...sums, ...tables }));
+const forOperators = /^(upgrade|membership|phase|proposals|parties)\./;
 const formats = new Map();
 export let locale;
 
@@ -32,10 +34,12 @@ export const hasText = (key) => texts.has(key);
 /**
  * In a text, {name} is a parameter, and {n|row|rows} a word that depends on the number n.
  * Only administrators are told to run commands. If there is a text KEY.user, other accounts get that.
+ * So do the administrators of a party without a node, if the commands are those of a node's operator.
  */
 export function t(key, parameters = {}) {
   if (!hasText(key)) console.error(`no text for ${key}`);
-  const text = ((!live.session?.admin && texts.get(`${key}.user`)) || texts.get(key))?.[locale === 'zh-CN' ? 1 : 0] ?? key;
+  const runsCommands = live.session?.admin && (mayOperateNode() || !forOperators.test(key));
+  const text = ((!runsCommands && texts.get(`${key}.user`)) || texts.get(key))?.[locale === 'zh-CN' ? 1 : 0] ?? key;
   return text.replace(/\{(\w+)(?:\|(.*?)\|(.*?))?\}/g, (_, name, one, many) => {
     const value = parameters[name];
     if (value === undefined) console.error(`no ${name} for the text ${key}`);
@@ -58,7 +62,10 @@ export function size(bytes) {
   const power = Math.min(Math.floor(Math.log2(bytes || 1) / 10), 5);
   return `${number(Math.round(10 * bytes / 1024 ** power) / 10)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
 }
-export const list = (names) => (locale === 'zh-CN' ? names.join('、') : format('ListFormat').format(names));
+export const list = (names, style) => (locale === 'zh-CN' ? names.join('、') : format('ListFormat', { style }).format(names));
+/** Has room for all nodes of a large mesh, but not for hundreds of parties. */
+export const shortList = (names, most = 50) =>
+  (names.length > most ? t('list.more', { names: list(names.slice(0, most), 'narrow'), n: names.length - most }) : list(names));
 /** For parts that have commas of their own. */
 export const clauses = (parts) => parts.join(locale === 'zh-CN' ? '；' : '; ');
 

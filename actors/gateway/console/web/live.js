@@ -11,6 +11,11 @@ export const announce = (name, detail) => dispatchEvent(new CustomEvent(name, { 
 export const isAuditor = () => live.session.roles.includes('auditor');
 /** The node refuses the operations of such an account. */
 export const isReadOnly = () => isAuditor() && !live.session.admin;
+/** At another node than its own or its host, an account must sign its operations. */
+export const isGuest = () => live.session.standing === 'guest';
+export const isHosted = () => live.session.standing === 'hosted';
+/** It administers a party that has a node, though perhaps another one than this. */
+export const mayOperateNode = () => live.session.admin && live.session.host === live.session.home;
 /** By the node's clock. */
 export const now = () => live.mesh?.now_ms ?? Date.now();
 
@@ -33,7 +38,7 @@ export function useLive() {
 
 /** Follows the node until the returned function is called. */
 export function follow() {
-  const { admin, home, node } = live.session;
+  const { admin, standing } = live.session;
   const ask = (path) => get(path, {}, { timeoutMs: 4000 });
   let stream, timer, stopped;
 
@@ -46,7 +51,7 @@ export function follow() {
   }
 
   async function poll() {
-    const answer = await Promise.all([ask('/v1/mesh'), admin && home === node ? ask('/v1/why').catch(() => null) : null])
+    const answer = await Promise.all([ask('/v1/mesh'), admin && standing === 'own' ? ask('/v1/why').catch(() => null) : null])
       .catch((failure) => void (failure.status === 403 && announce('sessionend')));
     if (stopped) return;
     timer = setTimeout(poll, pollMs);

@@ -1,7 +1,7 @@
 // Starts the console: logs in, and shows the screen that the address names.
 import { send } from './api.js';
 import { t } from './format.js';
-import { follow, live, useEvent } from './live.js';
+import { follow, isHosted, live, useEvent } from './live.js';
 import { Empty, Page, Problem } from './parts/basics.js';
 import { Frame } from './parts/frame.js';
 import { currentRoute } from './routes.js';
@@ -28,13 +28,16 @@ import { TableChanges, TableRows } from './screens/table.js';
 import { currentSession, isBackFromProvider, reportActivity, startWithProvider, startWithToken } from './session.js';
 import { html, render, useErrorBoundary, useLayoutEffect, useState } from './ui.js';
 
+// A hosted party has no vote.
+const Manage = () => html`<${isHosted() ? Accounts : Proposals} />`;
+
 // Each screen, and the entry of the menu that it belongs to.
 const screens = new Map(Object.entries({
   overview: [Overview, 'overview'],
   compare: [Compare, 'compare'],
   mesh: [Mesh, 'mesh'],
   partner: [Partner, 'mesh'],
-  admin: [Proposals, 'admin'],
+  admin: [Manage, 'admin'],
   proposals: [Proposals, 'admin'],
   proposal: [Proposal, 'admin'],
   membership: [MembershipProposal, 'admin'],

@@ -2,7 +2,7 @@
 import { get, send, sendWithProof } from './api.js';
 
 /** The last response of /console/state. */
-export const loginState = { oidc: false, tokens: true, idle_ms: Infinity };
+export const loginState = { oidc: false, passwords: true, tokens: true, idle_ms: Infinity };
 
 /** Null if the browser is not logged in. */
 export async function currentSession() {

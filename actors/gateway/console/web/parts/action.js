@@ -10,6 +10,9 @@ import { hasReturned, loadRefusalLabel, Returned, typeOf } from './values.js';
 
 const contractPauseMs = 30000;
 
+/** As is_signed_by_keyed_parties in contracts/model/mesh_facts.hpp. The screen explains it with MustSign. */
+const partyMustSign = (call = '') => live.session.must_sign && /^(mesh|settlement)\./.test(call);
+
 /**
  * A button that opens the dialog. The dialog keeps what the user saw at that moment.
  * - `call`: "contract.action"; `about`: what it will do; `signed`: the contract needs a signature
@@ -19,7 +22,7 @@ const contractPauseMs = 30000;
  * - `operation(arguments, id)`: optional; makes a transaction from the result of `args`
  * - `request()`: in place of `call` and `args`, for a request that is no operation. It must be safe to repeat
  */
-export const Action = ({ primary, ...action }) => !isReadOnly() && html`
+export const Action = ({ primary, ...action }) => !isReadOnly() && !partyMustSign(action.call) && html`
   <button class=${primary ? 'primary' : null} onClick=${() => announce('action', action)}>${action.label}</button>`;
 
 /** `param` is [contract, action, parameter], whose declaration limits the length. */

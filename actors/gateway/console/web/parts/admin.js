@@ -1,14 +1,12 @@
 // What the screens for administrators share.
-import { t } from '../format.js';
-import { live } from '../live.js';
+import { list, number, size, t } from '../format.js';
+import { isGuest, live } from '../live.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 import { Action } from './action.js';
-import { Page, Tabs } from './basics.js';
+import { Page, Tabs, withCode } from './basics.js';
 import { Icon } from './icons.js';
 
-/** At another node than its own, an account must sign its operations. */
-export const isGuest = () => live.session.home !== live.session.node;
 /** `mesh` is the response of /v1/nodes. */
 export const isVoter = (mesh, name) => mesh.nodes.some((x) => x.node === name && x.voter);
 
@@ -18,7 +16,16 @@ export const Shell = ({ line }) => html`<pre tabindex="0" translate=${false}>${l
 /** A `tally` command that goes to this node. */
 export const atThisNode = (words) => `tally ${words} --url '${location.origin}'`;
 
-/** For an account of the own node, or without `account` for the node. */
+/** Says why a screen has no buttons for the contracts `mesh` and `settlement`. */
+export const MustSign = () => live.session.must_sign && html`<p class="notice plain"><span>${withCode(t('party.must_sign', live.session))}</span></p>`;
+
+/** Of an account, or of a hosted party. */
+export const limitsOf = (x) => list([
+  x.bytes_per_day && t('account.bytes', { size: size(x.bytes_per_day) }),
+  x.gas_per_second && t('account.gas', { n: number(x.gas_per_second) }),
+].filter(Boolean)) || html`<span class="muted">${t('account.none')}</span>`;
+
+/** For an account of the own party, or without `account` for the party. */
 export function SetDisplayName({ account, present = '' }) {
   const Form = ({ values, set }) => html`
     <label>

@@ -1,7 +1,7 @@
 // How an account can log in at this node, for administrators. logins.cpp limits what a session can change.
 import { get, sendWithProof } from '../api.js';
 import { duration, t, time } from '../format.js';
-import { now, useLoad } from '../live.js';
+import { isHosted, now, useLoad } from '../live.js';
 import { loginState } from '../session.js';
 import { html, useState } from '../ui.js';
 import { Action } from './action.js';
@@ -9,6 +9,8 @@ import { Shell } from './admin.js';
 import { Badge, Card, Loaded, Table } from './basics.js';
 
 const pauseMs = 10000;
+/** The provider knows only the node's own party. */
+const usesProvider = () => loginState.oidc && !isHosted();
 const minuteOf = (ms) => time(ms, { dateStyle: 'medium', timeStyle: 'short' });
 
 const Notes = ({ of: x }) => html`
@@ -29,11 +31,11 @@ export function Credentials({ of: account }) {
   };
   return html`
     <${Card} title=${t('credentials')} actions=${!account.admin && html`
-      <${Action} label=${t('credentials.reset')} about=${t(`credentials.reset.${loginState.oidc}`, account)} request=${request('DELETE', 'login')} />
-      ${!loginState.oidc && account.active && html`
+      <${Action} label=${t('credentials.reset')} about=${t(`credentials.reset.${usesProvider()}`, account)} request=${request('DELETE', 'login')} />
+      ${!usesProvider() && account.active && html`
         <${Action} primary label=${t('credentials.invite')} about=${t('credentials.invite.about', account)} request=${request('POST', 'invitation')} />`}`}>
       ${link && html`<div class="change commands"><p>${t('credentials.link', account)}</p><${Shell} line=${link} /></div>`}
-      <${Loaded} from=${loaded}>${(all) => (all.length === 0 ? html`<p class="padded muted">${t(`credentials.none.${loginState.oidc}`)}</p>` : html`
+      <${Loaded} from=${loaded}>${(all) => (all.length === 0 ? html`<p class="padded muted">${t(`credentials.none.${usesProvider()}`)}</p>` : html`
         <${Table} rows=${all} columns=${[
           [t('credential.kind'), (x) => t(`credential.${x.kind}`)],
           [t('credential.age'), (x) => duration(now() - x.created_ms)],

@@ -1,6 +1,6 @@
 // The verdict on the mesh, and the findings of `why` in the chosen language.
 import { duration, list, t } from '../format.js';
-import { live, useLive } from '../live.js';
+import { mayOperateNode, useLive } from '../live.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 import { withCode } from './basics.js';
@@ -19,7 +19,7 @@ export function findingsOf(node, why) {
     found.push({ code: node.state, parameters: { blocks: node.lag, height: node.differs_at } });
   return found.map(({ code, parameters }) => {
     const all = { ...parameters, node: node.node, time: duration(parameters.for_ms ?? 0) };
-    const advice = live.session.admin || code === 'impaired' ? `advice.${code}` : 'advice.user';
+    const advice = mayOperateNode() || code === 'impaired' ? `advice.${code}` : 'advice.user';
     return { what: t(`finding.${code}`, all), advice: withCode(t(advice, all)), reason: parameters.reason };
   });
 }

@@ -1,5 +1,5 @@
 // Who could do what under a proposed contract, in plain words. The job `diff` has the rights before and after.
-import { clauses, list, t } from '../format.js';
+import { clauses, list, shortList, t } from '../format.js';
 import { html } from '../ui.js';
 import { Badge, Card, Facts } from './basics.js';
 import { isolated, labelOf, Name, titleOf } from './values.js';
@@ -9,39 +9,39 @@ const idOf = ({ right, field }) => `${right} ${field}`;
 const find = (owner, right) => owner?.rights.find((x) => idOf(x) === idOf(right))?.grantees;
 const isSame = (a, b) => String(a?.map((x) => JSON.stringify(x)).sort()) === String(b?.map((x) => JSON.stringify(x)).sort());
 
-function granteeText({ kind, name, role, nodes }, owner, mesh) {
-  const members = kind === 'tier' ? mesh.nodes.filter((x) => x.tier === name).map((x) => x.node) : [...new Set(Object.values(nodes ?? {}))];
-  const who = t(`grantee.${kind}`, { name: kind === 'node_in' ? isolated(labelOf(owner, name)) : name });
-  const named = members.length > 0 ? t('grantee.members', { who, names: list(members) }) : who;
+function granteeText({ kind, name, role, parties: owners }, owner, parties) {
+  const members = kind === 'tier' ? parties.filter((x) => x.tier === name).map((x) => x.party) : [...new Set(Object.values(owners ?? {}))];
+  const who = t(`grantee.${kind}`, { name: kind === 'party_in' ? isolated(labelOf(owner, name)) : name });
+  const named = members.length > 0 ? t('grantee.members', { who, names: shortList(members) }) : who;
   return role ? t(role === 'admin' ? 'grantee.admins' : 'grantee.role', { who: named, role }) : named;
 }
 
 /** A field without an entry is neither hidden nor encrypted. */
-const granteesText = (grantees, { right }, owner, mesh) => (!grantees ? t(`grantee.unlimited.${right}`)
-  : clauses(grantees.map((x) => granteeText(x, owner, mesh))) || t('diff.no_one'));
+const granteesText = (grantees, { right }, owner, parties) => (!grantees ? t(`grantee.unlimited.${right}`)
+  : clauses(grantees.map((x) => granteeText(x, owner, parties))) || t('diff.no_one'));
 
-/** Whether the grantee `wide` includes `narrow`, whatever nodes and rows there are. */
+/** Whether the grantee `wide` includes `narrow`, whatever parties and rows there are. */
 const includes = (wide, narrow) => (!wide.role || wide.role === narrow.role)
   && (wide.kind === 'anyone' ? narrow.kind !== 'contract' : isSame([{ ...wide, role: '' }], [{ ...narrow, role: '' }]));
 
 /** Those of `grantees` whom `others` do not include. */
-function beyond(grantees, others, owner, mesh) {
+function beyond(grantees, others, owner, parties) {
   if (!grantees || !others) return others && t('grantee.unlimited.hide');
-  return clauses(grantees.filter((x) => !others.some((other) => includes(other, x))).map((x) => granteeText(x, owner, mesh)));
+  return clauses(grantees.filter((x) => !others.some((other) => includes(other, x))).map((x) => granteeText(x, owner, parties)));
 }
 
 /** All rights of a new table or action. Otherwise who may read, the new fields, and the rights that change. */
-function linesOf(owner, earlier, mesh) {
+function linesOf(owner, earlier, parties) {
   const dropped = earlier?.rights.filter((x) => !find(owner, x) && owner.fields.includes(x.field)) ?? [];
   const lines = [...owner.rights, ...dropped].flatMap((x) => {
     const [old, next] = [find(earlier, x), find(owner, x)];
     const stays = earlier ? isSame(old, next) : x.right === 'distribute' && next.length === 0;
     if (stays && x.right !== 'read') return [];
     const existed = earlier && (!x.field || earlier.fields.includes(x.field));
-    const gains = existed && beyond(next, old, owner, mesh);
+    const gains = existed && beyond(next, old, owner, parties);
     return {
-      label: t(`may.${x.right}`, { name: isolated(labelOf(owner, x.field)) }), text: granteesText(next, x, owner, mesh), stays,
-      gains, loses: existed && beyond(old, next, earlier, mesh), needsKeys: gains && next && x.right === 'decrypt',
+      label: t(`may.${x.right}`, { name: isolated(labelOf(owner, x.field)) }), text: granteesText(next, x, owner, parties), stays,
+      gains, loses: existed && beyond(old, next, earlier, parties), needsKeys: gains && next && x.right === 'decrypt',
     };
   });
   const added = (earlier?.fields ? owner.fields : []).filter((field) => !earlier.fields.includes(field))
@@ -58,11 +58,11 @@ function Grantees({ text, stays, gains, loses, needsKeys }) {
     ${needsKeys && html`<small>${t('may.keys')}</small>`}`;
 }
 
-export function Rights({ before, after, differences, mesh }) {
+export function Rights({ before, after, differences, parties }) {
   const counterpart = (all, owner) => all.find((x) => nameOf(x) === nameOf(owner));
   const parts = [
     ...after.map((owner) => [owner, counterpart(before, owner)])
-      .map(([owner, earlier]) => ({ owner, change: earlier ? 'changed' : 'added', lines: linesOf(owner, earlier, mesh) }))
+      .map(([owner, earlier]) => ({ owner, change: earlier ? 'changed' : 'added', lines: linesOf(owner, earlier, parties) }))
       .filter((x) => x.lines.some((line) => !line.stays) || differences.some(({ subject }) => subject === `table ${x.owner.table}`)),
     ...before.filter((owner) => !counterpart(after, owner)).map((owner) => ({ owner, change: 'removed', lines: [] })),
   ];

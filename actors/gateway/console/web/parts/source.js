@@ -54,12 +54,12 @@ function Difference({ aspect, name, before, after }) {
 }
 
 /** First the rights in plain words, then `children`, then all that the contracts declare differently. */
-export function Differences({ before, after, mesh, children }) {
+export function Differences({ before, after, parties, children }) {
   const [{ found, error }, setState] = useState({});
   const run = () => runJob('diff', { before, after }).then((result) => setState({ found: result }), (failure) => setState({ error: failure }));
   useLayoutEffect(() => void run(), []);
   return html`
-    ${found ? html`<${Rights} ...${found} mesh=${mesh} />`
+    ${found ? html`<${Rights} ...${found} parties=${parties} />`
       : error ? html`<${Problem} error=${error} retry=${run} />` : html`<p class="loading" aria-busy="true">${t('loading')}</p>`}
     ${children}
     ${found && html`

@@ -34,7 +34,7 @@ function storeOf(table, { key: text, attached, compared, current }) {
 
 /** Returns {stores, obstacles}: what the account can take from this page of a discrepancy, and why not more. */
 export async function loadTaking({ discrepancy, rows, form }, table) {
-  // The node that has asked must not overrule the answer.
+  // The party that has asked must not overrule the answer.
   const isOffered = discrepancy.to === live.session.home || discrepancy.answer === 'ours_is_wrong';
   const all = isOffered && !form && !['closed', 'withdrawn'].includes(discrepancy.state) ? rows.map((x) => storeOf(table, x)).filter(Boolean) : [];
   if (all.length === 0) return { stores: [], obstacles: [] };

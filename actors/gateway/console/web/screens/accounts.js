@@ -1,9 +1,9 @@
-// The accounts of the own node with their roles and scopes. administration.cpp limits what a session can change.
+// The accounts of the own party with their roles and scopes. administration.cpp limits what a session can change.
 import { Failure, get } from '../api.js';
-import { list, number, size, t } from '../format.js';
-import { live, useEvent, useLoad } from '../live.js';
+import { list, t } from '../format.js';
+import { isGuest, live, useEvent, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { AdminPage, atThisNode, isGuest, Name, SetDisplayName, Shell } from '../parts/admin.js';
+import { AdminPage, atThisNode, limitsOf, MustSign, Name, SetDisplayName, Shell } from '../parts/admin.js';
 import { Badge, Card, Facts, Loaded, Page, Table, withCode } from '../parts/basics.js';
 import { Credentials } from '../parts/credentials.js';
 import { DisplayName } from '../parts/party.js';
@@ -21,7 +21,7 @@ function scopesIn(values, kinds = grantable.filter((kind) => values[kind])) {
 const isName = (text) => /^[a-z][a-z0-9-]{0,63}$/.test(text);
 
 async function loadAccounts() {
-  const all = await get('/v1/accounts', { node: live.session.home });
+  const all = await get('/v1/accounts');
   return all.map((x) => ({ ...x, name: x.account.split('@')[0] }));
 }
 
@@ -41,11 +41,6 @@ const Scopes = ({ of }) => html`
       : of.scopes.map((scope) => html`<${Badge} tone=${isDangerous(scope) ? 'warn' : 'plain'}><${Name}>${scope}<//><//>`)}
     ${of.scopes.length === 0 && html`<span class="muted">${t('account.none')}</span>`}
   </span>`;
-
-const limitsOf = (x) => list([
-  x.bytes_per_day && t('account.bytes', { size: size(x.bytes_per_day) }),
-  x.gas_per_second && t('account.gas', { n: number(x.gas_per_second) }),
-].filter(Boolean)) || html`<span class="muted">${t('account.none')}</span>`;
 
 const Input = ({ name, label, hint, set }) => html`
   <label>
@@ -81,6 +76,7 @@ export function Accounts() {
     <${AdminPage} tab="accounts" actions=${live.session.admin && html`
       <${Action} primary label=${t('account.add')} about=${t('account.add.about', live.session)} call="mesh.add_account"
         signed=${isGuest()} Form=${NewAccount} args=${args} />`}>
+      ${live.session.admin && html`<${MustSign} />`}
       <${Loaded} from=${loaded}>${(all) => html`
         <${Card}>
           <${Table} rows=${all} columns=${[
@@ -140,6 +136,7 @@ export function Account({ parts: [name] }) {
       actions=${admin && loaded.data && html`
         <${SetDisplayName} account=${name} present=${loaded.data.display_name} />
         ${!loaded.data.admin && html`<${Changes} of=${loaded.data} />`}`}>
+      ${admin && html`<${MustSign} />`}
       <${Loaded} from=${loaded}>${(x) => html`
         <${Card}>
           <${Facts} of=${[

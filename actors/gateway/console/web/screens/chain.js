@@ -4,13 +4,13 @@ import { number, t, time } from '../format.js';
 import { useLive, useLoad } from '../live.js';
 import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
 import { Change } from '../parts/changes.js';
-import { AccountName, NodeName } from '../parts/party.js';
+import { AccountName, PartyName } from '../parts/party.js';
 import { hasReturned, keyText, loadRefusalLabel, loadTables, Name, Returned, Structure, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
 const changesAtOnce = 100;
-const nodeLink = (name) => html`<a href=${to(['partner', name])}><${NodeName} name=${name} /></a>`;
+const nodeLink = (name) => html`<a href=${to(['partner', name])}><${PartyName} name=${name} /></a>`;
 
 const Receipt = ({ receipt, block, author, call }) => html`
   <${Card} title=${t('receipt')}>

@@ -4,7 +4,7 @@ import { duration, isUnreadable, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { Badge, Card, Empty, Loaded, Page, Pager, Table, Value, Withheld } from '../parts/basics.js';
-import { AccountName, NodeName } from '../parts/party.js';
+import { AccountName, PartyName } from '../parts/party.js';
 import { isolated, keyText, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toRecord } from '../routes.js';
 import { html } from '../ui.js';
@@ -13,7 +13,7 @@ const inboxPage = 100;
 const mostInboxRequests = 10;
 
 export const atLeast = (n, complete) => number(n) + (complete ? '' : '+');
-export const recipientOf = (x) => (x.account ? `${x.account}@${x.node}` : x.node);
+export const recipientOf = (x) => (x.account ? `${x.account}@${x.party}` : x.party);
 
 export function DeliveryState({ of: { state, deadline_ms: deadline, late } }) {
   const isOpen = state !== 'handed_over' && state !== 'superseded';
@@ -33,10 +33,10 @@ export async function loadInbox(after) {
   return { rows, next: after };
 }
 
-async function load(node, after) {
-  const withInbox = !node || node === live.session.home;
+async function load(party, after) {
+  const withInbox = !party || party === live.session.home;
   const [lateness, tableOf, inbox] = await Promise.all([
-    get('/v1/lateness', { node }), loadTables(), withInbox && loadInbox(after),
+    get('/v1/lateness', { party }), loadTables(), withInbox && loadInbox(after),
   ]);
   const withKey = (x) => {
     const length = tableOf(x.table).key.length;
@@ -46,7 +46,7 @@ async function load(node, after) {
   };
   const declared = (x) => ({ ...x, declared: tableOf(x.table) });
   return {
-    partners: lateness.nodes.filter((x) => node || x.open || x.taken_late).sort((a, b) => b.late - a.late),
+    partners: lateness.parties.filter((x) => party || x.open || x.taken_late).sort((a, b) => b.late - a.late),
     late: lateness.deliveries.map((x) => (x.row === undefined ? x : withKey(x))).map(declared),
     inbox: inbox && { ...inbox, rows: inbox.rows.map(declared) },
   };
@@ -85,7 +85,7 @@ const Inbox = ({ rows, next }) => html`
 const Partners = ({ rows }) => html`
   <${Card} title=${t('late.partners')}>
     <${Table} rows=${rows} columns=${[
-      [t('delivery.recipient'), (x) => html`<a href=${to(['deliveries'], { node: x.node })}><${NodeName} name=${x.node} /></a>`],
+      [t('delivery.recipient'), (x) => html`<a href=${to(['deliveries'], { party: x.party })}><${PartyName} name=${x.party} /></a>`],
       [t('late.open'), (x) => atLeast(x.open, x.complete), 'number'],
       [t('late.now'), (x) => (x.late ? html`<${Badge} tone="warn">${atLeast(x.late, x.complete)}<//>` : atLeast(0, x.complete)), 'number'],
       [t('late.taken'), (x) => atLeast(x.taken_late, x.taken_late_complete), 'number'],
@@ -99,11 +99,11 @@ const Late = ({ rows, partners }) => html`
     ${partners.reduce((sum, x) => sum + x.late, 0) > rows.length && html`<footer class="muted">${t('only_first', { n: rows.length })}</footer>`}
   <//>`;
 
-export function Deliveries({ query: { node, after } }) {
-  const loaded = useLoad(() => load(node, after), ({ inbox, late }) => [...(inbox.rows ?? []), ...late].map((x) => `${x.node} ${x.number}`));
+export function Deliveries({ query: { party, after } }) {
+  const loaded = useLoad(() => load(party, after), ({ inbox, late }) => [...(inbox.rows ?? []), ...late].map((x) => `${x.party} ${x.number}`));
   return html`
-    <${Page} title=${node ? t('deliveries.to', { node }) : t('deliveries')} about=${t('deliveries.about')}
-      back=${node && ['#/deliveries', t('deliveries')]}>
+    <${Page} title=${party ? t('deliveries.to', { party }) : t('deliveries')} about=${t('deliveries.about')}
+      back=${party && ['#/deliveries', t('deliveries')]}>
       <${Loaded} from=${loaded}>${({ inbox, partners, late }) => html`
         ${inbox && html`<${Inbox} ...${inbox} />`}
         ${partners.length > 0 && html`<${Partners} rows=${partners} />`}

@@ -1,4 +1,4 @@
-// Differences between an organisation's own data and the chain, and how two nodes resolve one.
+// Differences between an organisation's own data and the chain, and how two parties resolve one.
 import { get } from '../api.js';
 import { hasText, number, t, time } from '../format.js';
 import { live, now, useLoad } from '../live.js';
@@ -28,16 +28,16 @@ function keyOf(subject, text) {
   return parts ? keyText(subject, parts) : text;
 }
 
-/** What the account's node must do next: "answer", "close" or null. */
+/** What the account's party must do next: "answer", "close" or null. */
 export function nextStep(x) {
   if (x.state === 'open') return ownSide(x) === 'to' ? 'answer' : null;
   return hasEnded(x) || x.agreed === ownSide(x) ? null : 'close';
 }
 
 /** Says that only the partner's review is missing, if so. */
-export const waitsText = (x) => !hasEnded(x) && x.agreed === ownSide(x) && t('discrepancy.waits', { node: ownSide(x) === 'to' ? x.from : x.to });
+export const waitsText = (x) => !hasEnded(x) && x.agreed === ownSide(x) && t('discrepancy.waits', { party: ownSide(x) === 'to' ? x.from : x.to });
 
-/** Those of the account's node, newest first, and the scheduled comparisons. */
+/** Those of the account's party, newest first, and the scheduled comparisons. */
 export async function loadDiscrepancies(ended = false) {
   const discrepancies = [];
   let page;

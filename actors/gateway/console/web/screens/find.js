@@ -3,6 +3,7 @@ import { get } from '../api.js';
 import { t } from '../format.js';
 import { useLoad } from '../live.js';
 import { Badge, Card, Empty, Line, Loaded, Page } from '../parts/basics.js';
+import { DisplayName } from '../parts/party.js';
 import { inOrder, keyText, Label, loadTables, Name, textOf, titleOf } from '../parts/values.js';
 import { to, toOperation, toRecord } from '../routes.js';
 import { html } from '../ui.js';
@@ -35,7 +36,7 @@ function preview(table, row, q) {
     ${i > 0 && ' · '}<${Label} owner=${table} name=${name} /> <span class="shown"><${Name}>${textOf(table, name, row[name]).slice(0, 80)}<//></span>`);
 }
 
-// A line for each kind of result of /v1/search.
+// A line for each kind of result.
 const lineOf = {
   operations: (x) => html`<${Line} href=${toOperation(x.id, x.author)} note=${x.author}><code>${x.id}</code><//>`,
   blocks: (height) => html`<${Line} href=${to(['block', height])}>${t('block.number', { height })}<//>`,
@@ -44,12 +45,18 @@ const lineOf = {
       end=${html`<small><${Name}>${titleOf(tableOf(x.table))}<//></small>`}>
       <b><${Name}>${keyText(tableOf(x.table), x.key)}<//></b> ${x.exact && html`<${Badge} tone="good">${t('find.exact')}<//>`}
     <//>`,
+  parties: (x) => html`<${Line} href=${to(['partner', x.party])}><${Name}>${x.party}<//><${DisplayName} text=${x.display_name} /><//>`,
   accounts: (x) => html`<${Line} href=${toRecord('mesh.accounts', x.split('@').reverse())}>${x}<//>`,
   tables: (x, tableOf) => html`<${Line} href=${to(['table', x])}><${Name}>${titleOf(tableOf(x))}<//><//>`,
 };
 
+async function search(q) {
+  const [found, { parties }] = await Promise.all([get('/v1/search', { q }), get('/v1/parties')]);
+  return { ...found, parties: parties.filter((x) => x.party.startsWith(q) || x.display_name?.includes(q)) };
+}
+
 function Results({ q }) {
-  const loaded = useLoad(() => Promise.all([get('/v1/search', { q }), loadTables()]), ([found]) => found.rows.map((x) => toRecord(x.table, x.key)));
+  const loaded = useLoad(() => Promise.all([search(q), loadTables()]), ([found]) => found.rows.map((x) => toRecord(x.table, x.key)));
   return html`
     <${Page} title=${t('find.results', { q })} back=${['#/find', t('tables')]}>
       <${Loaded} from=${loaded}>${([found, tableOf]) => {

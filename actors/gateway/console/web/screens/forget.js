@@ -5,7 +5,7 @@ import { live, useLive, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
 import { atThisNode, Shell, Warning } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, withCode } from '../parts/basics.js';
-import { AccountName, NodeName } from '../parts/party.js';
+import { AccountName, loadParties, PartyName } from '../parts/party.js';
 import { Referrers } from '../parts/referrers.js';
 import { FieldValue, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { toRecord } from '../routes.js';
@@ -26,10 +26,12 @@ export async function loadOrder(name, changes) {
 
 /** Adds who has confirmed the order, and who must. */
 async function withProgress(name, { orders, ...order }) {
-  const [attestations, reports] = await Promise.all([rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs')]);
-  const syncs = reports.map((report) => ({ ...report, node: report.party }));
+  const [attestations, syncs, parties] = await Promise.all([
+    rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs'), loadParties(),
+  ]);
+  const nodeOf = (sync) => parties.find(({ party }) => party === sync.party)?.host ?? sync.party;
   const hasConfirmed = (node) => attestations.filter((signed) => signed.by === node).length >= orders.filter((other) => other.node === order.node).length;
-  return { ...order, hasConfirmed, syncs: syncs.filter((sync) => covers(sync.tables, name)),
+  return { ...order, hasConfirmed, nodeOf, syncs: syncs.filter((sync) => covers(sync.tables, name)),
     sources: syncs.filter((sync) => covers(sync.kept, name)) };
 }
 
@@ -77,8 +79,8 @@ function Progress({ table, order }) {
   const badge = (state) => html`<${Badge} tone=${{ done: 'good', waiting: 'warn' }[state]}>${t(`forget.state.${state}`)}<//>`;
   const syncLine = (sync) => [t('forget.sync', sync), badge(stateOf(sync))];
   const linesOf = (node) => [
-    [html`<${NodeName} name=${node} />`, badge(order.hasConfirmed(node) ? 'done' : 'waiting')],
-    ...order.syncs.filter((sync) => sync.node === node).map(syncLine),
+    [html`<${PartyName} name=${node} />`, badge(order.hasConfirmed(node) ? 'done' : 'waiting')],
+    ...order.syncs.filter((sync) => order.nodeOf(sync) === node).map(syncLine),
   ];
   const awaited = order.state === 'done' ? [] : order.syncs.filter((sync) => stateOf(sync) === 'waiting');
   return html`
@@ -88,8 +90,8 @@ function Progress({ table, order }) {
         [t('forget.ordered'), html`<${AccountName} name="${order.author}@${order.node}" /> ${time(Number(order.ordered_ms))}`],
         [t('forget.reason'), html`<bdi>${order.reason}</bdi>`],
         ...nodes.flatMap(linesOf),
-        ...order.syncs.filter((sync) => !nodes.includes(sync.node)).map(syncLine)]} />
-      ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map((sync) => sync.node))]) })}<//></div>`}
+        ...order.syncs.filter((sync) => !nodes.includes(order.nodeOf(sync))).map(syncLine)]} />
+      ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map((sync) => sync.party))]) })}<//></div>`}
       ${order.sources.map((sync) => html`<div class="padded"><${Warning}>${t('forget.source', sync)}<//></div>`)}
       <p class="padded">${t('forget.uncovered')}</p>
       ${live.session.admin && html`

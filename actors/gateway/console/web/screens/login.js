@@ -34,6 +34,7 @@ const CodeInput = () => html`<${Input} name="code" inputmode="numeric" maxlength
 /** `enter` is called when a session has started. */
 export function Login({ notice, failure, logInWithToken, enter }) {
   const [usesToken, setUsesToken] = useState(false);
+  const [usesPassword, setUsesPassword] = useState(false);
   const other = loginState.tokens && html`<button type="button" class="quiet" onClick=${() => setUsesToken(!usesToken)}>${t(`login.other.${usesToken}`)}</button>`;
   if (usesToken)
     return html`
@@ -43,21 +44,22 @@ export function Login({ notice, failure, logInWithToken, enter }) {
         <p class="muted">${withCode(t('login.hint'))}</p>
         ${other}
       <//>`;
-  if (loginState.oidc)
+  if (loginState.oidc && !usesPassword)
     return html`
       <${Box} notice=${notice} failure=${failure} submit=${goToProvider}>
         <button class="primary" autofocus>${t('login.provider')}</button>
+        ${loginState.passwords && html`<button type="button" onClick=${() => setUsesPassword(true)}>${t('login.hosted')}</button>`}
         ${other}
       <//>`;
   const submit = (values) => startWithPassword('password', { ...values, account: values.account.trim() }).then(enter);
   return html`
-    <${Box} notice=${notice} failure=${failure} submit=${submit}>
-      <${Input} name="account" autocomplete="username" autocapitalize="off" autofocus />
+    <${Box} key="password" notice=${notice} failure=${!usesPassword && failure} submit=${submit}>
+      <${Input} name="account" autocomplete="username" autocapitalize="off" autofocus hint=${t('login.account.hint')} pattern=${usesPassword ? '.+@.+' : null} />
       <${Input} name="password" type="password" autocomplete="current-password" />
       <${CodeInput} />
       <button class="primary">${t('login')}</button>
       <p class="muted">${t('login.forgotten')}</p>
-      ${other}
+      ${usesPassword ? html`<button type="button" class="quiet" onClick=${() => setUsesPassword(false)}>${t('login.other.true')}</button>` : other}
     <//>`;
 }
 

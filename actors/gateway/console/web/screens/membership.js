@@ -1,14 +1,16 @@
-// Open votes on nodes, budgets and the mesh version (contracts/membership.md).
+// Open votes on nodes, parties, budgets and the mesh version (contracts/membership.md).
 import { get, rowPath, rowsOf } from '../api.js';
 import { list, number, size, t, time } from '../format.js';
-import { live, useLoad } from '../live.js';
+import { isGuest, live, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { atThisNode, isGuest, isVoter, Name, Shell, Warning } from '../parts/admin.js';
+import { atThisNode, isVoter, Name, Shell, Warning } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Line, Loaded, Page, withCode } from '../parts/basics.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
+import { ListEntries } from './parties.js';
 
-const hrefOf = (x) => to(['membership', x.action, x.subject, x.arguments_digest]);
+// The subject of set_parties is already the digest of its list.
+const hrefOf = (x) => to(['membership', x.action, x.subject, ...(x.action === 'set_parties' ? [] : [x.arguments_digest])]);
 const titleOf = (x) => t(x.subject === '*' ? 'membership.all_budgets' : `membership.${x.action}`, x);
 const supportersOf = (x) => list(x.votes.map((vote) => vote.node));
 const countOf = (x) => t('votes.of', { n: x.votes.length, needed: x.mesh.quorum });
@@ -48,8 +50,11 @@ async function fingerprintOf({ name: node, tier, address, link_key, observer }) 
 async function loadMembershipProposal(id) {
   const found = (await loadMembershipProposals()).find((x) => x.id === id);
   if (!found) return {};
-  const [given, keys] = await Promise.all([argumentsOf(found), found.action === 'remove_node' && get('/v1/encryption').catch(() => null)]);
-  return { ...found, given, keys, fingerprint: found.action === 'add_node' && given && crypto.subtle && await fingerprintOf(given) };
+  const [{ parties, changes }, keys] = await Promise.all([
+    get('/v1/parties', { list: found.subject }), found.action === 'remove_node' && get('/v1/encryption').catch(() => null),
+  ]);
+  const given = found.action === 'set_parties' ? changes[0] : await argumentsOf(found);
+  return { ...found, given, keys, parties, fingerprint: found.action === 'add_node' && given && crypto.subtle && await fingerprintOf(given) };
 }
 
 /** The key of a text that says why `tally node` would not vote now. */
@@ -65,8 +70,11 @@ function failedPreconditionTo({ action, subject, mesh }) {
 }
 
 /** For the votes that a session cannot cast. The contract has checked names and addresses. */
-function commandFor({ action, subject, given }) {
+function commandFor({ action, subject, given, parties }) {
+  if (action === 'add_node' && parties.some((x) => x.party === subject))
+    return `node add ${subject} --invitation ${subject}.invitation --fingerprint FINGERPRINT`;
   if (action === 'rekey_node') return `node rekey ${subject} --invitation ${subject}.invitation --fingerprint FINGERPRINT`;
+  if (action === 'set_parties') return `party approve ${subject}`;
   if (action === 'give_up_history') return `node give-up-history ${subject}`;
   if (action === 'upgrade_vm') return `node upgrade --to ${given?.version.match(/^mesh version (\d+)/)?.[1] ?? 'NUMBER'}`;
   return action === 'move_node' && subject === live.session.home ? `node move ${subject} '${given?.address ?? 'ADDRESS'}'` : null;
@@ -91,15 +99,20 @@ function factsOf({ action, subject, mesh, given = {} }) {
 function Change({ of: x }) {
   const facts = factsOf(x);
   const soleFields = (x.keys?.fields ?? []).filter(({ nodes }) => nodes.some((each) => each.node === x.subject && each.alone > 0));
+  const hosted = x.action === 'remove_node' ? x.parties.filter(({ host }) => host === x.subject) : [];
+  const taken = x.action === 'add_node' && x.parties.find(({ party, host }) => party === x.subject && host);
   return html`
     <div class="commands">
       <p>${t(`membership.${x.action}.about`, x)}</p>
       ${!x.given && html`<${Warning}>${t('membership.unknown')}<//>`}
       ${x.given?.force && html`<${Warning}>${t('membership.force', x)}<//>`}
+      ${hosted.length > 0 && html`<${Warning}>${t('membership.hosts', { ...x, n: hosted.length })}<//>`}
+      ${taken && html`<${Warning}>${t('membership.takes_party', taken)}<//>`}
       ${x.action === 'upgrade_vm' && x.mesh.upgrade?.waits_for.length > 0 && html`<${Warning}>${t('upgrade.waits', { ...x.mesh.upgrade, nodes: list(x.mesh.upgrade.waits_for) })}<//>`}
       ${x.keys === null && html`<${Warning}>${t('membership.keys_unknown', x)}<//>`}
       ${soleFields.map(({ field }) => html`<${Warning}>${withCode(t('membership.sole_keys', { ...x, field }))}<//>`)}
       ${facts.length > 0 && html`<${Facts} of=${facts} />`}
+      ${x.given?.parties && html`<${ListEntries} entries=${x.given.parties} parties=${x.parties} />`}
     </div>`;
 }
 

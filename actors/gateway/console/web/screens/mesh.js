@@ -1,16 +1,21 @@
-// All nodes as this node sees them, and one of them with advice.
+// All nodes as this node sees them, and the parties that they host. One party, and advice on its node.
+import { get } from '../api.js';
 import { duration, list, number, t, time } from '../format.js';
-import { live, now, useLive } from '../live.js';
-import { SetDisplayName } from '../parts/admin.js';
-import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Page, Unknown, withCode } from '../parts/basics.js';
+import { live, now, useLive, useLoad } from '../live.js';
+import { MustSign, SetDisplayName } from '../parts/admin.js';
+import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Unknown, withCode } from '../parts/basics.js';
 import { findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Links, Load } from '../parts/network.js';
-import { DisplayName } from '../parts/party.js';
+import { DisplayName, presentIn } from '../parts/party.js';
 import { Usage } from '../parts/usage.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
+import { HostedParties, OpenLists, PartyFacts } from './parties.js';
 
 const mostLargeTiles = 8;
+const partiesPauseMs = 5000;
+
+const useParties = () => useLoad(() => get('/v1/parties'), undefined, partiesPauseMs);
 
 const State = ({ of }) => (live.stale ? html`<${Unknown} />` : html`<${Badge} tone=${toneOf(of)}>${t(of.state === 'ok' && !of.voter ? 'state.observer' : `state.${of.state}`)}<//>`);
 const lagOf = ({ lag }) => (lag === undefined || live.stale ? html`<${Unknown} />` : lag ? t('lag.blocks', { n: lag }) : t('lag.none'));
@@ -48,6 +53,7 @@ function briefly(node, mesh) {
 
 export function Mesh() {
   const { mesh, session, why } = useLive();
+  const parties = useParties();
   const keys = keyFindings(why);
   const dense = mesh?.nodes.length > mostLargeTiles;
   return html`
@@ -65,6 +71,7 @@ export function Mesh() {
       ${mesh?.upgrade && html`<${Upgrade} of=${mesh} />`}
       ${keys.length > 0 && html`
         <${Card} title=${t('keys')}>${keys.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`}
+      <${Loaded} from=${parties}>${(all) => html`<${OpenLists} ...${all} /><${HostedParties} parties=${presentIn(all)} />`}<//>
       <${Links} />
       <${Load} />
       <${Usage} />
@@ -73,28 +80,43 @@ export function Mesh() {
     <//>`;
 }
 
+function Findings({ node }) {
+  const findings = findingsOf(node, live.why);
+  return html`
+    <${Card} title=${t('partner.findings')}>
+      ${findings.length === 0 && html`<${Empty} icon=${live.stale ? 'plain' : 'good'}>${t(live.stale ? 'verdict.stale.hint' : 'partner.well')}<//>`}
+      ${findings.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p><${Detail} text=${x.reason} /></div>`)}
+    <//>`;
+}
+
+// The state of a node does not wait for the parties, because a node that bootstraps cannot list them.
 export function Partner({ parts: [name] }) {
-  const { mesh, session, why, stale } = useLive();
+  const { mesh, session } = useLive();
+  const parties = useParties();
   if (!mesh) return html`<${Verdict} />`;
   const node = mesh.nodes.find((each) => each.node === name);
-  const findings = node && findingsOf(node, why);
+  const party = parties.data?.parties.find((each) => each.party === name);
+  const displayName = (node ?? party)?.display_name;
+  const isOwn = session.admin && session.home === name;
   return html`
-    <${Page} title=${name} back=${['#/mesh', t('mesh')]} about=${node?.display_name && html`<${DisplayName} text=${node.display_name} />`}
-      actions=${session.admin && session.home === name && html`<${SetDisplayName} present=${node?.display_name} />`}>
-      ${!node ? html`<${Empty}>${t('partner.unknown')}<//>` : html`
-        <${Card} title=${t('partner.findings')}>
-          ${findings.length === 0 && html`<${Empty} icon=${stale ? 'plain' : 'good'}>${t(stale ? 'verdict.stale.hint' : 'partner.well')}<//>`}
-          ${findings.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p><${Detail} text=${x.reason} /></div>`)}
-        <//>
+    <${Page} title=${name} back=${['#/mesh', t('mesh')]} about=${displayName && html`<${DisplayName} text=${displayName} />`}
+      actions=${isOwn && (node || party) && html`<${SetDisplayName} present=${displayName} />`}>
+      ${isOwn && html`<${MustSign} />`}
+      ${node && html`<${Findings} node=${node} />`}
+      ${(node || party) && html`
         <div class="halves">
-          <${Card} title=${t('mesh.about', mesh)}>
-            <${Facts} of=${[[t('state'), html`<${State} of=${node} />`], ...factsOf(node, mesh)]} />
-          <//>
+          ${node && html`
+            <${Card} title=${t('mesh.about', mesh)}>
+              <${Facts} of=${[[t('state'), html`<${State} of=${node} />`], ...factsOf(node, mesh)]} />
+            <//>`}
+          ${party && (party.host || !node) && html`<${PartyFacts} of=${party} />`}
           <${Card} title=${t('partner.business')}>
-            <${Line} href=${to(['deliveries'], { node: name })}>${t('late')}<//>
-            <${Line} href=${to(['statements'], { node: name })}>${t('statements')}<//>
-            <${Line} href=${to(['table', 'mesh.accounts'], { 'node.eq': name })}>${t('accounts')}<//>
+            ${party?.state !== 'left' && html`<${Line} href=${to(['deliveries'], { party: name })}>${t('late')}<//>`}
+            <${Line} href=${to(['statements'], { party: name })}>${t('statements')}<//>
+            <${Line} href=${to(['table', 'mesh.accounts'], { 'party.eq': name })}>${t('accounts')}<//>
           <//>
         </div>`}
+      <${Loaded} from=${parties}>${(all) => (party ? html`<${HostedParties} parties=${presentIn(all).filter((x) => x.host === name)} />`
+        : !node && html`<${Empty}>${t('partner.unknown')}<//>`)}<//>
     <//>`;
 }

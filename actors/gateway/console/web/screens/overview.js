@@ -30,7 +30,7 @@ async function load() {
     get('/v1/lateness'), rowsOf('settlement.accounts'), loadDiscrepancies(), ownStatements(), loadInbox(), loadVotingTasks(), loadTables(),
     loadSyncTasks(),
   ]);
-  return { partners: lateness.nodes, accounts, discrepancies, ...own, inbox, voting, syncing, complete, tableOf };
+  return { partners: lateness.parties, accounts, discrepancies, ...own, inbox, voting, syncing, complete, tableOf };
 }
 
 function tasksIn({ discrepancies, statements, inbox, voting, syncing, tableOf }) {
@@ -73,21 +73,21 @@ const taskLine = (x) => html`
 function Late({ partners }) {
   const late = partners.filter((each) => each.late > 0 || !each.complete).sort((a, b) => b.late - a.late);
   const lines = late.map((x) => html`
-    <${Line} href=${to(['deliveries'], { node: x.node })} note=${t(x.late ? 'late.longest' : 'late.unchecked', { time: duration(x.max_delay_ms) })}
+    <${Line} href=${to(['deliveries'], { party: x.party })} note=${t(x.late ? 'late.longest' : 'late.unchecked', { time: duration(x.max_delay_ms) })}
       end=${html`<${Bar} share=${x.late && x.late / late[0].late} tone="warn" /><b class="amount">${t('late.count', { n: atLeast(x.late, x.complete) })}</b>`}>
-      ${x.node}
+      ${x.party}
     <//>`);
   return html`<${Summary} title=${t('late')} all="#/deliveries" lines=${lines} empty=${t('late.none')} />`;
 }
 
 function Owed({ accounts, hasAll }) {
   const all = accounts
-    .map((x) => ({ ...x, node: x.party, size: magnitude(units(x.balance)), owes: x.balance.startsWith('-'), own: x.party === live.session.home }))
+    .map((x) => ({ ...x, size: magnitude(units(x.balance)), owes: x.balance.startsWith('-'), own: x.party === live.session.home }))
     .filter((x) => x.size > 0n)
     .sort((a, b) => b.own - a.own || Number(b.size - a.size));
   const largest = (currency) => Math.max(...all.filter((x) => x.currency === currency).map((x) => Number(x.size)));
   const lines = all.map((x) => html`
-    <${Line} href=${to(['statements'], { node: x.node })} end=${html`
+    <${Line} href=${to(['statements'], { party: x.party })} end=${html`
       <${Bar} share=${Number(x.size) / largest(x.currency)} tone=${x.owes ? 'plain' : 'good'} />
       <b class="amount">${money(x.size, x.currency)}</b>`}>
       ${x.own ? html`<b>${t(x.owes ? 'owed.we_owe' : 'owed.we_get', x)}</b>` : t(x.owes ? 'owed.owes' : 'owed.gets', x)}

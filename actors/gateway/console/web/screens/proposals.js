@@ -1,12 +1,12 @@
 // Proposals to change contracts, the votes on them, and the progress of those that run in steps (CONTRACTS.md).
 import { get, rowPath, rowsOf } from '../api.js';
 import { duration, hasText, list, number, t, time } from '../format.js';
-import { live, now, useLoad } from '../live.js';
+import { isGuest, live, mayOperateNode, now, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
-import { AdminPage, isGuest, isVoter, Name, Warning } from '../parts/admin.js';
+import { AdminPage, isVoter, Name, Warning } from '../parts/admin.js';
 import { Badge, Card, Detail, Empty, Facts, Line, Loaded, Page, Table, Value, withCode } from '../parts/basics.js';
 import { Bar } from '../parts/icons.js';
-import { AccountName, NodeName } from '../parts/party.js';
+import { AccountName, loadParties, PartyName } from '../parts/party.js';
 import { compareSources, Differences, Source } from '../parts/source.js';
 import { to } from '../routes.js';
 import { html, useRef } from '../ui.js';
@@ -39,7 +39,7 @@ function mayVote(rule, mesh) {
 
 /** What waits for the vote of this account. Each task is a function, because the language can change. */
 export async function loadVotingTasks() {
-  const [voting, onNodes] = await Promise.all([rowsOf('mesh.proposals', { state: 'voting' }), live.session.admin ? loadMembershipProposals() : []]);
+  const [voting, onNodes] = await Promise.all([rowsOf('mesh.proposals', { state: 'voting' }), mayOperateNode() ? loadMembershipProposals() : []]);
   const tasks = onNodes.filter(awaitsVote).map((x) => () => membershipTask(x));
   const open = voting.filter(isOpen);
   if (open.length === 0) return tasks;
@@ -86,14 +86,14 @@ export function Proposals() {
 /** `cache` keeps the comparison of the sources, which never change. */
 async function loadProposal(id, cache) {
   const { row } = await get(rowPath('mesh.proposals', [id]));
-  const [rules, mesh, verdicts, votes, [progress], misfits] = await Promise.all([
-    rowsOf('mesh.rules'), get('/v1/nodes'),
+  const [rules, mesh, parties, verdicts, votes, [progress], misfits] = await Promise.all([
+    rowsOf('mesh.rules'), get('/v1/nodes'), loadParties(),
     ...['verdicts', 'approvals', 'progress'].map((table) => rowsOf(`mesh.${table}`, { proposal: id })),
     rowsOf('mesh.misfits', { proposal: id }, maxLines),
   ]);
   if (row.digest) cache.sources ??= await compareSources(row);
   // The fields `approvals` and `verdicts` of the row are those of proposed rules.
-  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, sources: cache.sources, verdicts, votes, progress, misfits };
+  return { ...row, proposed: row, rule: rulesFor(rules, row.contract), mesh, parties, sources: cache.sources, verdicts, votes, progress, misfits };
 }
 
 const Cause = ({ code, detail }) => html`${hasText(`code.${code}`) && t(`code.${code}`)} <${Detail} text=${[code, detail].join(' ')} />`;
@@ -171,7 +171,7 @@ function Nodes({ verdicts, votes }) {
   return nodes.length > 0 && html`
     <${Card} title=${t('proposal.verdicts')}>
       <${Table} rows=${nodes} columns=${[
-        [t('proposal.node'), (node) => html`<${NodeName} name=${node} />`],
+        [t('proposal.node'), (node) => html`<${PartyName} name=${node} />`],
         [t('proposal.verdict'), (node) => verdictOf(at(verdicts, node)), 'wrapped'],
         [t('proposal.vote'), (node) => voteOf(at(votes, node)), 'wrapped'],
       ]} />
@@ -216,7 +216,7 @@ export function Proposal({ parts: [id] }) {
         <${Card}><${Facts} of=${factsOf(x)} /><//>
         ${runsSteps(x.progress) && html`<${x.progress.phase === 'waiting' ? Waiting : Progress} ...${x} />`}
         ${x.kind === 'rules' && html`<${Card}><${Rules} before=${isOpen(x) && x.rule} after=${x.proposed} /><//>`}
-        ${x.sources ? html`<${Differences} ...${x.sources} mesh=${x.mesh}><${Nodes} ...${x} /><//><${Source} ...${x.sources} />` : html`<${Nodes} ...${x} />`}
+        ${x.sources ? html`<${Differences} ...${x.sources} parties=${x.parties}><${Nodes} ...${x} /><//><${Source} ...${x.sources} />` : html`<${Nodes} ...${x} />`}
         <${Card}><${Facts} of=${[[t('proposal.id'), html`<code>${id}</code>`], x.digest && [t('proposal.digest'), html`<code>${x.digest}</code>`]]} /><//>`}
       <//>
     <//>`;

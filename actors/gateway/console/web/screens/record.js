@@ -1,9 +1,8 @@
 // One row: its value, history, deliveries and rights.
 import { describeTable, get, readRow, rowPath, rowsOf } from '../api.js';
 import { isMasked, isUnreadable, t, time, unreadableText } from '../format.js';
-import { isAuditor, live, useLoad } from '../live.js';
+import { isAuditor, isGuest, live, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { isGuest } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, Pager, withCode } from '../parts/basics.js';
 import { Change, changeId, Diff, EarlierForm, inForms, isRetirement } from '../parts/changes.js';
 import { Field, needsInput, refusedField, valueFrom } from '../parts/fields.js';

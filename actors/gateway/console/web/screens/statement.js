@@ -3,8 +3,9 @@ import { Failure, get, rowPath, rowsOf } from '../api.js';
 import { money, t, time, units, zoned } from '../format.js';
 import { live, now, useEvent, useLoad } from '../live.js';
 import { Action, TextInput } from '../parts/action.js';
+import { MustSign } from '../parts/admin.js';
 import { Badge, Card, Facts, Loaded, Page, PrintButton, Problem, Table, Unknown, withCode } from '../parts/basics.js';
-import { AccountName, NodeName } from '../parts/party.js';
+import { AccountName, PartyName } from '../parts/party.js';
 import { proofFile, useProofDownload, verifyCommand } from '../parts/proof.js';
 import { to, toRecord } from '../routes.js';
 import { html, useRef } from '../ui.js';
@@ -66,7 +67,7 @@ function Particulars({ statement, dates, confirmations }) {
   const day = (ms) => ({ date: time(ms, { dateStyle: 'long' }) });
   const confirmation = (side) => {
     const [says, change] = [statement[`${side}_says`], confirmations[side]];
-    return [t('statement.confirmation', { node: statement[side] }), says !== 'confirmed' ? t(`says.${says}`)
+    return [t('statement.confirmation', { party: statement[side] }), says !== 'confirmed' ? t(`says.${says}`)
       : change ? html`<${AccountName} name=${change.author} /> · ${zoned(change.time_ms)}` : html`<${Unknown} />`];
   };
   const file = proofFile(table, keyOf(statement));
@@ -78,7 +79,7 @@ function Particulars({ statement, dates, confirmations }) {
       ${!isAgreed(statement) && html`<p class="notice plain printed">${t('statement.draft')}</p>`}
       <${Card}>
         <${Facts} of=${[
-          [t('statement.parties'), ['a', 'b'].map((side) => html`<div><${NodeName} name=${statement[side]} /></div>`)],
+          [t('statement.parties'), ['a', 'b'].map((side) => html`<div><${PartyName} name=${statement[side]} /></div>`)],
           [t('period'), [statement.period, t('statement.opened', day(dates.opened_ms)), dates.closed_ms && t('statement.closed', day(dates.closed_ms))].filter(Boolean).join(' · ')],
           confirmation('a'),
           confirmation('b'),
@@ -108,6 +109,7 @@ function Content({ title, statement, entries, closed, height, warning, outdated,
       <b>${money(units(amount), currency)}</b>
       <${Badge} tone=${{ confirmed: 'good', disputed: 'bad' }[says]}>${payer} · ${t(`says.${says}`)}<//>
     </div>`;
+  const awaitsUs = partnerIn(statement) && !isAgreed(statement);
   const columns = [
     [t('entry'), (x) => html`<a href=${toRecord('settlement.entries', [currency, x.payer, x.number])}>${x.payer} #${x.number}</a>`],
     [t('payee'), (x) => x.payee, 'wide'],
@@ -115,7 +117,7 @@ function Content({ title, statement, entries, closed, height, warning, outdated,
     [t('entry.reference'), (x) => x.reference ?? x.row, 'wrapped wide'],
     [t('amount'), (x) => money(units(x.amount), currency), 'number'],
     [t('state'), entryState, 'wrapped'],
-    ...(partnerIn(statement) && !isAgreed(statement) ? [[t('todo'), entryActions, 'buttons']] : []),
+    ...(awaitsUs && !live.session.must_sign ? [[t('todo'), entryActions, 'buttons']] : []),
   ];
   return html`
     <div class="figures">
@@ -127,6 +129,7 @@ function Content({ title, statement, entries, closed, height, warning, outdated,
       ${side(b, a, statement.b_owes, statement.b_says)}
     </div>
     <${Particulars} statement=${statement} ...${particulars} />
+    ${awaitsUs && live.session.must_sign && html`<div class="unprinted"><${MustSign} /></div>`}
     ${warning && html`<p class="notice warn">${t(warning)}</p>`}
     <small class="unprinted">${proof}</small>
     <${Card}><${Table} columns=${columns} rows=${entries} printed=${html`<b>${title}</b><br />${proof}`} /><//>`;

@@ -9,7 +9,7 @@ import { html } from '../ui.js';
 
 /** Newest first. */
 export const loadPeriods = async () => (await rowsOf('settlement.periods')).reverse().sort((a, b) => b.opened_ms - a.opened_ms);
-/** The other node of a statement; null if the account's node is neither of the two. */
+/** The other party of a statement; null if the account's party is neither of the two. */
 export const partnerIn = ({ a, b }) => (a === live.session.home ? b : b === live.session.home ? a : null);
 export const isAgreed = (x) => x.a_says === 'confirmed' && x.b_says === 'confirmed';
 /** For a statement of a closed period. */
@@ -26,16 +26,16 @@ export function StatementState({ of, closed }) {
   if (isAgreed(of)) return html`<${Badge} tone="good">${t('statement.agreed')}<//>`;
   if (!closed) return html`<${Badge}>${t('period.open')}<//>`;
   if (mustConfirm(of)) return html`<${Badge} tone="warn">${t('statement.yours')}<//>`;
-  const node = of.a_says === 'confirmed' ? of.b : of.b_says === 'confirmed' && of.a;
-  return html`<${Badge}>${node ? t('statement.waits', { node }) : t('says.open')}<//>`;
+  const party = of.a_says === 'confirmed' ? of.b : of.b_says === 'confirmed' && of.a;
+  return html`<${Badge}>${party ? t('statement.waits', { party }) : t('says.open')}<//>`;
 }
 
-async function load({ period, node }) {
+async function load({ period, party }) {
   const periods = await loadPeriods();
   const shown = periods.find((x) => x.period === period) ?? periods.find((x) => x.state === 'closed') ?? periods[0];
   const read = async (table) => (shown ? rowsOf(table, { period: shown.period }) : []);
   const [statements, payments, tableOf] = await Promise.all([read('settlement.statements'), read('settlement.payments'), loadTables()]);
-  const isWanted = (x) => !node || [x.a, x.b, x.from, x.to].includes(node);
+  const isWanted = (x) => !party || [x.a, x.b, x.from, x.to].includes(party);
   const ownFirst = (a, b) => !partnerIn(a) - !partnerIn(b);
   const hasAll = tableOf('settlement.statements').all_rows;
   return { periods, shown, hasAll, statements: statements.filter(isWanted).sort(ownFirst), payments: payments.filter(isWanted) };
@@ -71,8 +71,8 @@ export function Statements({ query }) {
       ${loaded.data.periods.map((x) => html`<option value=${x.period}>${x.period} · ${t(`period.${x.state}`)}</option>`)}
     </select>`;
   return html`
-    <${Page} title=${query.node ? t('statements.of', query) : t('statements')} about=${t('statements.about')} actions=${periods}
-      back=${query.node && ['#/statements', t('statements')]}>
+    <${Page} title=${query.party ? t('statements.of', query) : t('statements')} about=${t('statements.about')} actions=${periods}
+      back=${query.party && ['#/statements', t('statements')]}>
       <${Loaded} from=${loaded}>${(data) => html`<${Lists} ...${data} />`}<//>
     <//>`;
 }

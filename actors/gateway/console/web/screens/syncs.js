@@ -1,9 +1,9 @@
 // What the processes of `tally sync` have reported. The node cannot reach their databases, so it passes decisions on to them.
 import { get, send } from '../api.js';
 import { duration, hasText, list, number, t } from '../format.js';
-import { live, useEvent, useLoad } from '../live.js';
+import { isGuest, live, useEvent, useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { AdminPage, isGuest, Name, Shell } from '../parts/admin.js';
+import { AdminPage, Name, Shell } from '../parts/admin.js';
 import { Badge, Card, Detail, Empty, Facts, Loaded, withCode } from '../parts/basics.js';
 import { loadTheirs, RecordName, stillConflicts, Values } from '../parts/conflict.js';
 import { loadTables, titleOf } from '../parts/values.js';
@@ -15,7 +15,7 @@ const decisionTones = { pending: 'plain', done: 'good', changed: 'warn', failed:
 const Step = ({ text, command }) => html`<div><small>${t(text)}</small><${Shell} line="tally sync ${command}" /></div>`;
 const count = (n) => (n > 0 ? html`<${Badge} tone="warn">${number(n)}<//>` : number(0));
 
-const mayDecide = (sync) => live.session.admin && !isGuest() && sync.account.endsWith(`@${live.session.node}`) && sync.state !== 'loading';
+const mayDecide = (sync) => live.session.admin && !isGuest() && sync.account.endsWith(`@${live.session.home}`) && sync.state !== 'loading';
 const DecisionState = ({ of }) => html`<${Badge} tone=${decisionTones[of.state]}>${t(`sync.decision.${of.state}`)}<//>`;
 
 /** Deletes of the outbox, or of the inbox. Those of one side have one version, and are decided together. */

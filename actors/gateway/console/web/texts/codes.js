@@ -42,7 +42,7 @@ export default {
     '该记录不符合正在启用的合约新版本。'],
   'code.retired': ['The record is older than the table keeps its records, so it cannot be stored or changed.',
     '该记录已超过数据表的保留期限，不能写入或修改。'],
-  'code.missing_scope': ['Your account lacks a scope for this. An administrator of your node can grant it.', '您的账号缺少所需的权限范围，可请本节点管理员授予。'],
+  'code.missing_scope': ['Your account lacks a scope for this. An administrator of your party can grant it.', '您的账号缺少所需的权限范围，可请本单位管理员授予。'],
   'code.malformed': ['The node cannot read this request. Check what you entered.', '节点无法识别该请求，请检查输入。'],
   'code.bad_signature': ['The signature is not valid.', '签名无效。'],
   'code.conflict': ['Someone has changed this meanwhile, so nothing was saved. Close this dialog and check it again.',

@@ -127,7 +127,7 @@ export default {
   'compare.uncorrected': ['Not in it: {n} {n|row|rows} that only you have, or that cannot be read.', '另有 {n} 条仅您方有或无法读取的记录未包含在内。'],
 
   'ask': ['Ask the partner', '询问合作方'],
-  'ask.about': ['Opens one discrepancy for each cause. The partner sees it at its own node, and answers there.', '每种原因生成一张差异单，合作方在自己的节点上查看并答复。'],
+  'ask.about': ['Opens one discrepancy for each cause. The partner sees it in its own console, and answers there.', '每种原因生成一张差异单，合作方在自己的控制台中查看并答复。'],
   'ask.authors': ['Whoever changed each row', '各记录的修改方'],
   'ask.attach': ['Ask, with my values', '提交并附上我方的值'],
   'ask.attach.about': ['Attached are the values that differ, and the whole of a record that the chain lacks. The partner can take them in one step. They are stored at all nodes, and shown to those who may read the field.',
@@ -185,11 +185,11 @@ export default {
     '无法生成更正文件：有主键无法读取，或链上的值无法按您的文件格式准确写出。请改用报告。'],
   'code.formula_in_corrections': ['There are no corrections: a spreadsheet would run one of the values as a formula. Use the report.',
     '无法生成更正文件：其中有值会被电子表格当作公式执行。请改用报告。'],
-  'code.too_many_discrepancies': ['Your account or node has too many open discrepancies. Close or withdraw some, then compare again.', '本账号或本节点未结的差异单过多，请先关闭或撤回一些，再重新比对。'],
+  'code.too_many_discrepancies': ['Your account or party has too many open discrepancies. Close or withdraw some, then compare again.', '本账号或本参与方未结的差异单过多，请先关闭或撤回一些，再重新比对。'],
   'code.needs_signature': ['This contract needs your signature, so the console cannot store for you.', '该合约要求账号签名，控制台无法代您写入。'],
   'code.plan_changed': ['The changes are no longer those of the preview. Compare again.', '将要写入的内容与预览不再相同，请重新比对。'],
 
-  // The causes that `tally reconcile` writes into a discrepancy. "Yours" is the node that asks.
+  // The causes that `tally reconcile` writes into a discrepancy. "Yours" is the party that asks.
   'cause.another value': ['the values differ', '取值不同'],
   'cause.missing in yours': ['missing in the data of {from}', '{from} 的数据中缺少该值'],
   'cause.missing on the chain': ['missing on the chain', '链上缺少该值'],

@@ -5,6 +5,8 @@ const noAccount = ['You have no account at this node. Show the details to an adm
 
 export default {
   'login.account': ['Account', '账号'],
+  'login.account.hint': ['If this node hosts your party: account@party', '托管的参与方请填写：账号@参与方'],
+  'login.hosted': ['Log in to a hosted party', '托管的参与方登录'],
   'login.password': ['Password', '密码'],
   'login.repeated': ['Password again', '确认密码'],
   'login.code': ['Code from your authenticator app', '身份验证器中的动态口令'],

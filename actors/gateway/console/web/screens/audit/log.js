@@ -1,6 +1,7 @@
 // The entries of this node's audit log.
 import { get } from '../../api.js';
 import { list, number, t, time } from '../../format.js';
+import { isHosted } from '../../live.js';
 import { Warning } from '../../parts/admin.js';
 import { Badge, Card, Empty, Pager, Table } from '../../parts/basics.js';
 import { labelOf, Name, titleOf } from '../../parts/values.js';
@@ -44,7 +45,7 @@ const Request = ({ of: { kind, interface: via, action, selection, requests } }) 
   </details>`;
 
 export const Entries = ({ entries, damaged, next, tableOf, filter }) => html`
-  ${damaged > 0 && html`<${Warning}><p>${t('audit.damaged', { n: damaged })} <a href="#/audit/verify">${t('audit.verify')}</a></p><//>`}
+  ${damaged > 0 && html`<${Warning}><p>${t('audit.damaged', { n: damaged })} ${!isHosted() && html`<a href="#/audit/verify">${t('audit.verify')}</a>`}</p><//>`}
   ${filter.key && html`<p class="notice plain">${t('audit.key.about')}</p>`}
   <${Card}>
     ${entries.length === 0 ? html`<${Empty} icon="find" hint=${t('audit.none.hint')}>${t('audit.none')}<//>` : html`

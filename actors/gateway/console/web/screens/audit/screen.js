@@ -1,8 +1,7 @@
 // Who has read what. These screens do not follow new blocks, because each reading adds to what they show.
 import { Failure, get } from '../../api.js';
 import { t } from '../../format.js';
-import { isAuditor, live, now } from '../../live.js';
-import { isGuest } from '../../parts/admin.js';
+import { isAuditor, isGuest, isHosted, live, now } from '../../live.js';
 import { Page, Tabs } from '../../parts/basics.js';
 import { FieldInput } from '../../parts/fields.js';
 import { Chip } from '../../parts/filters.js';
@@ -100,11 +99,11 @@ function Search({ tab, query }) {
 }
 
 export function Audit({ parts, query }) {
-  const tabs = isAuditor() && !isGuest() ? ['log', 'activity', 'verify'] : ['activity'];
+  const tabs = !isAuditor() || isGuest() ? ['activity'] : isHosted() ? ['log', 'activity'] : ['log', 'activity', 'verify'];
   const tab = tabs.includes(parts[0]) ? parts[0] : tabs[0];
   const { table, account, from, until } = query;
   return html`
-    <${Page} title=${t('audit')} about=${t(`audit.${tab}.about`, live.session)}>
+    <${Page} title=${t('audit')} about=${t(tab === 'log' && isHosted() ? 'audit.log.about.hosted' : `audit.${tab}.about`, live.session)}>
       <${Tabs} of=${tabs.map((each) => [to(['audit', each], { table, account, from, until }), t(`audit.${each}`), each === tab])} />
       ${tab === 'verify' ? html`<${Verification} />` : html`<${Search} tab=${tab} query=${query} />`}
       ${tabs.length === 1 && html`<p class="muted">${t('audit.only_auditors')}</p>`}

@@ -2,8 +2,9 @@
 import { download } from '../../api.js';
 import { list, t } from '../../format.js';
 import { bytesOf } from '../../jobs.js';
-import { isReadOnly, live, useLive } from '../../live.js';
-import { Badge, Card, Line } from '../../parts/basics.js';
+import { isReadOnly, live, useLoad } from '../../live.js';
+import { Badge, Card, Line, Loaded } from '../../parts/basics.js';
+import { loadParties } from '../../parts/party.js';
 import { inOrder, Label, Name } from '../../parts/values.js';
 import { to } from '../../routes.js';
 import { html } from '../../ui.js';
@@ -12,6 +13,7 @@ import { Pairs, Reason, RowKey, Side } from './result.js';
 import { compare, proceed, update } from './work.js';
 
 const deadlines = [3, 7, 14, 30];
+const partiesPauseMs = 30000;
 const close = () => update({ step: null });
 // The second half of a double click must not press a button that the first half has shown.
 const once = (action) => (event) => event.detail > 1 || action();
@@ -23,15 +25,15 @@ function save(file, kind) {
   });
 }
 
-function Ask({ work: { result, table, running, asked } }) {
+function Ask({ work: { result, table, running, asked }, parties }) {
   const { home } = live.session;
-  const partners = (useLive().mesh?.nodes ?? []).map((x) => x.node).filter((node) => node !== home);
+  const partners = parties.map((x) => x.party).filter((party) => party !== home);
   const authors = new Set(result.rows.flatMap((x) => [x.last, x.outdated_since]).map((x) => x?.author.split('@')[1]));
-  const suggested = partners.filter((node) => authors.has(node));
+  const suggested = partners.filter((party) => authors.has(party));
   const submit = (event) => {
     event.preventDefault();
-    const { node, days } = event.target.elements;
-    proceed('ask', 'ask', { node: node.value, days: days.value, attach: event.submitter.name === 'attach' }, (answer) => ({ asked: answer }));
+    const { party, days } = event.target.elements;
+    proceed('ask', 'ask', { node: party.value, days: days.value, attach: event.submitter.name === 'attach' }, (answer) => ({ asked: answer }));
   };
   const needsPartner = asked && Boolean(asked.left_out.no_other_node ?? asked.left_out.not_explained);
   const done = asked && html`
@@ -48,9 +50,10 @@ function Ask({ work: { result, table, running, asked } }) {
         <p class="muted">${t('ask.about')}</p>
         <div class="menus">
           <label><small>${t('discrepancy.to')}</small>
-            <select name="node">
+            <select name="party">
               <option value="">${t('ask.authors')}</option>
-              ${partners.map((node) => html`<option value=${node} defaultSelected=${suggested.length === 1 && suggested[0] === node}>${node}</option>`)}
+              ${[...new Set([...suggested, ...partners])].map((party) => html`
+                <option key=${party} value=${party} defaultSelected=${suggested.length === 1 && suggested[0] === party}>${party}</option>`)}
             </select>
           </label>
           <label><small>${t('deadline')}</small>
@@ -68,6 +71,11 @@ function Ask({ work: { result, table, running, asked } }) {
         <small>${t('ask.attach.about')}</small>
       </form>
     <//>`;
+}
+
+function AskAnyParty({ work }) {
+  const loaded = useLoad(loadParties, undefined, partiesPauseMs);
+  return html`<${Loaded} from=${loaded}>${(parties) => html`<${Ask} work=${work} parties=${parties} />`}<//>`;
 }
 
 const NotAsked = ({ left_out: leftOut, not_attached: notAttached }) => [...Object.entries(leftOut), ['not_attached', notAttached]]
@@ -130,6 +138,6 @@ export function Steps({ work }) {
       ${result.different > 0 && button('compare.corrections', () => save(file, 'corrections'))}
     </div>
     ${corrections && html`<p class="notice plain" role="status">${t('compare.corrected', corrections)} ${rest > 0 && t('compare.uncorrected', { n: rest })}</p>`}
-    ${step === 'ask' && html`<${Ask} work=${work} />`}
+    ${step === 'ask' && html`<${AskAnyParty} work=${work} />`}
     ${step === 'store' && html`<${Store} work=${work} />`}`;
 }
