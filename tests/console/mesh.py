@@ -82,11 +82,11 @@ class Mesh:
     def get(self, path, node="hq", account="admin"):
         return json.load(self.request("GET", path, self.bearer(node, account), node=node))
 
-    def call(self, name, *arguments, node="hq", **more):
+    def call(self, name, *arguments, node="hq", account="admin", **more):
         """Calls "contract.action" once for each of `arguments`, and waits until hq has the result."""
         contract, action = name.split(".")
         lines = "\n".join(json.dumps({"contract": contract, "action": action, "arguments": x, **more}) for x in arguments)
-        headers = {**self.bearer(node), "Content-Type": "application/x-ndjson"}
+        headers = {**self.bearer(node, account), "Content-Type": "application/x-ndjson"}
         result = json.load(self.request("POST", "/v1/import", headers, lines, node))
         assert result.get("ok") == len(arguments), result
         height = self.get("/v1/blocks?limit=1", node)["height"]
