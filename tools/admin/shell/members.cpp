@@ -42,7 +42,7 @@ void shell_members::read_files(const std::filesystem::path& directory) {
 
 bool shell_members::ask_nodes(mesh_client& client, const std::string& node_name) {
   using introspection::member_report;
-  constexpr std::string_view no_node = "none"; // hosted parties have numbers, too
+  static constexpr std::string_view no_node = "none"; // hosted parties have numbers, too
   const auto answers = client.ask_all<introspection::hello_report>(everyone());
   std::vector<member_report> listed;
   std::tuple<bool, std::ptrdiff_t, std::int64_t> best;

@@ -74,9 +74,9 @@ std::string lua_reader(const contracts::table& declared, const contracts::grante
   if (reader.type != party_in)
     return lua_string(reader.type == tier ? to_string(reader.at) : reader.name);
   return "party_in(" + lua_string(reader.name)
-         + (reader.nodes ? lua_owners(*reader.nodes, declared.find_field(reader.name)->kind
-                                                         == field_kind::int64)
-                         : "")
+         + (reader.parties ? lua_owners(*reader.parties, declared.find_field(reader.name)->kind
+                                                             == field_kind::int64)
+                           : "")
          + ")";
 }
 

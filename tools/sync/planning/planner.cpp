@@ -353,7 +353,8 @@ std::string readable_part(const contracts::table& declared) {
   const auto grantees = [](const std::vector<contracts::grantee>& list) {
     return join(list, [](const contracts::grantee& grantee) {
       const auto pair = [](const auto& owner) { return owner.first + "=" + owner.second; };
-      return contracts::text_of(grantee) + (grantee.nodes ? join(*grantee.nodes, pair) : "");
+      return contracts::text_of(grantee)
+             + (grantee.parties ? join(*grantee.parties, pair) : "");
     });
   };
   auto text = grantees(declared.readers)
