@@ -42,7 +42,7 @@ def setUpModule():
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", "120")
     mesh.tally("account", "key", scratch / "bank.key")
-    bank = {"name": "bank", "tier": "level2", "host": "platform", "key": (scratch / "bank.key.pub").read_text().split(":")[-1].strip()}
+    bank = {"name": "bank", "tier": "level2", "host": "platform", "key": (scratch / "bank.key.pub").read_text().split()[-1]}
     for node in ("hq", "coop", "platform"):
         mesh.call("mesh.set_parties", {"parties": [bank]}, node=node)
     mesh.tally("party", "token", "bank", "--save", "--node", "platform")
