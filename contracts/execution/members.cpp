@@ -50,22 +50,21 @@ static bool has_account(const mesh_facts::party& party, std::string_view grantee
   });
 }
 
-result<std::vector<const mesh_facts::party*>, refusal>
-parties_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees) {
-  TALLYMESH_CHECK(tx.charge(names_gas(grantees)));
+result<bool, refusal> have_accounts(transaction& tx, const mesh_facts& mesh,
+                                    std::string_view grantees,
+                                    bool (mesh_facts::party::*counts)() const,
+                                    std::size_t needed) {
+  TALLYMESH_CHECK(tx.charge(names_gas(grantees) + prices.comparison * mesh.parties.size()));
   const auto names = names_in(grantees);
-  std::vector<const mesh_facts::party*> found;
   for (const auto& party : mesh.parties) {
+    if (needed == 0) break;
+    if (!(party.*counts)()) continue;
     std::size_t visited = 0;
-    for (const auto name : names) {
-      ++visited;
-      if (!has_account(party, name, visited)) continue;
-      found.push_back(&party);
-      break;
-    }
+    needed -= std::ranges::any_of(
+        names, [&](auto name) { return has_account(party, name, ++visited); });
     TALLYMESH_CHECK(tx.charge(4 * prices.comparison * visited));
   }
-  return found;
+  return needed == 0;
 }
 
 static voter_set voter_set_in(const value_map& row) {

@@ -36,9 +36,11 @@ bool stays_member(const mesh_facts& mesh, std::string_view party);
 /// The roles after the next sealing. `all_start`: also candidates without an offer join.
 mesh_facts projected(mesh_facts mesh, bool all_start);
 
-/// The parties of `mesh` that have an active account among `grantees`.
-result<std::vector<const mesh_facts::party*>, refusal>
-parties_with_account(transaction& tx, const mesh_facts& mesh, std::string_view grantees);
+/// Whether `needed` parties that pass the test have an active account among `grantees`.
+result<bool, refusal> have_accounts(transaction& tx, const mesh_facts& mesh,
+                                    std::string_view grantees,
+                                    bool (mesh_facts::party::*counts)() const,
+                                    std::size_t needed = 1);
 
 /// The price of copying `mesh`, and of freeing the copy.
 inline std::uint64_t copying_gas(const mesh_facts& mesh) {

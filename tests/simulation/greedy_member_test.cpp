@@ -30,7 +30,7 @@ contract_executor::machine make_machine() {
   contract_executor::genesis_facts facts;
   facts.mesh.newest = {1, contracts::carried_vms().front(), 5, {}};
   for (node_index i = 0; i < node_names.size(); ++i) {
-    facts.mesh.nodes.push_back(
+    facts.mesh.parties.push_back(
         {.name = node_names[i], .bytes_per_day = i == greedy ? large_budget : small_budget});
     facts.mesh.newest.voters.push_back({i, node_names[i], {}, {}, {}});
     facts.mesh.put_account(i, "admin", {.is_admin = true});

@@ -178,24 +178,26 @@ private:
   /// S33.2. False if the operation is deferred.
   bool run_or_defer(const quotas::ordered_operation& ordered, receipt& answer,
                     std::uint64_t size_bytes) {
-    const auto payer = payer_for(answer.author);
+    const auto payer = payer_for(ordered.get_operation(), answer);
     const auto granted = tables_.scheduler->grant_for(payer, ordered.get_operation());
     const bool has_run =
         granted.gas > 0
         && run_metered(ordered.get_operation(), answer, granted, ordered.size_bytes());
     // Afterwards, so that its rows are paid from the budget that has allowed it to run.
-    charge_bytes(ordered.get_operation(), answer.author, size_bytes);
+    charge_bytes(ordered.get_operation(), answer, size_bytes);
     if (!has_run) tables_.scheduler->defer(payer, ordered, granted.is_reserved);
     return has_run;
   }
 
-  account_id payer_for(const account_id& author) const {
-    return quotas::quota_account(author, in_force_->mesh());
+  account_id payer_for(const operation& operation, const receipt& answer) const {
+    return quotas::quota_account(answer.author, origin_of(operation, answer.lane),
+                                 in_force_->mesh());
   }
 
-  void charge_bytes(const operation& operation, const account_id& author, std::uint64_t bytes) {
-    tables_.scheduler->charge_bytes(quotas::payer_of(operation, author, in_force_->mesh()),
-                                    bytes, quotas::is_answer(operation));
+  void charge_bytes(const operation& operation, const receipt& answer, std::uint64_t bytes) {
+    tables_.scheduler->charge_bytes(
+        quotas::payer_of(operation, payer_for(operation, answer), in_force_->mesh()), bytes,
+        quotas::is_answer(operation));
   }
 
   /// S34.5. Returns the price of the answers that the last operation has asked for.
@@ -224,7 +226,7 @@ private:
     // it. Steps pace themselves (S33.7, S42.3).
     if (operation.contract == "mesh" && answer.changes > 0
         && (operation.action == "advance" || operation.action == "retire")) {
-      tables_.scheduler->charge_gas(payer_for(answer.author), quotas::base_gas, granted);
+      tables_.scheduler->charge_gas(payer_for(operation, answer), quotas::base_gas, granted);
       return true;
     }
     // Rows of a set that have not run are still looked up and noted, for erasures.
@@ -234,7 +236,7 @@ private:
         std::min(answer.gas + unwritten_rows * contracts::prices.operation
                      + quotas::storing_gas(written(), size_bytes, granted.rows),
                  operation.contract == "mesh" ? contracts::default_operation_gas : UINT64_MAX);
-    tables_.scheduler->charge_gas(payer_for(answer.author), paced_gas, granted);
+    tables_.scheduler->charge_gas(payer_for(operation, answer), paced_gas, granted);
     if ((answer.result == outcome::out_of_gas && is_limited)
         || (answer.result == outcome::block_full
             && bytes_before > limits::max_block_change_bytes / 8))
@@ -248,7 +250,7 @@ private:
         && (operation.action == "approve" || operation.action == "verdict"))
       row_bytes =
           std::min<std::uint64_t>(row_bytes, 2 * size_bytes + quotas::batch_overhead_bytes);
-    charge_bytes(operation, answer.author,
+    charge_bytes(operation, answer,
                  (1 + unwritten_rows) * quotas::receipt_bytes + row_bytes + answer_bytes);
     return true;
   }

@@ -91,7 +91,7 @@ contracts::account_limits quota_tracker::limits_of(const account_id& account) co
 }
 
 account_id quota_tracker::quota_account(const operation& operation) const {
-  return quotas::quota_account(author_of(operation, self_), *mesh_);
+  return quotas::quota_account(author_of(operation, self_), self_, *mesh_);
 }
 
 quota_tracker::room quota_tracker::room_in(node_index lane) const {

@@ -20,10 +20,11 @@ bool is_answer(const operation& operation) {
              || is_one_of(operation, "distribution", {"confirm"}));
 }
 
-account_id quota_account(const account_id& author, const contracts::mesh_facts& mesh) {
-  return author.name == contracts::node_account
-             ? author
-             : quota_account(author, mesh.host_of(author.home));
+account_id quota_account(const account_id& author, node_index origin,
+                         const contracts::mesh_facts& mesh) {
+  const bool is_hosted =
+      mesh.host_of(author.home) != author.home && author.name != contracts::node_account;
+  return is_hosted ? quota_account(author, origin) : author;
 }
 
 account_id quota_account(const account_id& author, node_index payer) {
@@ -46,18 +47,19 @@ contracts::account_limits limits_of(const account_id& payer,
   return found ? found->limits : contracts::account_limits();
 }
 
-account_id payer_of(const operation& operation, const account_id& author,
+account_id payer_of(const operation& operation, const account_id& usual,
                     const contracts::mesh_facts& mesh) {
   if (operation.author != contracts::node_account
       || !is_one_of(operation, "encryption", {"share"}))
-    return quota_account(author, mesh);
+    return usual;
   const auto named = map_view(operation.arguments).find("payer");
   const auto full_name = holds<std::string>(named) ? as_text(content_of(named)) : "";
-  if (mesh.find_account(full_name) == nullptr) return author;
+  if (mesh.find_account(full_name) == nullptr) return usual;
   const auto at = full_name.find('@');
   const auto payer = quota_account(
-      {std::string(full_name.substr(0, at)), *mesh.index_of(full_name.substr(at + 1))}, mesh);
-  return payer.home == author.home ? payer : author;
+      {std::string(full_name.substr(0, at)), *mesh.index_of(full_name.substr(at + 1))},
+      usual.home, mesh);
+  return payer.home == usual.home ? payer : usual;
 }
 
 balance::balance(const node_usage& usage, const contracts::mesh_facts& mesh,

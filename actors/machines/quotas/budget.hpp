@@ -25,18 +25,23 @@ constexpr std::uint64_t entry_overhead_bytes = 16, entry_factor = 2;
 /// S34.5: what a node sends by itself because another operation has asked for it.
 bool is_answer(const operation& operation);
 
-/// The account of a node in which the author's use is counted. A hosted party is one account of
-/// its host, named "@" and the party's number, so more accounts gain it no turns.
-account_id quota_account(const account_id& author, const contracts::mesh_facts& mesh);
-/// The same when the node is known: `payer` is the author's own node, or its host.
+/// The account of a node in which the author's use is counted. `origin`: the node that has
+/// accepted the operation.
+///
+/// A hosted party is one account of that node, named "@" and the party's number, so more
+/// accounts gain it no turns. That is its host, unless the author is a guest there. The host
+/// must not pay for guests, because it can neither choose those nodes nor slow them down.
+account_id quota_account(const account_id& author, node_index origin,
+                         const contracts::mesh_facts& mesh);
+/// The same when it is known which node pays.
 account_id quota_account(const account_id& author, node_index payer);
 /// The party for which such a name stands; nothing for an account of the node itself.
 std::optional<node_index> hosted_party_of(std::string_view quota_name);
 /// Of the result of `quota_account`.
 contracts::account_limits limits_of(const account_id& payer, const contracts::mesh_facts& mesh);
-/// Who pays the bytes of an operation: the quota account of its author, or the one for which
-/// the node shares a data key.
-account_id payer_of(const operation& operation, const account_id& author,
+/// Who pays the bytes of an operation: `usual`, which is the quota account of its author, or
+/// that of the account for which the node shares a data key.
+account_id payer_of(const operation& operation, const account_id& usual,
                     const contracts::mesh_facts& mesh);
 
 /// What a node and its accounts have used of its budget, at one time.

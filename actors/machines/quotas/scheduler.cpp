@@ -250,7 +250,9 @@ void scheduler::drop_moved() {
   std::vector<account_id> moved;
   for (const auto number : waiting_)
     for (const auto& [name, each] : nodes_.at(number).queues)
-      if (const auto party = hosted_party_of(name); party && mesh_->host_of(*party) != number)
+      if (const auto party = hosted_party_of(name);
+          party && mesh_->host_of(*party) != number
+          && mesh_->parties[*party].moved_height >= each.front().height) // or it is a guest's
         moved.push_back({name, number});
   for (const auto& [name, number] : moved)
     for (const auto& queues = nodes_.at(number).queues; queues.contains(name);)

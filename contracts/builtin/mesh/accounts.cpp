@@ -142,6 +142,8 @@ result<void, refusal> store(transaction& tx, node_index home, const std::string&
   TALLYMESH_CHECK(change_all(
       tx, party, [&](account_map& all) { all.insert_or_assign(name, std::move(account)); }));
   if (!has_administrator(party)) return refused("last_administrator");
+  if (const auto& key = party.accounts->at(name).key; party.must_sign() && name == "admin")
+    party.key = key;
   return set_mesh(tx, std::move(mesh));
 }
 

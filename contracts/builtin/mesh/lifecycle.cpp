@@ -268,11 +268,12 @@ result<void, refusal> propose_state(transaction& tx, std::string_view kind,
 /// count, as it has no token.
 result<bool, refusal> can_meet(transaction& tx, const value_map& rule, const mesh_facts& mesh) {
   using party = mesh_facts::party;
-  TALLYMESH_TRY(const auto proposers, parties_with_account(tx, mesh, text_in(rule, "propose")));
-  TALLYMESH_TRY(const auto approvers, parties_with_account(tx, mesh, text_in(rule, "approve")));
-  const std::size_t voters = std::ranges::count_if(approvers, &party::votes);
-  return std::ranges::any_of(proposers, &party::is_member)
-         && voters >= threshold(mesh, number_in(rule, "approvals"))
+  TALLYMESH_TRY(const bool can_propose,
+                have_accounts(tx, mesh, text_in(rule, "propose"), &party::is_member));
+  TALLYMESH_TRY(const bool can_approve,
+                have_accounts(tx, mesh, text_in(rule, "approve"), &party::votes,
+                              threshold(mesh, number_in(rule, "approvals"))));
+  return can_propose && can_approve
          && mesh.voters() >= threshold(mesh, number_in(rule, "verdicts"));
 }
 

@@ -352,8 +352,7 @@ static result<void, refusal> check_settled(transaction& tx, const std::string& p
 static result<bool, refusal> can_set_rules(transaction& tx, const mesh_facts& mesh) {
   TALLYMESH_TRY(const auto rule, tx.get("settlement.rules", {"rules"}));
   if (!rule) return true;
-  TALLYMESH_TRY(const auto able, parties_with_account(tx, mesh, text_in(*rule, "may")));
-  return std::ranges::any_of(able, &mesh_facts::party::stays_member);
+  return have_accounts(tx, mesh, text_in(*rule, "may"), &mesh_facts::party::stays_member);
 }
 
 result<void, refusal> check_change(transaction& tx, std::span<const std::string> leaving,

@@ -42,7 +42,7 @@ void must_not_fail(const error& why) { BOOST_FAIL(why.context); }
 const contract_executor::machine& executor() {
   static const auto made = [] {
     contract_executor::genesis_facts facts;
-    facts.mesh.nodes = {{"a"}, {"b"}, {"c"}, {"d"}};
+    facts.mesh.parties = {{"a"}, {"b"}, {"c"}, {"d"}};
     for (node_index node = 0; node < 4; ++node)
       facts.mesh.put_account(node, "clerk", {.is_admin = true});
     auto parsed = contracts::parse(source, "calls.lua");

@@ -13,8 +13,8 @@ constexpr std::uint64_t budget = 86'400'000; ///< a byte in each millisecond
 /// Four nodes with the accounts `clerk` and `colleague` at the first one.
 std::shared_ptr<contracts::mesh_facts> facts() {
   auto mesh = std::make_shared<contracts::mesh_facts>();
-  mesh->nodes.resize(4);
-  for (auto& each : mesh->nodes)
+  mesh->parties.resize(4);
+  for (auto& each : mesh->parties)
     each.bytes_per_day = budget;
   contracts::account admin;
   admin.is_admin = true;
@@ -258,7 +258,7 @@ BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_the_lane) {
 BOOST_AUTO_TEST_CASE(an_account_with_a_backlog_does_not_fill_a_forwarded_batch) {
   subject observer(4, 9);
   const auto mesh = facts();
-  mesh->nodes.resize(10, mesh->nodes.front());
+  mesh->parties.resize(10, mesh->parties.front());
   auto usage = with_backlog(9, 1000);
   usage.backlog[0].tip.lane = 0;
   learn(observer, usage, mesh);

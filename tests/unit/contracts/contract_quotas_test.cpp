@@ -206,6 +206,23 @@ BOOST_AUTO_TEST_CASE(s33_a_hosted_party_is_one_account_of_its_host) {
   BOOST_TEST(!mesh.usage.contains(mall));
 }
 
+BOOST_AUTO_TEST_CASE(s34_the_host_does_not_pay_for_what_a_party_sends_as_a_guest_elsewhere) {
+  chain mesh;
+  const auto key = signing_key::generate();
+  auto admitting = mesh.rules->mesh();
+  admitting.put_account(
+      mall, "user0",
+      {.key = key.public_part(), .admitted = {"b"}, .granted = contracts::scope_set::all()});
+  mesh.rules = mesh.rules->with_mesh(admitting);
+  auto sent = mesh.of_mall(mesh.spins(3));
+  for (auto& each : sent)
+    each.author_signature = key.sign(author_signing_digest({}, mall, each).raw);
+  for (mesh.run({{1, sent}}); mesh.resume_after_ms; mesh.resume())
+    mesh.restart();
+  BOOST_TEST(mesh.ids.size() == sent.size());
+  BOOST_TEST((!mesh.usage.contains(0) && mesh.usage.at(1).budget_used_bytes > 0));
+}
+
 BOOST_AUTO_TEST_CASE(s33_what_a_party_has_left_waiting_runs_once_at_its_new_host) {
   chain mesh;
   auto waiting = mesh.of_mall(mesh.spins(20));
@@ -213,6 +230,7 @@ BOOST_AUTO_TEST_CASE(s33_what_a_party_has_left_waiting_runs_once_at_its_new_host
   BOOST_TEST_REQUIRE(!has_done(mesh.run({{0, waiting}}), waiting.back()));
   auto moved = mesh.rules->mesh();
   moved.parties[mall].host = 1;
+  moved.parties[mall].moved_height = mesh.height;
   mesh.rules = mesh.rules->with_mesh(moved);
   BOOST_TEST(mesh.run().receipts.empty());
   BOOST_TEST(mesh.usage.at(0).backlog.empty());

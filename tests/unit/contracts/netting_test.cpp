@@ -16,7 +16,7 @@ std::map<std::string, std::int64_t> left_over(const std::vector<net_position>& p
                                               const std::vector<net_payment>& payments) {
   std::map<std::string, std::int64_t> left;
   for (const auto& each : positions)
-    left[each.node] += each.units;
+    left[each.party] += each.units;
   for (const auto& each : payments) {
     left[each.from] += each.units;
     left[each.to] -= each.units;

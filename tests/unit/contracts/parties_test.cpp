@@ -168,6 +168,15 @@ BOOST_AUTO_TEST_CASE(the_host_serves_a_party_until_its_own_node_has_started) {
   BOOST_TEST((role(e) == "voter" && balance("e") == -150'000));
 }
 
+BOOST_AUTO_TEST_CASE(the_voters_can_restore_a_key_that_the_party_has_replaced) {
+  change({{"name", "e"}, {"key", public_of("own")}});
+  run(b, signed_with("own",
+                     by(e, "change_account", {{"name", "admin"}, {"key", public_of("lost")}})));
+  BOOST_TEST(run(b, signed_with("own", transfer(e))) == "unsigned_operation");
+  BOOST_TEST(change({{"name", "e"}, {"key", public_of("own")}}) == "done");
+  BOOST_TEST(run(b, signed_with("own", transfer(e))) == "done");
+}
+
 BOOST_AUTO_TEST_CASE(a_party_with_a_key_can_get_a_node) {
   change({{"name", "e"}, {"key", public_of("own")}});
   add_voter();

@@ -251,7 +251,7 @@ BOOST_AUTO_TEST_CASE(a_page_of_deliveries_is_limited_in_bytes) {
   BOOST_TEST_REQUIRE(big.has_value());
   at.node.rules = at.node.rules->with({*big, "", nullptr}).value();
   contract_executor::genesis_facts facts;
-  facts.mesh.nodes = {{"hq", contracts::tier::level1}};
+  facts.mesh.parties = {{"hq", contracts::tier::level1}};
   facts.contracts = {{*big, "", nullptr}};
   at.node.executor.emplace(contract_executor::machine::make(std::move(facts)).value());
   for (std::int64_t id = 1; id <= 30; ++id)

@@ -72,7 +72,7 @@ public:
     BOOST_TEST_REQUIRE(parsed.has_value(), parsed.error().context);
     contract_executor::genesis_facts facts;
     facts.chain = storage::testing::test_domain().chain;
-    facts.mesh.nodes = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
+    facts.mesh.parties = {{"hq", contracts::tier::level1}, {"coop", contracts::tier::level2}};
     contracts::account administrator;
     administrator.is_admin = true;
     facts.mesh.put_account(0, "operator", administrator);
@@ -100,7 +100,7 @@ public:
       const auto named = [](std::string_view name, bool is_admin = false,
                             std::string why_barred = {}) {
         return principal{.name = std::string(name),
-                         .node = "hq",
+                         .party = "hq",
                          .tier = contracts::tier::level1,
                          .is_admin = is_admin,
                          .barred = std::move(why_barred),

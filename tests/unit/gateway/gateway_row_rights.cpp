@@ -239,7 +239,7 @@ BOOST_AUTO_TEST_CASE(a_scan_reads_exactly_the_own_rows_with_any_page_size) {
   }
   fill(lines);
   const auto context =
-      query_as({.name = "reader", .node = "hq", .scopes = contracts::scope_set::all()});
+      query_as({.name = "reader", .party = "hq", .scopes = contracts::scope_set::all()});
   for (const auto* name : {"crm.first", "crm.both"}) {
     const auto& table = *context.rules->find_table(name);
     const auto all = node.ledger->tables.rows(name, {}, SIZE_MAX).value();
