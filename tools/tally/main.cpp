@@ -46,7 +46,7 @@ static void add_commands(command& program, char** argv) {
   add({add_contract, add_deliveries, add_take, add_settle, add_discrepancies});
   program.heading("Evidence");
   add({add_history, add_changes, add_audit, add_compare, add_proof, add_certificate});
-  program.heading("Operating");
+  program.heading("Operating and testing");
   delegate("tally-admin", "init", "Create a mesh in a new directory.");
   delegate("tally-admin", "up", "Start the nodes of a mesh in the background.");
   delegate("tally-admin", "down", "Stop the nodes of a mesh.");
@@ -57,7 +57,6 @@ static void add_commands(command& program, char** argv) {
   delegate("tally-admin", "party", "List, admit, move and remove parties that have no node.");
   delegate("tally-admin", "backup", "Back up a node, and restore it.", {"restore"});
   delegate("tally-admin", "shell", "Inspect running nodes and diagnose problems.");
-  program.heading("Testing");
   delegate("tally-lab", "bench", "Measure a new mesh, and other databases beside it.");
   delegate("tally-lab", "simulate", "Run the protocol in a simulated network.");
   delegate("tally-lab", "faults", "Check, explain and run fault scripts.");
