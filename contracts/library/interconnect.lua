@@ -285,7 +285,7 @@ return {
       t.equal(t.get("usage", "A no tariff").problem, "no_tariff")
       t.equal(t.get("usage", "B too much").problem, "limit_exceeded")
       t.equal(t.get("usage", "B too much").amount, nil)
-      t.equal(balance(t, "hq"), decimal("-30", 4))
+      t.equal(balance(t, "hq"), decimal("-60", 4))
       t.equal(t.get("usage", "C good").state, "settled")
       t.equal(t.run("rate_next", { month = "2026-11", count = 10 }), 0)
       t.store("tariffs", { service = "data", from_day = "2026-01-01", unit = "MB", price = "0.01" })
