@@ -132,7 +132,7 @@ class Parties(unittest.TestCase):
         browser.find("td a", "mall 积分商城")
         click("Confirm")
         submit()
-        wait_for(lambda: mesh.get("/v1/deliveries", **MALL)["deliveries"] == [])
+        browser.find(".empty", "You have nothing to confirm")
         click("billing")
         browser.find("h1", "Deliveries to billing")
         self.assertRegex(browser.find("tr", "A-1").text, "^billing")
@@ -176,7 +176,7 @@ class Parties(unittest.TestCase):
             self.assertNotIn("Verify", browser.texts(".tabs")[0])
             self.check_screen()
 
-        entry = {"number": 18, "status": "refused", "reason": "out_of_range", "table": "shop.items", "row": {"id": "T"}, "version": "1"}
+        entry = {"number": 18, "status": "refused", "reason": "out_of_range", "table": "shop.items", "row": {"id": "T"}, "version": "v1"}
         report = {"state": "running", "refused": 1, "decisions": [], "entries": [entry], **dict.fromkeys(("problem", "instance", "location"), ""),
                   **dict.fromkeys(("lag_blocks", "conflicts", "pending", "oldest_pending_ms", "rejected", "unverified"), 0)}
         send_report = lambda: json.load(mesh.request("POST", "/v1/syncs/erp", mesh.bearer(**MALL), json.dumps(report), "platform"))
