@@ -54,7 +54,7 @@ export function Login({ notice, failure, logInWithToken, enter }) {
   const submit = (values) => startWithPassword('password', { ...values, account: values.account.trim() }).then(enter);
   return html`
     <${Box} key="password" notice=${notice} failure=${!usesPassword && failure} submit=${submit}>
-      <${Input} name="account" autocomplete="username" autocapitalize="off" autofocus hint=${t('login.account.hint')} pattern=${usesPassword ? '.+@.+' : null} />
+      <${Input} name="account" autocomplete="username" autocapitalize="off" autofocus hint=${t('login.account.hint')} pattern=${usesPassword ? '.+@.+' : undefined} />
       <${Input} name="password" type="password" autocomplete="current-password" />
       <${CodeInput} />
       <button class="primary">${t('login')}</button>
