@@ -103,10 +103,9 @@ std::optional<principal> authenticate(const node::context_ptr& context,
   // With two spellings, a new token for one would not end that of the other.
   if (name->ends_with("@" + here))
     owner.barred = "the tokens file must name " + *name + " without its node";
-  if (owner.barred.empty() && owner.moved_height > listed->moved_height_of(owner.party))
-    owner.barred = "this token is from before " + owner.party
-                   + " got its present host, at height " + std::to_string(owner.moved_height)
-                   + "; ask for a new one";
+  // The token is about to be deleted. It is unknown rather than barred, or else `tally sync`
+  // would think that its account has lost its rights, and empty its mirrors.
+  if (owner.moved_height > listed->moved_height_of(owner.party)) return std::nullopt;
   if (owner.barred.empty()) tokens->history.note_use(shown, wall_clock_ms());
   return owner;
 }

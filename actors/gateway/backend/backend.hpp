@@ -126,6 +126,13 @@ struct backend {
     const auto number = in_force->mesh().index_of(party);
     return number && in_force->mesh().parties[*number].host == lane;
   }
+  /// Whether the caller may, as an administrator, replace the tokens of this account@party. The
+  /// host gives a party its first token, and replaces a lost one.
+  bool lets_issue_tokens(const principal& caller, const std::string& account) const {
+    const auto party = party_of(account);
+    return caller.manages(party)
+           || (caller.manages(name) && (!hosts(party) || account.starts_with("admin@")));
+  }
   /// The principal::moved_height of an account.
   block_height moved_height_of(const std::string& account) const {
     return principal_named(rules()->mesh(), name, account).moved_height;

@@ -2,7 +2,6 @@
 
 #include "actors/gateway/login/id_token.hpp"
 #include "actors/gateway/login/totp.hpp"
-#include "actors/gateway/rest/handlers.hpp"
 
 namespace tallymesh::gateway::console {
 
@@ -227,7 +226,7 @@ result<api::credential_list> get_credentials(const sessions_ptr& known, const ca
     return !handled.caller.manages(party_of(each.account));
   });
   for (const auto& token : node.token_uses())
-    if (rest::issues_tokens_of(node, handled.caller, token.account))
+    if (node.lets_issue_tokens(handled.caller, token.account))
       listed.push_back({.account = token.account,
                         .kind = token.is_certificate ? "certificate" : "token",
                         .created_ms = token.first_seen_ms,

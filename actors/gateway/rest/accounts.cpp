@@ -56,14 +56,6 @@ result<api::account_list> get_accounts(const call& handled) {
   return accounts;
 }
 
-bool issues_tokens_of(const backend& node, const principal& caller,
-                      const std::string& account) {
-  const auto party = party_of(account);
-  if (caller.manages(party)) return true;
-  // The host gives a party its first token, and replaces a lost one.
-  return caller.manages(node.name) && (!node.hosts(party) || account.starts_with("admin@"));
-}
-
 /// The token is in force already, so the client gets it even if the mesh has no quorum.
 static void answer_when_recorded(const call_ptr& handled, const api::new_token& renewed,
                                  std::chrono::steady_clock::time_point deadline,
@@ -89,7 +81,7 @@ result<void> renew_token(const call_ptr& started, const callback<api::new_token>
   const auto& caller = handled.caller;
   const auto account = qualified(account_name, caller.party);
   const std::string party(party_of(account).substr(0, limits::max_name_bytes));
-  const bool is_admin = issues_tokens_of(node, caller, account);
+  const bool is_admin = node.lets_issue_tokens(caller, account);
   const bool is_served = party == node.name || node.hosts(party);
   if (!is_admin && account != caller.full_name())
     return make_error(

@@ -57,8 +57,6 @@ sync_handler<api::contract_with_source> get_contract;
 sync_handler<api::session> get_session;
 sync_handler<api::account_list> get_accounts;
 async_handler<api::new_token> renew_token;
-/// Whether the caller may, as an administrator, replace the tokens of this account@party.
-bool issues_tokens_of(const backend& node, const principal& caller, const std::string& account);
 
 // parties.cpp
 sync_handler<api::party_list> get_parties;
