@@ -248,7 +248,7 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['admin', 'audit', 'codes', 'compare', 'health', 'login', 'parties', 'screens', 'sums', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
+        texts = browser.run("""return Promise.all(['admin', 'screens', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')

@@ -51,7 +51,7 @@ def tests_with(*patterns):
 def findings():
     table = re.search(r"wordings\[\] = \{(.*?)\n\};", code_of("actors/machines/health/finding.cpp"), re.S)[1]
     codes = set(re.findall(r'^ *\{"(\w+)",\s*"[^"]*",', table, re.M))
-    codes |= set(re.findall(r"'advice\.(\w+)'", code_of("actors/gateway/console/web/texts/health.js")))
+    codes |= set(re.findall(r"'advice\.(\w+)'", code_of("actors/gateway/console/web/texts/screens.js")))
     for code in sorted(codes.union(NOTHING_TO_DO)):
         tests = tests_with(*(rf'{step}(?: |\("){code}\b' for step in ("advised", "ended")))
         if code not in codes:

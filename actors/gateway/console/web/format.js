@@ -1,17 +1,10 @@
 // Texts, numbers, money and times in the chosen language.
 import { live, mayOperateNode } from './live.js';
 import admin from './texts/admin.js';
-import audit from './texts/audit.js';
-import codes from './texts/codes.js';
-import compare from './texts/compare.js';
-import health from './texts/health.js';
-import login from './texts/login.js';
-import parties from './texts/parties.js';
 import screens from './texts/screens.js';
-import sums from './texts/sums.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...audit, ...codes, ...compare, ...health, ...login, ...parties, ...screens, ...sums, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...screens, ...tables }));
 const forOperators = /^(upgrade|membership|phase|proposals|parties)\./;
 const formats = new Map();
 export let locale;
