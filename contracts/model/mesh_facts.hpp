@@ -86,7 +86,7 @@ struct mesh_facts {
     // Of a party that is or was hosted.
     /// The node that vouches and pays for its accounts: until it leaves, or its own node runs.
     std::optional<node_index> host = {};
-    std::optional<public_key> key = {}; ///< of `admin`, as the voters have approved it
+    std::optional<public_key> key = {}; ///< of `admin`, if the voters have given it one
     block_height moved_height = 0;      ///< of the last change of `host`
     account_limits limits = {};         ///< for all its accounts together
 
