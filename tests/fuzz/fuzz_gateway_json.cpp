@@ -33,7 +33,7 @@ const std::vector<contracts::contract>& contract_list() {
 
 void try_operation(std::string_view text) {
   static const principal author{
-      .name = "a", .node = "hq", .scopes = contracts::scope_set::all()};
+      .name = "a", .party = "hq", .scopes = contracts::scope_set::all()};
   const auto find = [](std::string_view name) {
     return name == "c" ? &contract_list().front() : nullptr;
   };

@@ -56,7 +56,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const auto* unchecked = std::get_if<contracts::unchecked_operation>(&*translated);
   if (unchecked == nullptr) return 0;
   static const principal author{
-      .name = "a", .node = "hq", .scopes = contracts::scope_set::all()};
+      .name = "a", .party = "hq", .scopes = contracts::scope_set::all()};
   const contracts::operation_reader reader(
       {[&](auto) { return contract; }, author, 0, {}, 1'700'000'000'000, true});
   if (const auto checked = reader.check(*unchecked).content)

@@ -112,7 +112,7 @@ private:
   void read_entry(const std::string& path, const rights_of& subject, grantee entry,
                   std::vector<grantee>& into);
   grantee read_party(const std::string& path, std::string name, grantee entry) const;
-  grantee read_node_in(const std::string& path, const rights_of& subject, grantee entry);
+  grantee read_party_in(const std::string& path, const rights_of& subject, grantee entry);
   party_map read_node_map(const std::string& path, const field& owner);
   label read_label(const std::string& path);
   label_map read_labels(const std::string& path, const std::vector<field>& fields);
@@ -493,8 +493,8 @@ party_map declaration_parser::read_node_map(const std::string& path, const field
   return nodes;
 }
 
-grantee declaration_parser::read_node_in(const std::string& path, const rights_of& subject,
-                                         grantee entry) {
+grantee declaration_parser::read_party_in(const std::string& path, const rights_of& subject,
+                                          grantee entry) {
   entry.type = grantee::kind::party_in;
   const auto* owner = find_field(subject.fields, entry.name);
   if (owner == nullptr)
@@ -545,7 +545,7 @@ void declaration_parser::read_entry(const std::string& path, const rights_of& su
   }
   if (auto name = text_named("party_in")) {
     entry.name = std::move(*name);
-    return into.push_back(read_node_in(path, subject, std::move(entry)));
+    return into.push_back(read_party_in(path, subject, std::move(entry)));
   }
   const auto role = text_named("role");
   if (!role) fail(path, std::string("holds something that is not a text: write ") + example);

@@ -51,7 +51,7 @@ inline contract_executor::machine four_voters() {
     items = { key = {"id"}, fields = { id = text{max=8} }, read = {"anyone"}, store = {"anyone"},
               erase = {"anyone"}, distribute = {"anyone"} } },
     actions = { pay = { may = {"anyone"}, params = {},
-                        run = function(ctx) ctx.settle{ to = "a", amount = decimal("1.00", 2) } end } } })";
+                        run = function(ctx) ctx.settle{ from = ctx.author.party, to = "a", amount = decimal("1.00", 2) } end } } })";
   facts.contracts.push_back({*parse(shop, "shop"), shop, nullptr});
   return *contract_executor::machine::make(std::move(facts));
 }

@@ -442,7 +442,7 @@ BOOST_AUTO_TEST_CASE(the_most_expensive_files_are_read_within_seconds) {
   }
 }
 
-BOOST_AUTO_TEST_CASE(node_in_needs_the_start_of_the_key_and_valid_values) {
+BOOST_AUTO_TEST_CASE(party_in_needs_the_start_of_the_key_and_valid_values) {
   const auto with_right = [](const std::string& entry) {
     return with_fields("p = text{max=2}", "read = { " + entry + " }");
   };
@@ -451,7 +451,7 @@ BOOST_AUTO_TEST_CASE(node_in_needs_the_start_of_the_key_and_valid_values) {
   CHECK_SAYS(with_right(R"(party_in("p"))"), "the key must begin with p");
   CHECK_SAYS(with_right(R"(party_in("q"))"), "no such field");
   CHECK_SAYS(with_right(R"(party_in("id", { [37] = "hq" }))"), "no value of id");
-  CHECK_SAYS(with_right(R"(party_in("id", { a = 1 }))"), "a node for each value");
+  CHECK_SAYS(with_right(R"(party_in("id", { a = 1 }))"), "a party for each value");
   CHECK_SAYS(with_right(R"(role("a", role("b", "hq")))"), "a role within a role");
   CHECK_SAYS(with_right(R"(role("a", "contract:desk"))"), "only accounts have roles");
   CHECK_SAYS(with_right(R"(role("Clerk", "hq"))"), "is no role");

@@ -148,7 +148,7 @@ BOOST_AUTO_TEST_CASE(money_distribution_erasure_and_events_reach_the_host) {
 BOOST_AUTO_TEST_CASE(an_action_can_read_its_author_time_and_position) {
   BOOST_TEST(text_returned(R"(
     local a = ctx.author
-    return a.account .. " " .. a.node .. " " .. a.tier .. " " .. a.name .. " " .. ctx.height .. " "
+    return a.account .. " " .. a.party .. " " .. a.tier .. " " .. a.name .. " " .. ctx.height .. " "
       .. ctx.time .. " " .. ctx.operation:sub(1, 4) .. " " .. tostring(ctx.caller))")
              == "clerk hq level1 clerk@hq 12 1700000000000 ab00 nil");
 }

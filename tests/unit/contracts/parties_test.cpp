@@ -200,7 +200,7 @@ BOOST_AUTO_TEST_CASE(a_party_whose_node_never_starts_stays_hosted_and_can_try_ag
 
 BOOST_AUTO_TEST_CASE(a_party_leaves_when_it_has_settled_and_its_name_is_never_free) {
   run(b, transfer(e));
-  BOOST_TEST(change({{"name", "e"}, {"leave", true}}) == "unsettled");
+  BOOST_TEST(change({{"name", "e"}, {"leave", true}}) == "unsettled_money");
   BOOST_TEST(change({{"name", "e"}, {"leave", true}, {"force", true}}) == "done");
   BOOST_TEST(change({{"name", "f"}, {"leave", true}}) == "done");
   BOOST_TEST(run(b, of(f, store_item())) == "no receipt");
