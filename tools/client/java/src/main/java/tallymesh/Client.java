@@ -301,7 +301,8 @@ public final class Client implements AutoCloseable {
 
   /**
    * Takes the oldest deliveries that the account may take, from its own node. They come again until you acknowledge them. After a grant of
-   * rights, older deliveries can take a minute to appear. One with a value that the account should be able to decrypt, but cannot, is left out.
+   * rights, older deliveries can take a minute to appear. One with a value that the account should be able to decrypt, but cannot, is left
+   * out.
    * @param table null for all
    * @param wait how long to wait for the first one
    * @return up to 100; empty if there is none in time
