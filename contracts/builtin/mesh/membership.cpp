@@ -290,6 +290,14 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
                                 value_map arguments) {
   const auto& mesh = tx.rules().mesh();
   const auto& account = tx.facts().author;
+  const bool alone =
+      decide == move_node && text_in(arguments, "name") == account.party; // S20.2
+  const auto* author = mesh.find_account(full_name(account));
+  if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, account.party)))
+    return refuse(outcome::forbidden, action);
+  TALLYMESH_CHECK(tx.without_gas([&] { return check_not_rekeyed(tx); }));
+  if (find(arguments, "address") && !is_address(text_in(arguments, "address")))
+    return refused("bad_address");
   remove_false_flags(arguments);
   const auto arguments_digest = arguments_digest_of(arguments);
   const std::string subject = decide == upgrade_vm    ? "vm"
@@ -297,13 +305,6 @@ result<void, refusal> cast_vote(transaction& tx, const std::string& action, deci
                               : decide == give_up_history
                                   ? std::to_string(number_in(arguments, "height"))
                                   : text_in(arguments, "name");
-  const bool alone = decide == move_node && subject == account.party; // S20.2
-  const auto* author = mesh.find_account(full_name(account));
-  if (author == nullptr || !author->is_admin || !(alone || is_voter(mesh, account.party)))
-    return refuse(outcome::forbidden, action);
-  TALLYMESH_CHECK(tx.without_gas([&] { return check_not_rekeyed(tx); }));
-  if (find(arguments, "address") && !is_address(text_in(arguments, "address")))
-    return refused("bad_address");
   TALLYMESH_TRY(const auto rows, tx.range(votes_table, {action, subject}, limits::max_members));
   TALLYMESH_TRY(auto counted, count_votes(tx, rows, arguments_digest));
   if (alone) counted = {1, 1};
