@@ -12,7 +12,8 @@ namespace tallymesh::tally::membership {
 result<party_entry> make_party_entry(std::string origin, std::string_view name,
                                      std::string_view tier, std::string_view host,
                                      std::string_view key) {
-  party_entry entry{.name{name}, .host{host}, .origin = std::move(origin)};
+  party_entry entry{
+      .name = std::string(name), .host = std::string(host), .origin = std::move(origin)};
   if (!is_name(name))
     return entry.invalid("the name is " + configs::in_quotes(name)
                          + ", expected a-z, 0-9 and -, starting with a letter");
