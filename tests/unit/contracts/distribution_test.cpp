@@ -40,8 +40,8 @@ struct inboxes : mesh_in_memory {
   }
   refusal confirm(const std::string& node, std::int64_t last,
                   const std::string& account = "node") {
-    const value_list inboxes{make_row({{"party", node}, {"last", last}})};
-    return act("distribution", node, "confirm", {{"inboxes", inboxes}}, account);
+    const value_list confirmed{make_row({{"party", node}, {"last", last}})};
+    return act("distribution", node, "confirm", {{"inboxes", confirmed}}, account);
   }
   refusal hand_over(const std::string& node, std::int64_t first, std::int64_t last,
                     const std::string& account = "clerk") {
