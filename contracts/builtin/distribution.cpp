@@ -109,9 +109,9 @@ std::string state_of(std::string stored, std::int64_t number, std::int64_t appli
 }
 
 static result<std::int64_t, refusal> next_number(transaction& tx, const std::string& party) {
-  TALLYMESH_TRY(const auto inbox, tx.get(inboxes_table, {party}));
-  const auto number = (inbox ? number_in(*inbox, "last") : 0) + 1;
-  TALLYMESH_CHECK(tx.put(inboxes_table, make_row({{"party", party}, {"last", number}})));
+  TALLYMESH_TRY(auto inbox, tx.open(inboxes_table, {party}));
+  const auto number = inbox.row().number("last") + 1;
+  TALLYMESH_CHECK(tx.put(std::move(inbox), {{"last", number}, {"party", party}}));
   return number;
 }
 
@@ -144,10 +144,13 @@ static result<void, refusal> supersede(transaction& tx, const subject& row, cons
                                             to.account.empty() ? value() : value(to.account)},
                                            1, true));
   if (before.empty() || !is_open(before.front())) return {};
-  return tx.put(deliveries_table, make_row({{"party", to.party},
-                                            {"number", number_in(before.front(), "number")},
+  const auto number = number_in(before.front(), "number");
+  TALLYMESH_TRY(auto older, tx.open(deliveries_table, {to.party, number}));
+  TALLYMESH_CHECK(tx.put(std::move(older), {{"number", number},
+                                            {"party", to.party},
                                             {"state", "superseded"},
                                             {"superseded_by", successor}}));
+  return {};
 }
 
 static result<void, refusal> deliver(transaction& tx, const subject& row, const recipient& to,
@@ -159,19 +162,22 @@ static result<void, refusal> deliver(transaction& tx, const subject& row, const 
   TALLYMESH_CHECK(tx.charge_party_searches(1));
   const auto& mesh = tx.rules().mesh();
   tx.expect_answer(mesh.host_of(*mesh.index_of(to.party)), confirmation_bytes);
-  return tx.put(deliveries_table,
-                make_row({{"party", to.party},
-                          {"number", number},
-                          {"account", to.account.empty() ? value() : value(to.account)},
-                          {"table", row.table},
-                          {"row", row.text},
-                          {"record", row.record},
-                          {"row_key", row.key},
-                          {"state", "open"},
-                          {"height", static_cast<std::int64_t>(tx.facts().height)},
-                          {"author", full_name(tx.facts().author)},
-                          {"distributed_ms", tx.facts().time_ms},
-                          {"deadline_ms", deadline_ms == 0 ? value() : value(deadline_ms)}}));
+  TALLYMESH_TRY(auto added, tx.open(deliveries_table, {to.party, number}));
+  const auto& facts = tx.facts();
+  TALLYMESH_CHECK(
+      tx.put(std::move(added), {{"account", to.account.empty() ? given_value() : to.account},
+                                {"author", full_name(facts.author)},
+                                {"deadline_ms", deadline_ms == 0 ? given_value() : deadline_ms},
+                                {"distributed_ms", facts.time_ms},
+                                {"height", static_cast<std::int64_t>(facts.height)},
+                                {"number", number},
+                                {"party", to.party},
+                                {"record", row.record},
+                                {"row", row.text},
+                                {"row_key", row.key},
+                                {"state", "open"},
+                                {"table", row.table}}));
+  return {};
 }
 
 static result<subject, refusal> subject_of(transaction& tx, const request& request) {
