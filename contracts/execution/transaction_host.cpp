@@ -175,6 +175,11 @@ result<void, refusal> transaction_host::erase(std::string_view table, const valu
 result<void, refusal> transaction_host::settle(const value_map& fields) {
   if (native().settle_for == nullptr) return refuse(outcome::unknown_action, "settle");
   TALLYMESH_CHECK(tx_.require(permission::settle, running_.declared.name));
+  // Whether a settlement fits reveals a balance. So nodes must know before they try a proposed
+  // file whether it can settle, and it must not hide that by computing the function's name.
+  const auto word = running_.source.find("settle");
+  TALLYMESH_CHECK(tx_.charge(prices.byte * std::min(word, running_.source.size())));
+  if (word == std::string::npos) return refuse(outcome::forbidden, "settle");
   const transaction::on_behalf_of scope(tx_, running_.declared.name);
   return native().settle_for(tx_, running_.declared.name, fields);
 }

@@ -273,7 +273,13 @@ try_on_ledger(findings& into, const candidate& x, const contracts::contract& dec
               std::uint64_t& gas_left) {
   // Nobody has approved this code yet. Whether rows fit would reveal something about them to
   // the proposer.
-  if (const auto hidden = contracts::beyond_rights(now, declared, x.proposer)) {
+  auto hidden = contracts::beyond_rights(now, declared, x.proposer);
+  // By settling, it could measure the credit of any party. See transaction_host::settle.
+  if (const auto* balances = now.find_table("settlement.accounts");
+      !hidden && declared.has_code() && x.source.find("settle") != x.source.npos
+      && !contracts::may_read(*balances, x.proposer))
+    hidden = balances->full_name;
+  if (hidden) {
     into.note("existing rows not checked, because its code could read " + *hidden + ", which "
               + full_name(x.proposer) + " may not read; they are checked when it is activated");
     return {};
