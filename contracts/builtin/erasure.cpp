@@ -331,6 +331,22 @@ std::vector<tallymesh::erasure> orders_in(const execution& block) {
 
 // --- confirmation by the nodes
 
+block_height last_order_awaited_by_all(const mesh_facts& mesh, node_index party) {
+  const bool is_suspended = mesh.parties[party].host && !mesh.can_act(party);
+  return is_suspended ? UINT64_MAX : mesh.parties[party].moved_height;
+}
+
+/// Whether a removed node may have been the only one that waited for a party's
+/// synchronisations. An attestation can be older than that removal, so it does not end the
+/// order. `finish` does, which a node sends when it has seen these synchronisations erase.
+static bool may_have_lost_host(const mesh_facts& mesh, block_height order) {
+  if (std::ranges::count(mesh.parties, node_role::retired, &mesh_facts::party::role) == 0)
+    return false;
+  for (node_index party = 0; party < mesh.parties.size(); ++party)
+    if (order <= last_order_awaited_by_all(mesh, party)) return true;
+  return false;
+}
+
 /// Ends the order if all present nodes have confirmed it.
 static result<bool, refusal> finish_if_all(transaction& tx, const value_list& key) {
   for (const auto& each : tx.rules().mesh().parties) {
@@ -361,6 +377,8 @@ static result<void, refusal> act(transaction& tx, std::string_view action,
     put(row, "by", std::string(facts.author.party));
     put(row, "attested_ms", facts.time_ms);
     TALLYMESH_CHECK(tx.put(attestations_table, row));
+    const auto height = static_cast<block_height>(number_in(*ordered, "height"));
+    if (may_have_lost_host(tx.rules().mesh(), height)) return {};
   }
   TALLYMESH_TRY(const auto finished, finish_if_all(tx, key));
   if (action == "finish" && !finished) return refuse(outcome::wrong_state, "erasures");

@@ -34,6 +34,13 @@ tallymesh::erasure order_of(const value_map& row);
 /// The orders that a block has given.
 std::vector<tallymesh::erasure> orders_in(const execution& block);
 
+/// All nodes wait for the synchronisations of this party, for the orders up to the result.
+///
+/// A host answers for its parties. But a party can move from a host that has not confirmed an
+/// order to one that has, and a suspended party has no host that could confirm. Then nobody
+/// would wait for it, and the order would be done while its database has the row.
+block_height last_order_awaited_by_all(const mesh_facts& mesh, node_index party);
+
 builtin contract();
 
 } // namespace tallymesh::contracts::erasure

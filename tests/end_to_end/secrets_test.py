@@ -216,6 +216,9 @@ class Erasure(unittest.TestCase):
         wait_for(lambda: self.attesters(later) == set(voters) and self.attesters() >= expected, lambda: self.attesters())
         self.assertEqual(self.attesters(), expected)
 
+    def state(self, order):
+        return next(row["state"] for row in hq.rows("erasure.erasures") if row["id"] == order["id"])
+
     def certificate(self):
         return hq.tally("erase", "--certificate", self.order["id"]).stdout
 
@@ -248,14 +251,19 @@ class Erasure(unittest.TestCase):
 
     def test_when_a_party_is_suspended_all_nodes_wait(self):
         self.report(orphan)
+        self.erase("before the removal")
+        self.assert_attesters(set(voters) - {"spare"})
+        earlier = self.order
         mesh.tally("node", "remove", "spare", "--force")
         voters.remove("spare")
         self.erase("d")
         self.assert_attesters(set())
+        self.assertEqual([self.state(earlier), self.state(self.order)], ["ordered", "ordered"])
         self.assertIn("admin@orphan/db has not erased it yet", self.certificate())
         coop.call("distribution.sign_off_sync", party="orphan", account="admin", name="db")
         self.assert_attesters(set(voters))
         self.assertEqual(self.certificate().count("admin@orphan/db is gone, says admin@coop"), 1)
+        wait_for(lambda: self.state(earlier) == self.state(self.order) == "done", lambda: self.state(earlier))
 
 
 if __name__ == "__main__":

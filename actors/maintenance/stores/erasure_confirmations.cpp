@@ -102,24 +102,18 @@ struct order {
   erasure request;
 };
 
-/// If not 0, this node finishes the orders that wait only for these nodes.
-std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh, const std::string& self) {
-  if (!contracts::is_voter(mesh, self)) return 0;
+/// If not 0, this node finishes the orders that all present nodes have attested.
+std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh) {
   return std::ranges::count(mesh.parties, contracts::node_role::retired,
                             &contracts::mesh_facts::party::role);
 }
 
 /// The height of the last order for which `self` waits for the synchronisations of a party.
-///
-/// A host answers for its parties. But a party can move from a host that has not confirmed an
-/// order to one that has, and a suspended party has no host that could confirm. Then nobody
-/// would wait for it, and the certificate would be complete while its database has the row. So
-/// all nodes wait in these cases.
 block_height last_awaited_order(const contracts::mesh_facts& mesh, node_index self,
                                 node_index party) {
-  const bool is_suspended = mesh.parties[party].host && !mesh.can_act(party);
-  return mesh.host_of(party) == self || is_suspended ? UINT64_MAX
-                                                     : mesh.parties[party].moved_height;
+  return mesh.host_of(party) == self
+             ? UINT64_MAX
+             : contracts::erasure::last_order_awaited_by_all(mesh, party);
 }
 
 /// `row`: of distribution.syncs.
@@ -256,7 +250,7 @@ public:
   /// For the orders that this node has not confirmed yet, and those that wait only for removed
   /// nodes.
   result<std::vector<owed>> unattested(const std::vector<bytes>& page) {
-    const bool may_finish = removed_nodes(rules_->mesh(), self_) > 0;
+    const bool may_finish = removed_nodes(rules_->mesh()) > 0;
     TALLYMESH_TRY(const bool has_unsearched, // S41.4
                   page.empty() ? false : context_.batches->has_batch_without_block());
     std::vector<owed> found;
@@ -279,7 +273,7 @@ public:
         TALLYMESH_TRY(auto attestation, attestation_of(order, *syncs));
         found.push_back(std::move(attestation));
       }
-      if (mine && may_finish) {
+      if (mine && may_finish && syncs_text(syncs_, order.request)) {
         TALLYMESH_TRY(const auto complete, have_all_attested(order));
         if (complete) found.push_back(operation_on(order, "finish"));
       }
@@ -369,14 +363,13 @@ erasure_confirmations::~erasure_confirmations() = default;
 bool erasure_confirmations::is_searching(const node::context& context,
                                          block_height cleared_through) const {
   return searched_through_ != cleared_through || syncs_ != local_syncs(context)
-         || removed_nodes_
-                != removed_nodes(context.in_force.look()->mesh(), context.config.node);
+         || removed_nodes_ != removed_nodes(context.in_force.look()->mesh());
 }
 
 result<std::vector<owed>> erasure_confirmations::due(const node::context& context,
                                                      block_height cleared_through,
                                                      std::size_t limit) {
-  const auto removed = removed_nodes(context.in_force.look()->mesh(), context.config.node);
+  const auto removed = removed_nodes(context.in_force.look()->mesh());
   if (auto syncs = local_syncs(context); removed != removed_nodes_ || syncs != syncs_) {
     removed_nodes_ = removed;
     syncs_ = std::move(syncs);

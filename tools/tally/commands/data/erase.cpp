@@ -422,8 +422,8 @@ bool print_awaited_syncs(const std::vector<proven_erasure>& all) {
     for (const auto& sync : proven.syncs)
       if (is_awaited(sync)) awaited.emplace(sync.node, sync.name);
   for (const auto& [node, name] : awaited)
-    std::cout << printable(node + " signs after " + name
-                           + ". Run it there, and see `tally sync status`. If it is gone, an "
+    std::cout << printable("the erasure waits for " + name + " at " + node
+                           + ". Run it, and see `tally sync status`. If it is gone, an "
                              "administrator of "
                            + node + " runs `tally erase --sign-off " + name + "`")
               << '\n';
