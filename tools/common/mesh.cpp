@@ -188,7 +188,7 @@ result<gateway> find_gateway(const place& where) {
     return make_error(errc::not_found,
                       "there is no node " + where.node + "; known nodes: " + joined(names));
   if (where.node.empty()) {
-    // The account's own node comes last: who keeps a token of a guest wants to use it.
+    // A token at another node than the account's own was saved on purpose, so it comes first.
     const auto is_elsewhere = [&](const std::string& node) {
       return !where.account.ends_with("@" + node) && has_token(node);
     };

@@ -295,9 +295,10 @@ private:
 
 std::set<std::string, std::less<>> replay(findings& into, const replay_request& request,
                                           const contract_history& history,
-                                          const surroundings& at, std::uint64_t& gas_left) {
+                                          const verification_environment& env,
+                                          std::uint64_t& gas_left) {
   const auto& name = request.present.declared.name;
-  auto found = operation_search(request.present, history, at.batches).run();
+  auto found = operation_search(request.present, history, env.batches).run();
   if (found.empty()) return {};
   past_tables at_start(history, found.front().point()), others(history, found.front().point());
   std::erase_if(found, [known_from = at_start.known_from(name)](const past_operation& each) {
@@ -324,10 +325,10 @@ std::set<std::string, std::less<>> replay(findings& into, const replay_request& 
   comparison compared(into, request);
   for (const auto& past : operations) {
     others.move_to(past.point());
-    auto was = present.execute(past, at.executor, gas_left);
+    auto was = present.execute(past, env.executor, gas_left);
     const bool is_repeated = has_outcome(was.result, past.result)
                              && have_same_rows(changes_to(name, was.result, 0), past.changes);
-    auto would = is_repeated ? proposed.execute(past, at.executor, gas_left)
+    auto would = is_repeated ? proposed.execute(past, env.executor, gas_left)
                              : contract_executor::executed_block();
     if (gas_left == 0) {
       into.note("not replayed from height " + std::to_string(past.result.height)

@@ -36,6 +36,7 @@ struct replay_request {
 /// Returns the actions of which it has replayed a successful call.
 std::set<std::string, std::less<>> replay(findings& into, const replay_request& request,
                                           const contract_history& history,
-                                          const surroundings& at, std::uint64_t& gas_left);
+                                          const verification_environment& env,
+                                          std::uint64_t& gas_left);
 
 } // namespace tallymesh::maintenance

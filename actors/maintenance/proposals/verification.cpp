@@ -41,9 +41,9 @@ namespace {
 
 /// Returns the value, or ends the process.
 template <class T>
-T sure(result<T> read, const surroundings& at) {
+T sure(result<T> read, const verification_environment& env) {
   if (!read) {
-    at.fail(read.error());
+    env.fail(read.error());
     std::abort();
   }
   if constexpr (!std::is_void_v<T>) return std::move(*read);
@@ -139,7 +139,7 @@ dry_run_activation activate(const candidate& x, const contracts::contract_set& n
 /// Runs the first step in each table, and estimates the duration of all steps from its rows.
 void try_steps(findings& into, const candidate& x, const contracts::contract_entry& changing,
                contracts::transaction& tx, const storage::ledger_view& ledger,
-               const surroundings& at, std::uint64_t& gas_left) {
+               const verification_environment& env, std::uint64_t& gas_left) {
   using enum contracts::change_phase;
   // As `tally bench large` has measured it: a step takes a round of agreement, and three times
   // its execution with storing. Rewriting a row takes a third longer than checking it.
@@ -164,7 +164,7 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
       if (step) checked_rows += step->rows;
       if (step && !step->is_last && step->rows > 0) step_rows = step->rows;
     }
-    const auto steps = static_cast<double>(sure(ledger.records(plan.before->full_name), at))
+    const auto steps = static_cast<double>(sure(ledger.records(plan.before->full_name), env))
                        / static_cast<double>(step_rows);
     all_s += steps * (agreement_s + work_factor * work.count())
              * (plan.has_work(building) + finishing_factor * plan.has_work(finishing));
@@ -212,13 +212,13 @@ void note_removed_values(findings& into, const contracts::contract& before,
 void fit_rows(findings& into, const candidate& x, contracts::contract declared,
               const contracts::contract_set& now, const storage::ledger_view& ledger,
               const storage::ledger_head& head, const contracts::table_source& below,
-              const surroundings& at, std::uint64_t& gas_left) {
+              const verification_environment& env, std::uint64_t& gas_left) {
   contracts::engine code;
   if (const auto ready = code.prepare(now); !ready) return into.refuse(ready.error().context);
   if (const auto* before = now.find_contract(declared.name)) {
     contracts::assign_slots(*before, declared);
     for (const auto& plan : contracts::plans_for(*before, declared)) {
-      if (plan.has_work()) into.rows += sure(ledger.records(plan.before->full_name), at);
+      if (plan.has_work()) into.rows += sure(ledger.records(plan.before->full_name), env);
       if (plan.after && plan.after->migrates_from > 0 && !plan.migrates)
         into.note("the migrate of " + plan.after->full_name + " does not apply, since version "
                   + std::to_string(before->version) + " is in force");
@@ -237,7 +237,7 @@ void fit_rows(findings& into, const candidate& x, contracts::contract declared,
   contracts::transaction tx(*tried.rules, over, below,
                             facts_at(head, x.proposer, now.mesh().newest.epoch));
   tx.set_code_runner(&code);
-  try_steps(into, x, entry, tx, ledger, at, gas_left);
+  try_steps(into, x, entry, tx, ledger, env, gas_left);
 }
 
 // --- replay
@@ -269,7 +269,7 @@ void note_not_replayed(findings& into, const contracts::contract& before,
 std::set<std::string, std::less<>>
 try_on_ledger(findings& into, const candidate& x, const contracts::contract& declared,
               const contracts::contract_set& now, const storage::ledger_view& ledger,
-              const contracts::table_source& below, const surroundings& at,
+              const contracts::table_source& below, const verification_environment& env,
               std::uint64_t& gas_left) {
   // Nobody has approved this code yet. Whether rows fit would reveal something about them to
   // the proposer.
@@ -290,23 +290,24 @@ try_on_ledger(findings& into, const candidate& x, const contracts::contract& dec
               "checked when it is activated");
     return {};
   }
-  const auto head = sure(ledger.head(), at);
-  fit_rows(into, x, declared, now, ledger, head, below, at, gas_left);
+  const auto head = sure(ledger.head(), env);
+  fit_rows(into, x, declared, now, ledger, head, below, env, gas_left);
   if (!into.good || into.seconds || present == nullptr) return {};
   const auto activate_on = [&](contracts::overlay& over, const contracts::table_source& past,
                                contracts::engine& code) {
     return activate(x, now, head, over, past, code, gas_left);
   };
   return replay(into, {*present, activate_on, x.reads_public_rows ? described_differences : 0},
-                {ledger, below, now, head.height, at.fail}, at, gas_left);
+                {ledger, below, now, head.height, env.fail}, env, gas_left);
 }
 
 } // namespace
 
-findings verify(const std::string& source, const std::string& proposer, const surroundings& at,
+findings verify(const std::string& source, const std::string& proposer,
+                const verification_environment& env,
                 const std::optional<contracts::proposed_version>& proposed) {
   findings findings;
-  auto gas_left = at.gas;
+  auto gas_left = env.gas;
   const auto declared = contracts::parse(source, "contract");
   if (!declared) {
     findings.refuse(declared.error().context);
@@ -318,17 +319,17 @@ findings verify(const std::string& source, const std::string& proposer, const su
   }
   contracts::contract_set_ptr now;
   const auto read_rules = [&](const contracts::table_source& below) {
-    return sure(contracts::rules_in_force(at.executor.base(), below), at);
+    return sure(contracts::rules_in_force(env.executor.base(), below), env);
   };
-  sure(at.ledger.look([&](const storage::ledger_view& seen) {
-    now = read_rules(view_tables(seen, at.fail));
+  sure(env.ledger.look([&](const storage::ledger_view& seen) {
+    now = read_rules(view_tables(seen, env.fail));
   }),
-       at);
+       env);
   // Outside the view of the ledger, because tests can take long.
   run_tests(findings, source, *now, gas_left);
   if (!findings.good) return findings;
-  sure(at.ledger.look([&](const storage::ledger_view& seen) {
-    const view_tables below(seen, at.fail);
+  sure(env.ledger.look([&](const storage::ledger_view& seen) {
+    const view_tables below(seen, env.fail);
     now = read_rules(below);
     const auto& mesh = now->mesh();
     const auto& first = mesh.parties.front();
@@ -338,11 +339,11 @@ findings verify(const std::string& source, const std::string& proposer, const su
             .value_or(contracts::actor{contracts::node_account, first.name, first.at}),
         !contracts::beyond_rights(*now, *declared, contracts::the_public), declared->name};
     const auto replayed =
-        try_on_ledger(findings, candidate, *declared, *now, seen, below, at, gas_left);
+        try_on_ledger(findings, candidate, *declared, *now, seen, below, env, gas_left);
     if (const auto* before = now->find_contract(declared->name); before && findings.good)
       note_not_replayed(findings, *before, *declared, replayed);
   }),
-       at);
+       env);
   return findings;
 }
 

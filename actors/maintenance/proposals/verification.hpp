@@ -33,7 +33,7 @@ constexpr std::uint64_t tests_gas = 2'000'000'000;
 
 constexpr std::size_t described_differences = 5;
 
-struct surroundings {
+struct verification_environment {
   const contract_executor::machine& executor;
   const storage::ledger& ledger;
   const storage::batch_store& batches;
@@ -43,7 +43,8 @@ struct surroundings {
 };
 
 /// Always ends, because each part has a gas limit.
-findings verify(const std::string& source, const std::string& proposer, const surroundings& at,
+findings verify(const std::string& source, const std::string& proposer,
+                const verification_environment& env,
                 const std::optional<contracts::proposed_version>& proposed = {});
 
 } // namespace tallymesh::maintenance

@@ -227,12 +227,10 @@ void add_encryption(command& program) {
 
   auto& share = group.add(
       "share",
-      "Let a reader that is new, has moved or has lost its key read earlier values.\nRun it as "
-      "an "
-      "administrator of a node that has the keys: a reader, or the present or former\nhost of "
-      "one. "
-      "It prints its plan first, and shares only keys of rows\n"
-      "for which the contract names READER. Exit code 1: READER still lacks keys.",
+      "Let a reader that is new, has moved or has lost its key read earlier values.\n"
+      "Run it as an administrator of a node that has the keys: a reader, or the present or\n"
+      "former host of one. It prints its plan first, and shares only keys of rows for which\n"
+      "the contract names READER. Exit code 1: READER still lacks keys.",
       {"tally encryption share north", "tally encryption share north --node hq --yes"});
   share.argument("READER", options->reader, "The party that gets the keys");
   share.flag("--all", options->all, "Also keys that another node claims to have given it");

@@ -444,10 +444,9 @@ void add_contract_queries(command& group) {
   const auto proving = std::make_shared<contract_options>();
   auto& verify = add_contract_command(
       group, "verify",
-      "Check that all nodes run exactly this file, and show who approved it.\nOne account at "
-      "one node is enough. The exit code is 1 if a node runs another file,\nand 2 if a node "
-      "did "
-      "not answer.",
+      "Check that all nodes run exactly this file, and show who approved it.\n"
+      "One account at one node is enough. The exit code is 1 if a node runs another file,\n"
+      "and 2 if a node did not answer.",
       {"tally contract verify orders orders.lua"}, proving, run_verify);
   verify.argument("CONTRACT", proving->name, "Name of the contract");
   verify.argument("FILE", proving->file, "The file");
