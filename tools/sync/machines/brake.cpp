@@ -1,0 +1,69 @@
+#include "tools/sync/machines/brake.hpp"
+
+#include <sstream>
+
+namespace tallymesh::tally::sync {
+
+std::set<std::string> brake::tables_to_pause(const table_changes& transaction,
+                                             std::uint64_t max_deletes,
+                                             std::uint64_t time_ms) const {
+  const auto loses_rows = [](const auto& table) { return table.second.lost() > 0; };
+  if (std::ranges::none_of(transaction, loses_rows)) return {};
+  auto after = *this;
+  after.record(transaction, time_ms);
+  std::uint64_t total = 0;
+  for (const auto& [table, lost] : after.tables_)
+    total += lost.current + lost.previous;
+  std::set<std::string> paused;
+  for (const auto& [table, change] : transaction)
+    if ((change.lost() > 0 && total > max_deletes)
+        || (change.lost() >= min_emptying_deletes && change.leaves_empty))
+      paused.insert(table);
+  return paused;
+}
+
+void brake::record(const table_changes& transaction, std::uint64_t time_ms) {
+  advance_to(time_ms);
+  for (const auto& [table, change] : transaction) {
+    if (change.lost() > 0) {
+      tables_[table].current += change.lost();
+    } else if (const auto lost = tables_.find(table); lost != tables_.end()) {
+      auto gained = change.added - change.removed;
+      for (auto* count : {&lost->second.current, &lost->second.previous}) {
+        const auto regained = std::min(gained, *count);
+        *count -= regained;
+        gained -= regained;
+      }
+      if (lost->second == losses{}) tables_.erase(lost);
+    }
+  }
+}
+
+void brake::advance_to(std::uint64_t time_ms) {
+  const auto interval = time_ms / interval_ms;
+  if (interval <= interval_) return;
+  for (auto& [table, lost] : tables_)
+    lost = {0, interval == interval_ + 1 ? lost.current : 0};
+  std::erase_if(tables_, [](const auto& table) { return table.second == losses{}; });
+  interval_ = interval;
+}
+
+std::string brake::to_text() const {
+  std::ostringstream text;
+  text << interval_;
+  for (const auto& [table, lost] : tables_)
+    text << ' ' << table << ' ' << lost.current << ' ' << lost.previous;
+  return text.str();
+}
+
+brake brake::from_text(const std::string& text) {
+  brake restored;
+  std::istringstream words(text);
+  words >> restored.interval_;
+  std::string table;
+  for (losses lost; words >> table >> lost.current >> lost.previous;)
+    restored.tables_[table] = lost;
+  return restored;
+}
+
+} // namespace tallymesh::tally::sync
