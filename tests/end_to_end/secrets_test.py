@@ -251,7 +251,7 @@ class Erasure(unittest.TestCase):
 
     def test_when_a_party_is_suspended_all_nodes_wait(self):
         self.report(orphan)
-        self.erase("before the removal")
+        self.erase("earlier")
         self.assert_attesters(set(voters) - {"spare"})
         earlier = self.order
         mesh.tally("node", "remove", "spare", "--force")
