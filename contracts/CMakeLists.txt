@@ -69,6 +69,7 @@ add_library(tallymesh_contracts STATIC
   builtin/mesh/misfits.cpp
   builtin/mesh/parties.cpp
   builtin/mesh/retention.cpp
+  builtin/open_transactions.cpp
   builtin/reconciliation.cpp
   builtin/settlement/netting.cpp
   builtin/settlement/settlement.cpp

@@ -1,5 +1,6 @@
 #include "contracts/builtin/distribution.hpp"
 
+#include "contracts/builtin/open_transactions.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/engine.hpp"
 #include "contracts/execution/erased_rows.hpp"
@@ -313,16 +314,6 @@ bool may_take(const table* table, const value_map& delivery, const actor& actor)
          || may_read(*table, actor, owners_in(*table, *find(delivery, "row_key")->as<bytes>()));
 }
 
-static result<void, refusal> end_transaction(transaction& tx, const value_map& arguments) {
-  const auto& facts = tx.facts();
-  if (!facts.caller.empty()) return refuse(outcome::forbidden, "end_transaction");
-  return tx.put("distribution.transaction_ends",
-                make_row({{"party", std::string(facts.author.party)},
-                          {"account", std::string(facts.author.account)},
-                          {"id", *find(arguments, "id")},
-                          {"operation", to_bytes(facts.operation.raw)}}));
-}
-
 static result<void, refusal> move_position(transaction& tx, const value_map& arguments) {
   constexpr std::string_view table = "distribution.positions";
   const auto& facts = tx.facts();
@@ -446,7 +437,10 @@ static result<void, refusal> perform(transaction& tx, std::string_view action,
                                      const value_map& arguments) {
   if (action == "confirm") return confirm(tx, arguments);
   if (action == "hand_over") return hand_over(tx, arguments);
-  if (action == "end_transaction") return end_transaction(tx, arguments);
+  if (action == "end_transaction") return open_transactions::end(tx, arguments);
+  if (action == "expire_transaction") return open_transactions::expire(tx, arguments);
+  if (action == "set_transaction_deadline")
+    return open_transactions::set_deadline(tx, arguments);
   if (action == "move_position") return move_position(tx, arguments);
   if (action == "report_sync") return report_sync(tx, arguments);
   if (action == "sign_off_sync") return sign_off_sync(tx, arguments);

@@ -7,6 +7,7 @@ local number = int64{min=0}
 local stream, position = text{max=64, min=1}, text{max=4096, min=1}
 local contracts, tables = text{max=4096}, text{max=8192} -- names, with spaces between them
 local instance = text{max=64}
+local id, seconds = bytes{max=16, min=16}, int64{min=1, max=600}
 local sync_state = one_of{"running", "paused", "stopped", "removed"}
 
 return {
@@ -37,11 +38,28 @@ return {
       -- Also for its recipient, and for who may read that row: a gateway knows.
       hide = { row = { "author" }, record = { "author" }, row_key = { "author" } },
     },
-    -- For each account, the last transaction that it has sent in several operations.
+    -- The transactions that an account has begun to send in several operations, and has not ended.
+    open_transactions = {
+      key = { "party", "account", "slot" },
+      fields = { party = party, account = text{max=64}, slot = number, id = id, deadline_ms = number,
+                 state = one_of{"open", "expired"}, -- a later part opens it again
+                 was_expired = bool, -- so receivers show some of its parts
+                 contracts = text{max=1024} }, -- of its steps, with spaces between them; "*": too many
+      index = { {"state", "deadline_ms"} },
+      read = everyone,
+    },
+    -- The parties whose accounts have less time for such a transaction than the 600 s of all others.
+    transaction_deadlines = {
+      key = { "party" },
+      fields = { party = party, seconds = seconds },
+      read = everyone,
+    },
+    -- For each account, the last such transaction that has ended.
     transaction_ends = {
       key = { "party", "account" },
-      fields = { party = party, account = text{max=64}, id = bytes{max=16, min=16},
-                 operation = bytes{max=16, min=16} }, -- so that each call is a change
+      fields = { party = party, account = text{max=64}, id = id,
+                 expired = bool, -- by its deadline, so parts can be missing
+                 operation = id }, -- so that each call is a change
       read = everyone,
     },
     -- How far the chain has the changes of an account's source, such as the log of a database.
@@ -72,8 +90,12 @@ return {
     sign_off_sync = { may = everyone, params = { party = optional(party), account = text{max=64}, name = stream } },
     -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.
     move_position = { may = everyone, params = { stream = stream, from = optional(position), to = position } },
-    -- After all operations with this id in part_of have their outcome.
-    end_transaction = { may = everyone, params = { id = bytes{max=16, min=16} } },
+    -- After all operations with this id in part_of have their outcome. An administrator can name another account of its party.
+    end_transaction = { may = everyone, params = { id = id, account = optional(text{max=64}) } },
+    -- The voters call it when the deadline of an open transaction has passed.
+    expire_transaction = { may = everyone, params = { party = party, account = text{max=64}, slot = number, deadline_ms = number } },
+    -- By an administrator, for the accounts of its party.
+    set_transaction_deadline = { may = everyone, params = { seconds = seconds } },
     -- By a node, for its own inbox and those of the parties that it hosts: all deliveries up to the last.
     confirm = { may = everyone, params = { inboxes = list{ record{ party = party, last = number }, min=1, max=1000 } } },
     -- By the account that took them.

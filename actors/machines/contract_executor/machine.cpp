@@ -2,6 +2,7 @@
 
 #include "actors/machines/contract_executor/named_row.hpp"
 #include "contracts/builtin/mesh/membership.hpp"
+#include "contracts/builtin/open_transactions.hpp"
 #include "contracts/builtin/settlement/zero_sum.hpp"
 #include "contracts/execution/erased_rows.hpp"
 #include "messages/protocol/row_set.hpp"
@@ -300,6 +301,11 @@ private:
     if (verdict) {
       auto done =
           tables_.runs.perform(work, operation.contract, operation.action, operation.arguments);
+      if (done && is_transaction(operation))
+        if (const auto noted =
+                contracts::open_transactions::note_part(work, operation.arguments);
+            !noted)
+          done = noted.error();
       if (!done)
         verdict = done.error();
       else if (work.refusal_by_erasure())

@@ -17,7 +17,7 @@ bool is_answer(const operation& operation) {
          && (is_one_of(operation, "mesh", {"verdict", "advance", "retire"})
              || is_one_of(operation, "erasure", {"attest", "finish"})
              || is_one_of(operation, "reconciliation", {"attest"})
-             || is_one_of(operation, "distribution", {"confirm"}));
+             || is_one_of(operation, "distribution", {"confirm", "expire_transaction"}));
 }
 
 account_id quota_account(const account_id& author, node_index origin,

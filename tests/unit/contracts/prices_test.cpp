@@ -287,6 +287,9 @@ void add_rows(priced_mesh& mesh, examples& all) {
             {"erased_through", n(1)}});
   add(all, "distribution.sign_off_sync", {{"account", "admin"}, {"name", "gone"}});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
+  add(all, "distribution.expire_transaction",
+      {{"party", me}, {"account", "admin"}, {"slot", n(0)}, {"deadline_ms", n(1)}}, "node");
+  add(all, "distribution.set_transaction_deadline", {{"seconds", n(5)}});
   add(all, "erasure.attest",
       {{"id", erased}, {"node", me}, {"number", n(0)}, {"signature", bytes(64, 1)}}, "node");
   add(all, "erasure.finish", {{"id", erased}, {"node", me}, {"number", n(0)}}, "node");
