@@ -1,0 +1,118 @@
+"""The person who reads `status`, and takes one of the commands that it prints, at random."""
+import re
+import shlex
+from collections import Counter
+
+from history import Violation
+from judge import differing_rows
+
+DECISIONS = ('retry', 'discard', 'verify', 'promote')
+MAX_TRIES = 4  # of one advice at one site; after these it counts as useless
+
+
+def advice_in(screen):
+    """The commands that can end a difference, each as a tuple of the words after `tally sync`."""
+    commands = [tuple(shlex.split(line)) for line in re.findall(r'^\s+tally sync (.*?)\s+# ', screen, re.M)]
+    commands += [tuple(shlex.split(line)) for line in re.findall(r'`tally sync (promote [^`]*)`', screen)]
+    return [words for words in commands if words[0] in DECISIONS and '--accept' not in words]
+
+
+class Administrator:
+    def __init__(self, scenario):
+        self.scenario, self.history = scenario, scenario.history
+        self.tries = Counter()
+
+    def settle(self, may_decide):
+        """Promises 2 and 3: returns when the copies are equal, and `status` exits with 0 at all sites."""
+        scenario = self.scenario
+        self.tries.clear()
+        has_decided = True
+        while has_decided:
+            has_decided = False
+
+            def is_over():
+                nonlocal has_decided
+                has_decided = may_decide and self.decide()
+                return has_decided or not self.difference() and not self.complaining_sites()
+
+            if scenario.wait_until(is_over) and not has_decided:
+                return
+        difference, complaining = self.difference(), ', '.join(self.complaining_sites())
+        if not complaining:
+            raise Violation(Violation.STATUS, f'`status` exits with 0 everywhere, but {difference or "it did not until now"}')
+        if not difference:
+            raise Violation(Violation.STATUS, f'the copies are equal, but `status` keeps failing at {complaining}')
+        raise Violation(Violation.EQUAL, f'{difference}, and ' + (f'no advice of `status` at {complaining} ends that' if may_decide
+                                                                  else f'`status` fails at {complaining}, although nothing needs a person'))
+
+    def complaining_sites(self):
+        return [site.name for site in self.scenario.sites if site.status().returncode != 0]
+
+    def difference(self):
+        source, *targets = self.scenario.sites
+        expected = source.reader.images()
+        for site in targets:
+            found = site.reader.images()
+            if rows := differing_rows(expected, found):
+                row = min(rows)
+                return (f'{len(rows)} rows differ between {source.name} and {site.name}, such as {row[0]} {row[1]}: '
+                        f'{expected.get(row)!r:.80} and {found.get(row)!r:.80}')
+        return None
+
+    def decide(self):
+        """Takes one decision, if any site offers one that has not proved useless."""
+        sites = self.scenario.sites
+        for site in self.scenario.choices.sample(sites, len(sites)):
+            status = site.status()
+            if status.returncode != 0 and self._follow(site, status.stdout):
+                self._await_effect(site, status.stdout)
+                return True
+        return False
+
+    def _follow(self, site, screen):
+        entries = re.findall(r'^(?:entry|transaction) (\d+)', screen, re.M)
+
+        def tries(words):
+            return self.tries[site.name, words, entries[0] if entries else None]
+
+        offers = [words for words in advice_in(screen) if tries(words) < MAX_TRIES and (entries or 'NUMBER' not in words)]
+        if not offers or self.tries.total() > 100 * MAX_TRIES:
+            return False
+        fewest = min(map(tries, offers))
+        words = self.scenario.choices.choice([words for words in offers if tries(words) == fewest])
+        self.tries[site.name, words, entries[0] if entries else None] += 1
+        words = [self.scenario.choices.choice(entries) if word == 'NUMBER' else word for word in words]
+        self._tell_history(site, words)
+        result = site.sync(*words, *['--yes'] * ('--yes' not in words), must_succeed=False)
+        self.scenario.note(f'tally sync {" ".join(words)}: exit {result.returncode}, {result.stdout.strip().splitlines()[-1:]}')
+        if result.returncode == 64:
+            raise Violation(Violation.EQUAL, f'`status` advises a command line that is invalid: {result.stdout}')
+        if words == ['verify', site.file]:  # it lists the differences, and has advice of its own
+            self._follow(site, result.stdout)
+        return True
+
+    def _tell_history(self, site, words):
+        """Says which exceptions to promise 1 the person is about to ask for."""
+        scenario, history = self.scenario, self.history
+        overwrites = '--keep-local' in words or '--overwrite' in words
+        # After a discard, a site can keep values of transactions that the chain never gets. Forcing such a row is a repair.
+        repairs = '--repair-from' in words or words[0] == 'promote' or overwrites and site.name in history.discarding_sites
+        own = site.reader.images() if repairs else None
+        repaired = [row for other in scenario.sites if repairs for row in differing_rows(own, other.reader.images())]
+        with scenario.lock:
+            history.excuse(repaired)
+            if overwrites:
+                history.note_overwrite(site.name)
+            if words[0] != 'discard':
+                return
+            if 'chain' in words or scenario.plan.keeps_rows and site is scenario.source:
+                history.excuse(scenario.objectionable_rows)
+            else:
+                history.note_discard(site.name)
+
+    def _await_effect(self, site, screen):
+        """A decision can rightly have no effect, such as a retry that fails again. So this wait is short, and may run out."""
+        def without_times(text):
+            return re.sub(r'height [\d,]+|[\d.]+ ?(ms|s|min)\b', '', text)
+
+        self.scenario.wait_until(lambda: without_times(site.status().stdout) != without_times(screen), 1)

@@ -1,0 +1,184 @@
+"""A mesh of one node, and the sites: each has a database, a process of `tally sync`, and a reader."""
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+import time
+import urllib.request
+from contextlib import closing
+from pathlib import Path
+
+from history import Violation
+from judge import Judge, index
+
+COMMAND_TIMEOUT_S = 300
+SIGTERM_LIMIT_S = 15
+
+
+class Mesh:
+    def __init__(self, programs, directory):
+        self.program, self.directory, self.path = programs / 'tally', directory, directory / 'mesh'
+        self.environment = os.environ | {'TALLYMESH_MESH': str(self.path), 'SSL_CERT_FILE': '/dev/null', 'NO_COLOR': '1'}
+
+    def tally(self, *arguments, must_succeed=True, prefix=(), directory=None):
+        result = subprocess.run([*prefix, self.program, *arguments], cwd=directory or self.directory, env=self.environment, text=True,
+                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=COMMAND_TIMEOUT_S)
+        if result.returncode < 0 or must_succeed and result.returncode:
+            raise RuntimeError(f'exit {result.returncode} of tally {" ".join(map(str, arguments))}:\n{result.stdout}')
+        return result
+
+    def create(self):
+        self.tally('init', self.path, '--nodes', 'hq:level1')
+        subprocess.run([sys.executable, '-IS', Path(__file__).parents[2] / 'reserve_ports.py', self.path, str(os.getpid())], check=True)
+        self.start()
+
+    def start(self):
+        self.tally('up', '--timeout', str(COMMAND_TIMEOUT_S))
+
+    def stop(self):
+        self.tally('down', '--timeout', '10', '--force', must_succeed=False)
+
+    def signal(self, number):
+        os.kill(int((self.path / 'hq/tallyd.pid').read_text()), number)
+
+    def install(self, contract_file, wait_until):
+        proposal = re.search('[0-9a-f]{32}', self.tally('contract', 'propose', contract_file).stdout)[0]
+
+        def has_verdict():
+            verdicts = json.loads(self.tally('contract', 'status', proposal, '-o', 'json').stdout)['node_verdicts']
+            return any(verdict['good'] for verdict in verdicts)
+
+        if not wait_until(has_verdict):
+            raise RuntimeError(f'the node does not accept {contract_file}')
+        self.tally('contract', 'approve', proposal)
+
+    def import_operations(self, operations):
+        """As the administrator. Returns the bytes that were sent."""
+        address = re.search(r'(?s)\[gateway\].*?\nlisten = "(.*?)"', (self.path / 'hq/node.toml').read_text())[1]
+        body = ''.join(json.dumps(operation) + '\n' for operation in operations).encode()
+        headers = {'Authorization': 'Bearer ' + (self.path / 'hq/admin.token').read_text().strip(), 'Content-Type': 'application/x-ndjson'}
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        opener.open(urllib.request.Request(f'http://{address}/v1/import', body, headers), timeout=COMMAND_TIMEOUT_S).read()
+        return len(body)
+
+
+class Host:
+    """Where a process of `tally sync` runs: a directory with its files and, if the system allows it, a host name."""
+
+    def __init__(self, directory, name=None):
+        self.directory, self.prefix = directory, []
+        directory.mkdir()
+        unshare = ['unshare', '--uts'] + ['--map-root-user'] * (os.getuid() != 0)
+        prefix = [*unshare, 'sh', '-c', f'hostname {name} && exec "$@"', 'sh']
+        if name and subprocess.run([*prefix, 'true'], stderr=subprocess.DEVNULL).returncode == 0:
+            self.prefix = prefix
+
+
+class Site:
+    def __init__(self, name, mesh, database, *, writes=False, is_mirror=False):
+        self.name, self.mesh, self.database, self.writes, self.is_mirror = name, mesh, database, writes, is_mirror
+        self.file, self.log = f'{name}.toml', mesh.directory / f'{name}.log'
+        self.host, self.other_host = Host(mesh.directory / name), None
+        self.process, self.reader = None, None
+        self._started = []
+
+    def sync(self, *arguments, must_succeed=True):
+        return self.mesh.tally('sync', *arguments, must_succeed=must_succeed, prefix=self.host.prefix, directory=self.host.directory)
+
+    def status(self):
+        return self.sync('status', self.file, must_succeed=False)
+
+    def start(self):
+        with open(self.log, 'a') as log:
+            self.process = subprocess.Popen([*self.host.prefix, self.mesh.program, 'sync', 'run', self.file], cwd=self.host.directory,
+                                            env=self.mesh.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self._started.append(self.process)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+        self.process = None
+
+    def terminate(self):
+        process, self.process = self.process, None
+        process.terminate()
+        try:
+            code = process.wait(SIGTERM_LIMIT_S)
+        except subprocess.TimeoutExpired:
+            raise Violation(Violation.BOUNDED, f'the process of {self.name} still runs {SIGTERM_LIMIT_S} s after SIGTERM') from None
+        if code < 0 and code != -signal.SIGTERM:
+            raise RuntimeError(f'the process of {self.name} has crashed with signal {-code} after SIGTERM')
+
+    def start_standby(self):
+        """On the other host, which has the settings but its own state. Commands go there from now on. Returns the first process."""
+        if not self.other_host:
+            self.other_host = Host(self.mesh.directory / f'{self.name}_standby', 'standby')
+            for path in (self.host.directory / self.file, *self.host.directory.glob('*.token')):
+                shutil.copy(path, self.other_host.directory)
+        first, self.host, self.other_host = self.process, self.other_host, self.host
+        self.start()
+        return first
+
+    def check_process(self):
+        if self.process and self.process.poll() is not None:
+            raise Violation(Violation.EQUAL, f'the process of {self.name} has ended by itself, with the code {self.process.returncode}')
+
+    def peak_memory_bytes(self):
+        return 1024 * int(re.search(r'VmHWM:\s*(\d+)', Path(f'/proc/{self.process.pid}/status').read_text())[1])
+
+    def close(self):
+        for process in self._started:
+            process.kill()
+            process.wait()
+        self.database.drop()
+
+
+class Reader(threading.Thread):
+    """Takes snapshots of all tables of a site, each in one statement, and has them judged. `lock` guards the history."""
+
+    def __init__(self, site, tables, history, lock):
+        super().__init__(daemon=True)
+        self.database, self.judge, self.lock = site.database, Judge(history, site.name), lock
+        self.query = ' union all '.join(f"select '{table}', id, amount, note, parent from {table}" for table in tables)
+        self.failure, self.snapshots = None, 0
+        self.turn = threading.Lock()  # held from a snapshot to its judgement
+        self._is_stopping = threading.Event()
+
+    def snapshot(self):
+        """For other threads."""
+        with closing(self.database.connect()) as session:
+            return session(self.query)
+
+    def images(self):
+        return index(self.snapshot())
+
+    def shows(self, transaction):
+        return transaction in self.judge.shown
+
+    def run(self):
+        try:
+            with closing(self.database.connect()) as session:
+                self._read(session)
+        except Exception as failure:  # the main thread raises it
+            self.failure = failure
+
+    def _read(self, session):
+        previous, pause_s = None, 0
+        while not self._is_stopping.wait(pause_s):
+            began_s = time.thread_time()
+            with self.turn:
+                snapshot = session(self.query)
+                if snapshot != previous:
+                    with self.lock:
+                        self.judge.check(snapshot)
+            previous = snapshot
+            self.snapshots += 1
+            pause_s = 0.01 + 8 * (time.thread_time() - began_s)  # leaves the processor to the programs under test
+
+    def stop(self):
+        self._is_stopping.set()
+        self.join()

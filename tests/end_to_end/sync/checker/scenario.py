@@ -1,0 +1,181 @@
+"""The course of one seed: set up, work under troubles, end the faults, follow the advice, and compare."""
+import itertools
+import json
+import random
+import re
+import shutil
+import threading
+import time
+from contextlib import ExitStack, closing
+
+from administrator import Administrator
+from application import ORDINARY_TABLES, Application, create_table
+from connector import Connector
+from databases import PRODUCTS
+from deployment import Mesh, Reader, Site
+from history import History, Violation
+
+
+class Scenario:
+    def __init__(self, plan, options, directory):
+        self.plan, self.options, self.directory = plan, options, directory
+        # How often the administrator chooses depends on timing, so that must not shift the workload.
+        self.random, self.choices = random.Random(f'work {plan.seed}'), random.Random(f'choices {plan.seed}')
+        self.numbers = itertools.count(10_000)
+        self.history, self.lock = History(), threading.Lock()
+        self.tables = list(dict.fromkeys(ORDINARY_TABLES + [table for trouble in plan.troubles for table in trouble.tables]))
+        self.mesh, self.connector = Mesh(options.programs, directory), None
+        self.sites, self.applications = [], []
+        self.objectionable_rows = set()  # these cause a wait, so a person may give them up by name
+        self.backup = directory / 'backup'  # of the source's host, after the initial load
+        self.cleanup = ExitStack()
+        self.journal, self._began_s = [], time.monotonic()
+
+    @property
+    def source(self):
+        return self.sites[0]
+
+    def note(self, text):
+        self.journal.append(f'{time.monotonic() - self._began_s:6.1f} s  {text}')
+
+    def run(self):
+        self._set_up()
+        administrator, endings, awaits_person = Administrator(self), [], False
+        self.work()
+        for trouble in self.plan.troubles:
+            self.note(f'trouble: {trouble.name}')
+            endings.append(trouble.begin(self))
+            self.work()
+            self.check_progress()
+            if awaits_person or trouble.needs_person:
+                self._check_complaint(administrator, is_known=awaits_person)
+                awaits_person = True
+            self._check_no_local_changes()
+
+        if awaits_person and self.random.random() < 0.5:
+            administrator.decide()
+        self.note('the faults end')
+        for end in filter(None, self.random.sample(endings, len(endings))):
+            end()
+        administrator.settle(may_decide=awaits_person)
+        self.note('the copies are equal')
+        self.work()
+        administrator.settle(may_decide=False)
+        for site in self.sites:
+            site.reader.stop()
+            site.terminate()
+        self.check_background()
+        for site in self.sites:
+            site.reader.judge.check_complete(site.reader.snapshot())
+
+    def work(self, count=12):
+        for _ in range(count):
+            self.random.choice(self.applications).work()
+            time.sleep(self.random.choice([0, 0, 0.005, 0.02]))  # varies what travels together
+            self.check_background()
+
+    def wait_until(self, condition, limit_s=None):
+        """Returns whether it has come true in time. A violation that a reader finds meanwhile ends the wait."""
+        began_s = time.monotonic()
+        while not condition():
+            self.check_background()
+            waited_s = time.monotonic() - began_s
+            if waited_s > (limit_s or self.options.patience):
+                return False
+            time.sleep(min(0.02 + waited_s / 4, 1))
+        return True
+
+    def lacking(self, transaction):
+        return [site.name for site in self.sites if not site.reader.shows(transaction)]
+
+    def await_arrival(self, transaction, limit_s=None):
+        if not self.wait_until(lambda: not self.lacking(transaction), limit_s):
+            raise Violation(Violation.PROGRESS, f'{transaction} does not arrive at {", ".join(self.lacking(transaction))}')
+
+    def check_background(self):
+        for site in self.sites:
+            if site.reader and site.reader.failure:
+                raise site.reader.failure
+            site.check_process()
+
+    def check_progress(self):
+        """A new row of each writer must arrive everywhere, whatever else waits."""
+        for application in self.applications:
+            def probe():
+                return application.commit('probe', lambda statements: statements.insert('probes'))
+
+            if application.site.database.product != 'sqlite' or self.connector:
+                self.await_arrival(probe())
+                continue
+            # In SQLite, a probe can count as one transaction with an earlier one that waits. A later probe then must pass.
+            probes, deadline_s = [probe()], time.monotonic() + self.options.patience
+            while not self.wait_until(lambda: not all(map(self.lacking, probes)), 0.5):
+                if time.monotonic() > deadline_s:
+                    raise Violation(Violation.PROGRESS, f'none of {len(probes)} probes of {application.site.name} arrives everywhere')
+                probes.append(probe())
+
+    def _check_complaint(self, administrator, is_known):
+        """A wait for a person may take a moment to show. From then on, `status` must show it every time."""
+        if not (administrator.complaining_sites() if is_known else self.wait_until(administrator.complaining_sites)):
+            raise Violation(Violation.STATUS, 'a transaction waits for a person, but `status` exits with 0 everywhere')
+
+    def _check_no_local_changes(self):
+        for site in self.sites:
+            if site.writes:
+                continue
+            copies = json.loads(site.sync('undo', site.file, '-o', 'json').stdout)
+            if any(copy['action'] == 'update' for copy in copies) or re.search('local change|may differ', site.status().stdout):
+                raise Violation(Violation.STATUS, f'`status` or `undo` reports a local change at {site.name}, where nobody writes')
+
+    def add_site(self, name, product, **role):
+        site = Site(name, self.mesh, PRODUCTS[product](self.options.servers, self.directory, name), **role)
+        self.cleanup.callback(site.close)
+        return site
+
+    def _set_up(self):
+        plan = self.plan
+        self.cleanup.callback(self.mesh.stop)
+        self.mesh.create()
+        if plan.source == 'kafka':
+            self.connector = self.cleanup.enter_context(closing(Connector(self.options.programs, self.tables)))
+        self.sites.append(self.add_site('source', plan.source_product, writes=True))
+        for place, target in enumerate(plan.targets, 1):
+            self.sites.append(self.add_site(f'target{place}', target.removesuffix('-mirror'), writes=place < plan.writers,
+                                            is_mirror=target.endswith('-mirror')))
+        for place, site in enumerate(self.sites):
+            with closing(site.database.connect()) as session:
+                for table in [] if site.is_mirror else self.tables:
+                    for statement in create_table(table, site.database, site is self.source):
+                        session(statement)
+            if site.writes:
+                self.applications.append(self.cleanup.enter_context(closing(Application(site, place, self))))
+        self.applications[0].load(self.tables)
+
+        self._adopt()
+        for site in self.sites[1:]:
+            direction = '--mirror' if site.is_mirror else '--both-ways' if site.writes else '--receive'
+            pairs = [f'shop.{table}={table}' if site.is_mirror else f'{table}=shop.{table}' for table in self.tables]
+            site.sync('init', site.file, '--db', site.database.url, *(f'{direction}={pair}' for pair in pairs))
+        for site in self.sites:
+            site.sync('run', site.file, '--once')  # an initial load need not be whole, so the readers start after it
+            if site is self.source:
+                shutil.copytree(site.host.directory, self.backup)
+            site.start()
+            site.reader = Reader(site, self.tables, self.history, self.lock)
+            site.reader.start()
+            self.cleanup.callback(site.reader.stop)
+        self.note('set up')
+
+    def _adopt(self):
+        source = self.source
+        if self.connector:
+            options = ['--kafka', self.connector.brokers, '--topics', 'erp.main.*']
+        else:
+            options = ['--capture', 'log' if self.plan.source == 'log' else 'triggers']
+        if 'counters' in self.tables and not self.plan.keeps_rows:
+            options += ['--counters', 'counters.amount']
+        source.sync('adopt', '--file', source.file, '--db', source.database.url, '--contract', 'shop', *options)
+        if self.plan.writers == 2:  # both belong to the one party of the mesh, so `adopt` expects no other writer
+            file = source.host.directory / source.file
+            file.write_text(file.read_text().replace('direction = "capture"', 'direction = "both"'))
+        self.mesh.install(source.host.directory / 'shop.lua', self.wait_until)

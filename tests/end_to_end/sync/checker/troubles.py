@@ -1,0 +1,398 @@
+"""What goes wrong. Each trouble is a function of the scenario, and happens at most once in a seed.
+
+A trouble leaves all processes running. If its fault lasts, it returns the function that ends it. So later troubles
+meet the transactions that earlier ones have left waiting.
+"""
+import shutil
+import signal
+import sqlite3
+import time
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from typing import Callable
+
+from application import COUNTERS, SMALL_TABLE, SPARE_ACCOUNTS
+from history import Violation
+
+ROWS_IN_PARTS = 1200  # too many for one operation
+MAX_BYTES_PER_ROW = 1000  # by which a huge transaction may raise the peak memory of a process
+MAX_STORED_PER_SENT_BYTE = 40
+MAX_STEADY_LAG_S = 1
+
+
+@dataclass(frozen=True)
+class Trouble:
+    name: str
+    begin: Callable
+    tables: tuple
+    applies: Callable  # to a plan
+    needs_person: bool
+    comes_first: bool  # it measures, so nothing else may wait yet
+    weight: float
+
+
+TROUBLES = {}
+
+
+def trouble(*tables, applies=lambda plan: True, needs_person=False, comes_first=False, weight=1):
+    def register(begin):
+        TROUBLES[begin.__name__] = Trouble(begin.__name__, begin, tables, applies, needs_person, comes_first, weight)
+    return register
+
+
+def has_two_writers(plan):
+    return plan.writers == 2
+
+
+def commit_with_account(application, purpose, write):
+    """The transaction also changes an account, so that a tear shows, and ordinary work must wait behind it."""
+    def write_both(statements):
+        application.touch_account(statements)
+        write(statements)
+    return application.commit(purpose, write_both)
+
+
+@contextmanager
+def stopped(scenario, site):
+    scenario.note(f'{site.name} stops')
+    site.terminate()
+    yield
+    site.start()
+
+
+# --- Transactions that must wait
+
+@trouble(applies=lambda plan: {'postgresql', 'mariadb'} & set(plan.targets))
+def locked_row(scenario):
+    """A partner's application keeps one of the source's accounts locked."""
+    site = scenario.random.choice([site for site in scenario.sites[1:] if site.database.for_update and not site.is_mirror])
+    application = scenario.applications[0]
+    key, other = scenario.random.sample(application.accounts, 2)
+    session = site.database.connect()
+    scenario.cleanup.callback(session.close)
+    session('begin')
+    session(f'select id from accounts where id = {key}{site.database.for_update}')
+    application.commit('transfer from a locked row', lambda statements: [statements.update('accounts', each) for each in (key, other)])
+    return lambda: session('rollback')
+
+
+@trouble(needs_person=True)
+def refused_value(scenario):
+    """A note is too long for the chain, until the application corrects it."""
+    application, key = scenario.applications[0], SPARE_ACCOUNTS['refused']
+    scenario.objectionable_rows.add(('accounts', key))
+
+    def write(statements):
+        statements.update('accounts', key, note='x' * 300_000)
+        if 'counters' in scenario.tables:
+            statements.add(COUNTERS[0])
+
+    commit_with_account(application, 'refused value', write)
+    return lambda: application.commit('correction', lambda statements: statements.update('accounts', key, note='corrected'))
+
+
+@trouble(applies=lambda plan: any(not target.endswith('-mirror') for target in plan.targets), needs_person=True)
+def rejected_row(scenario):
+    """An account refers to a region that the partners lack, until they add it or the source takes the reference back."""
+    application, key = scenario.applications[0], SPARE_ACCOUNTS['rejected']
+    scenario.objectionable_rows.add(('accounts', key))
+    commit_with_account(application, 'rejected row', lambda statements: statements.update('accounts', key, parent=7))
+
+    def add_region():
+        for site in scenario.sites[1:]:
+            if not site.is_mirror:
+                with closing(site.database.connect()) as session:
+                    session('insert into regions values (7)')
+
+    def take_back():
+        application.commit('correction', lambda statements: statements.update('accounts', key, parent=None, note='corrected'))
+
+    return scenario.random.choice([add_region, take_back])
+
+
+@trouble(applies=has_two_writers, needs_person=True)
+def conflict(scenario):
+    """Both writers change the same value."""
+    with stopped(scenario, scenario.random.choice(scenario.applications).site):
+        for application in scenario.applications:
+            commit_with_account(application, 'conflict', lambda statements: statements.update('accounts', SPARE_ACCOUNTS['contested']))
+
+
+@trouble('logins', applies=has_two_writers, needs_person=True)
+def same_unique_value(scenario):
+    """Both writers insert a row with the same unique value, under different keys."""
+    with stopped(scenario, scenario.random.choice(scenario.applications).site):
+        for application in scenario.applications:
+            transaction = commit_with_account(application, 'unique value', lambda statements: statements.insert('logins', note='ada'))
+            scenario.objectionable_rows.update(change.row for change in transaction.changes if change.row[0] == 'logins')
+
+
+@trouble('drafts', needs_person=True)
+def emptied_table(scenario):
+    """A forgotten `where` pauses its transaction."""
+    scenario.objectionable_rows.update(('drafts', key) for key in SMALL_TABLE)
+    commit_with_account(scenario.random.choice(scenario.applications), 'delete of all rows',
+                        lambda statements: statements.delete('drafts', 'id > 0'))
+
+
+# --- Transactions that must not wait
+
+@trouble('zone')
+def replaced_rows(scenario):
+    """A transaction deletes all rows of a table, and inserts as many."""
+    def write(statements):
+        statements.delete('zone', 'id > 0')
+        statements.insert('zone', len(SMALL_TABLE))
+
+    commit_with_account(scenario.random.choice(scenario.applications), 'replacement', write)
+
+
+@trouble('queue')
+def catching_up(scenario):
+    """While a site is down, all rows of a queue are replaced, one by one."""
+    with stopped(scenario, scenario.random.choice(scenario.sites)):
+        for key in SMALL_TABLE:
+            commit_with_account(scenario.applications[0], 'turn of the queue',
+                                lambda statements: (statements.insert('queue'), statements.delete('queue', f'id = {key}')))
+
+
+@trouble('steps')
+def new_keys(scenario):
+    """Two rows swap their keys, and others each take the key of the next one."""
+    moves = [(1, 0), (2, 1), (0, 2)], [(key, key + 1) for key in reversed(SMALL_TABLE[5:])]
+    for pairs in moves:
+        updates = [f'update steps set id = {new} where id = {old}' for old, new in pairs]
+        commit_with_account(scenario.applications[0], 'new keys', lambda statements: statements.execute('steps', 'id >= 0', *updates))
+
+
+@trouble('tariffs', applies=lambda plan: plan.source_product == 'postgresql')
+def deferred_key(scenario):
+    """Two rows have the same key for a moment: a new version precedes the delete of the old one, or all keys move up."""
+    application = scenario.applications[0]
+    commit_with_account(application, 'insert before delete', lambda statements: statements.execute(
+        'tariffs', 'id = 1', "insert into tariffs values (1, 0, 'new', null)", 'delete from tariffs where id = 1 and note is null'))
+    commit_with_account(application, 'shift of keys', lambda statements: statements.execute(
+        'tariffs', 'id > 1', 'update tariffs set id = id + 1 where id > 1'))
+
+
+@trouble('counters', 'bookings', weight=2)
+def counters(scenario):
+    """Ordinary work includes additions to counters, by all writers."""
+
+
+@trouble('events', applies=lambda plan: plan.source != 'kafka', weight=0.5)
+def no_key(scenario):
+    """Ordinary work includes inserts into a table without a key, where a repeat would leave a second row."""
+
+
+@trouble(applies=lambda plan: plan.source_product != 'sqlite')
+def late_commit(scenario):
+    """A transaction begins before others, and commits after them."""
+    application = scenario.applications[0]
+
+    def write(statements):
+        statements.insert('probes')
+        scenario.work(4)
+        statements.insert('probes')
+
+    with closing(application.site.database.connect()) as session:
+        application.commit('late commit', write, session)
+
+
+@trouble('bulk')
+def large_transaction(scenario):
+    """It travels in parts, and a process may crash among them."""
+    commit_with_account(scenario.random.choice(scenario.applications), 'large insert',
+                        lambda statements: statements.insert('bulk', ROWS_IN_PARTS))
+    if scenario.random.random() < 0.5:
+        time.sleep(scenario.random.uniform(0, 0.3))  # chooses the moment
+        TROUBLES['crash'].begin(scenario)
+
+
+# --- Failures of processes and files
+
+@trouble(weight=2)
+def crash(scenario):
+    """A process is killed at work, and starts again."""
+    site = scenario.random.choice(scenario.sites)
+    scenario.work(3)
+    scenario.note(f'{site.name} is killed')
+    site.kill()
+    scenario.work(3)
+    site.start()
+
+
+@trouble(applies=lambda plan: any('sqlite' not in product for product in (plan.source_product, *plan.targets)))
+def lost_connections(scenario):
+    """A database server ends the sessions of `tally sync`."""
+    scenario.work(3)
+    scenario.random.choice([site for site in scenario.sites if site.database.product != 'sqlite']).database.end_other_sessions()
+
+
+@trouble()
+def node_outage(scenario):
+    """The node crashes. `status` must not exit with 0 without it."""
+    scenario.work(3)
+    scenario.mesh.signal(signal.SIGKILL)
+    scenario.mesh.stop()
+    scenario.work(3)
+    site = scenario.random.choice(scenario.sites)
+    if site.status().returncode == 0:
+        raise Violation(Violation.STATUS, f'`status` exits with 0 at {site.name}, although the node is down')
+    scenario.mesh.start()
+
+
+@trouble(weight=0.5)
+def reboot(scenario):
+    """The node and a process crash, and only the node returns. `status` must notice."""
+    site = scenario.random.choice(scenario.sites)
+    scenario.note(f'{site.name} is killed')
+    site.kill()
+    scenario.mesh.signal(signal.SIGKILL)
+    scenario.mesh.stop()
+    scenario.mesh.start()
+    scenario.work(3)
+    if not scenario.wait_until(lambda: site.status().returncode != 0):
+        raise Violation(Violation.STATUS, f'`status` exits with 0 at {site.name}, although its process has crashed')
+    site.start()
+
+
+@trouble(applies=lambda plan: plan.source == 'kafka', weight=2)
+def repeated_events(scenario):
+    """The connector crashes, and writes its last transactions again."""
+    scenario.connector.repeat(scenario.random.randint(1, 5))
+
+
+@trouble(applies=lambda plan: plan.keeps_rows, weight=2)
+def old_state_file(scenario):
+    """The source's host loses its file of the state, or gets it back as it was after the initial load."""
+    site = scenario.source
+    site.kill()
+    for path in site.host.directory.glob('*.state*'):
+        path.unlink()
+    for path in scenario.backup.glob('*.state*') if scenario.random.random() < 0.7 else []:
+        shutil.copy(path, site.host.directory)
+    site.start()
+
+
+@trouble(applies=lambda plan: any('sqlite' in target for target in plan.targets[plan.writers - 1:]))
+def restored_target(scenario):
+    """A database that only receives is restored from a backup."""
+    site = scenario.random.choice([site for site in scenario.sites if site.database.product == 'sqlite' and not site.writes])
+    with closing(site.database.connect()) as live, closing(sqlite3.connect(':memory:')) as backup:
+        live.connection.backup(backup)
+        scenario.work()
+        site.kill()
+        with site.reader.turn:
+            backup.backup(live.connection)
+            site.reader.judge.forget()
+    site.start()
+
+
+@trouble(applies=lambda plan: plan.source_product != 'sqlite', weight=0.5)
+def standby(scenario):
+    """A standby on another host takes over from the source's process, and later the first host does so again."""
+    for _ in range(2):
+        first = scenario.source.start_standby()
+        scenario.work()
+        first.kill()
+        first.wait()
+        scenario.check_progress()
+
+
+# --- Bounds
+
+@trouble()
+def sigterm_in_a_wait(scenario):
+    """A process gets SIGTERM while its node hangs, its table is locked, or its commits wait for a standby server."""
+    site = scenario.random.choice(scenario.sites)
+    database = site.database
+
+    @contextmanager
+    def hanging_node():
+        scenario.mesh.signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            scenario.mesh.signal(signal.SIGCONT)
+
+    @contextmanager
+    def locked_table():
+        with closing(database.connect()) as session:
+            database.lock_table(session, 'accounts')
+            yield
+
+    @contextmanager
+    def absent_standby():
+        database.administer("alter system set synchronous_standby_names = 'absent'", 'select pg_reload_conf()')
+        try:
+            yield
+        finally:
+            database.administer('alter system reset synchronous_standby_names', 'select pg_reload_conf()')
+
+    obstacle = scenario.random.choice([hanging_node] + [locked_table] * (not site.writes) + [absent_standby] * (database.product == 'postgresql'))
+    scenario.note(f'{site.name} gets SIGTERM during: {obstacle.__name__}')
+    with obstacle():
+        scenario.work(20)
+        site.terminate()
+    site.start()
+
+
+@trouble('counters', 'bookings', applies=has_two_writers, comes_first=True)
+def steady_writes(scenario):
+    """Both writers add to the same counters all the time. A busy machine can delay them, but then the lag must shrink again."""
+    began_s, unseen = time.monotonic(), []
+    while True:
+        unseen += [(time.monotonic(), application.book()) for application in scenario.applications]
+        time.sleep(0.02)  # sets the rate
+        scenario.check_background()
+        unseen = [(committed_s, transaction) for committed_s, transaction in unseen if scenario.lacking(transaction)]
+        now_s = time.monotonic()
+        lag_s = now_s - unseen[0][0] if unseen else 0
+        if now_s - began_s > 3 * MAX_STEADY_LAG_S and lag_s < MAX_STEADY_LAG_S:
+            return
+        if now_s - began_s > scenario.options.patience:
+            raise Violation(Violation.PROGRESS, f'under steady writes the lag has grown to {lag_s:.1f} s, at {scenario.lacking(unseen[0][1])}')
+
+
+@trouble('huge', comes_first=True, weight=0.1)
+def huge_transaction(scenario):
+    """Rows are inserted in small transactions, and then updated in one. That must not need much more memory."""
+    application, rows = scenario.applications[0], scenario.options.huge_rows
+    for _ in range(10):
+        scenario.await_arrival(application.commit('insert', lambda statements: statements.insert('huge', rows // 10)))
+    peaks = [site.peak_memory_bytes() for site in scenario.sites]
+    update = application.commit('huge update', lambda statements: statements.execute('huge', 'id > 0', 'update huge set amount = 1 where id > 0'))
+    scenario.await_arrival(update, 10 * scenario.options.patience)
+    for site, peak in zip(scenario.sites, peaks):
+        growth = site.peak_memory_bytes() - peak
+        scenario.note(f'the peak memory of {site.name} has grown by {growth:,} bytes')
+        if growth > MAX_BYTES_PER_ROW * rows:
+            raise Violation(Violation.BOUNDED, f'a transaction of {rows:,} rows has raised the memory of {site.name} by {growth:,} bytes')
+
+
+@trouble(comes_first=True, weight=0.2)
+def unfinished_transactions(scenario):
+    """A malicious client opens many transactions on one row and ends none. Then it stores many rows with that one."""
+    mesh, contract = scenario.mesh, scenario.directory / 'store.lua'
+    contract.write_text('return { contract = "store", version = 1, tables = { stock = { key = { "id" }, '
+                        'fields = { id = int64, amount = int64 }, read = { "anyone" }, store = { "anyone" } } } }')
+    mesh.install(contract, scenario.wait_until)
+    victim = scenario.add_site('victim', 'sqlite', is_mirror=True)
+    victim.sync('init', victim.file, '--db', victim.database.url, '--mirror', 'store.stock')
+
+    def stored_bytes():
+        victim.sync('run', victim.file, '--once', must_succeed=False)
+        with closing(victim.database.connect()) as session:
+            return session('select page_count * page_size from pragma_page_count, pragma_page_size')[0][0]
+
+    def store(**arguments):
+        return {'contract': 'store', 'action': 'store', 'arguments': {'table': 'stock', **arguments}}
+
+    before = stored_bytes()
+    sent = mesh.import_operations({'steps': [store(row={'id': 0, 'amount': number})], 'part_of': f'{number:032x}'} for number in range(1, 301))
+    sent += mesh.import_operations([store(fields=['id', 'amount'], rows=[[key, -1] for key in range(1000)])])
+    growth = stored_bytes() - before
+    scenario.note(f'{sent:,} bytes were sent, and {growth:,} stored')
+    if growth > MAX_STORED_PER_SENT_BYTE * sent:
+        raise Violation(Violation.BOUNDED, f'a client has sent {sent:,} bytes, for which a partner stores {growth:,}')
