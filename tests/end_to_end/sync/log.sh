@@ -193,6 +193,16 @@ a_logged_child_waits_for_its_refused_parent() {
   app_gives 'select id from parts' 1 2 3 4 5
 }
 
+scenario a_deferred_key_in_the_log_sends_its_net_effect postgresql
+a_deferred_key_in_the_log_sends_its_net_effect() {
+  db "create table items (id int primary key deferrable initially deferred, name text); alter table items replica identity full;
+    insert into items values (1, 'old'), (2, 'other')"
+  share_log
+  db "insert into items values (1, 'new'); delete from items where name = 'old'"
+  once
+  app_gives 'select id, name from items' '1|new' '2|other'
+}
+
 scenario long_values_that_the_log_lacks_stay postgresql
 long_values_that_the_log_lacks_stay() {
   local long="(select string_agg(md5(i::text), '') from generate_series(1, 1000) i)"

@@ -346,6 +346,7 @@ private:
   result<void> take(const pgoutput::commit& committed) {
     is_in_transaction_ = false;
     last_deleted_ = {};
+    with_new_keys_.clear();
     machine().commit(committed.end_lsn);
     return {};
   }
@@ -357,6 +358,12 @@ private:
     if (!is_new || binding == nullptr) return {};
     auto logged = changes_.read(change);
     if (!logged) return require_repair(*binding);
+    // R6.5: two rows can have one key for a moment, so the order of the changes proves nothing.
+    const bool is_rekey = !logged->old_key.empty();
+    if ((logged->is_delete() || is_rekey) && with_new_keys_.contains(binding))
+      TALLYMESH_CHECK(require_repair(*binding));
+    if (binding->rules.has_deferred_key && (logged->is_insert || is_rekey))
+      with_new_keys_.insert(binding);
     logged->awaits_repair = unloaded_.contains(binding);
     if (logged->is_delete() && binding->table.is_partitioned) last_deleted_ = logged->key;
     if (logged->is_insert && logged->key.table == deleted.table && logged->key != deleted)
@@ -415,7 +422,8 @@ private:
   std::unique_ptr<database::replication_link> link_;
   bool is_in_transaction_ = false, is_behind_ = false, has_keepalive_ = false,
        must_report_ = false, has_lost_stream_ = false;
-  row_key last_deleted_; ///< by the change before
+  row_key last_deleted_;                         ///< by the change before
+  std::set<const table_binding*> with_new_keys_; ///< deferred ones, in this transaction
   std::vector<std::uint32_t> unconfirmed_xids_;
   std::uint64_t received_lsn_ = 0, confirmed_lsn_ = 0, behind_since_ms_ = 0;
   steady::time_point last_report_, last_operation_;
