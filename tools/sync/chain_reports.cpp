@@ -25,14 +25,6 @@ std::string written_contracts(const settings& file) {
   return join(names, std::identity(), " ");
 }
 
-std::set<std::string> received_tables(const settings& file) {
-  std::set<std::string> tables;
-  if (file.files) tables.insert(file.files->tables.begin(), file.files->tables.end());
-  for (const auto& table : file.tables)
-    if (table.receives()) tables.insert(table.chain);
-  return tables;
-}
-
 /// Those that it only sends, and those of earlier reports that have left the file.
 std::set<std::string> kept_tables(const settings& file, const std::string& earlier_tables,
                                   const std::string& earlier_kept) {
@@ -59,6 +51,14 @@ bool could_write(const contracts::table& declared, const std::string& node,
 }
 
 } // namespace
+
+std::set<std::string> received_tables(const settings& file) {
+  std::set<std::string> tables;
+  if (file.files) tables.insert(file.files->tables.begin(), file.files->tables.end());
+  for (const auto& table : file.tables)
+    if (table.receives()) tables.insert(table.chain);
+  return tables;
+}
 
 result<void> chain_reporter::read_last_report(const settings& file, chain_view& chain) {
   const auto read = [&](const std::string& name) {

@@ -12,6 +12,9 @@ constexpr auto names_of(writer_state) {
   return std::array{"running", "paused", "stopped", "removed"};
 }
 
+/// For every kind of target. Each is "contract.table".
+std::set<std::string> received_tables(const settings& file);
+
 /// Writes to the chain only if something has changed; for a writer also every ten minutes.
 class chain_reporter {
 public:

@@ -179,7 +179,7 @@ why_leads_to_the_end_of_each_problem() {
   change_contract freeze trade
   db "begin; update items set name = 'late'; update tally_outbox set created_at = '2001-01-01' where status = 'pending'; commit"
   advised sync_late
-  run_advised 0 sync_late 'sync status' sync.toml
+  run_advised 1 sync_late 'sync status' sync.toml
   out_has frozen
   change_contract unfreeze trade
   ended sync_late

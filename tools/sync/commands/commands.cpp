@@ -216,69 +216,69 @@ void add_check(command& parent) {
       .flag("--sql", *as_sql, "Print the statements, for an administrator who runs them");
 }
 
-/// What the process has reported. The state is unknown if the gateway cannot be reached.
-process_view view_from_gateway(const settings& file, client::connection& node) {
-  process_view view;
-  const auto head = head_height(node, false);
-  const auto reports = head ? node.syncs() : head.error();
-  if (!reports) return {process_state::unknown, reports.error().context};
-  view.head = *head;
-  for (const auto& report : *reports)
-    if (report.name == file.name && report.problem) {
-      view.state = enum_named<process_state>(report.state).value_or(process_state::unknown);
-      view.problem = *report.problem;
-    }
-  return view;
+/// Looks at the catalog and the log itself, so it is right also while no process runs.
+result<status> examine_database(const settings& file, examined& both,
+                                health_evidence& evidence) {
+  auto& [local, chain, planned] = both;
+  auto& process = evidence.process;
+  if (process.head) TALLYMESH_CHECK(both.make_plan(file));
+  TALLYMESH_TRY(auto now, read_status(local, &planned, true));
+  TALLYMESH_TRY(const auto state, local.state());
+  now.is_loaded = planned.is_loaded(state);
+  for (const auto& binding : planned.tables)
+    if (!now.is_loaded)
+      now.unverified.try_emplace(binding.settings.local,
+                                 "`tally sync run` has not yet set up and loaded all that the "
+                                 "file and the contracts ask for");
+  const auto problem = planned.why_incomplete(file.path);
+  if (!problem.empty()) process = {process_state::failing, problem, process.head};
+  if (process.head) {
+    TALLYMESH_TRY(now.idle_writers, idle_writers(planned, chain));
+  }
+
+  // An outbox knows what the chain lacks. For a log, only the chain knows.
+  bool knows_backlog = state.is_set_up() && !file.reads_log();
+  if (planned.reads_log() && now.is_loaded && problem.empty()) {
+    const auto unsent = read_log_backlog(planned, local, chain);
+    if (unsent) now.add(*unsent);
+    if (!unsent && process.state != process_state::failing)
+      process = {process_state::failing, unsent.error().context, process.head};
+    knows_backlog = unsent.has_value();
+  }
+  if (knows_backlog || std::ranges::none_of(file.tables, &table_settings::sends))
+    evidence.sending_lag_ms = now.oldest_pending_ms;
+  return now;
 }
 
-/// Looks at the catalog itself, so it is right also while no process runs. `now`: what a
-/// process that has just finished has found.
+/// `now`: what a process that has just finished has found.
 outcome show_status(const settings& file, std::optional<status> now, const invocation& args) {
+  TALLYMESH_TRY(auto node, connect_gateway(file));
+  auto evidence = observe_process(file, node);
+  auto& view = evidence.process;
+  if (now) view = {process_state::finished, {}, view.head};
   if (file.files || file.writes_kafka()) {
-    TALLYMESH_TRY(auto node, connect_gateway(file));
-    auto view = view_from_gateway(file, node);
-    if (now) view = {process_state::finished, {}, view.head};
+    evidence.sending_lag_ms = 0;
     return (file.files ? show_files_status
-                       : show_topics_status)(file, chain_view(std::move(node)), view, args);
+                       : show_topics_status)(file, chain_view(std::move(node)), evidence, args);
   }
-  TALLYMESH_TRY(auto both, examined::connect(file));
-  auto view = view_from_gateway(file, both.chain.node);
-  // Such as a row that the application keeps locked.
-  const bool has_rest =
-      now && now->pending() == 0
-      && now->count(inbox_status::waiting) + now->count(inbox_status::incomplete) > 0;
+  TALLYMESH_TRY(auto local, local_database::open(file));
+  examined both{std::move(local), chain_view(std::move(node))};
   if (now) {
-    view = {process_state::finished, {}, view.head};
+    evidence.sending_lag_ms = now->oldest_pending_ms;
   } else {
-    const auto planned = view.head ? both.make_plan(file) : result<void>();
-    if (!planned) return planned.error();
-    TALLYMESH_TRY(now, read_status(both.local, &both.planned, true));
-    TALLYMESH_TRY(const auto state, both.local.state());
-    now->is_loaded = both.planned.is_loaded(state);
-    for (const auto& binding : both.planned.tables)
-      if (!now->is_loaded)
-        now->unverified.try_emplace(binding.settings.local,
-                                    "`tally sync run` has not yet set up and loaded all that "
-                                    "the file and the contracts ask for");
-    if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
-      view = {process_state::failing, problem, view.head};
-    TALLYMESH_TRY(now->idle_writers,
-                  view.head ? idle_writers(both.planned, both.chain) : now->idle_writers);
-    if (both.planned.reads_log() && both.planned.is_loaded(state)
-        && view.state != process_state::failing) {
-      if (const auto unsent = read_log_backlog(both.planned, both.local, both.chain))
-        now->add(*unsent);
-      else
-        view = {process_state::failing, unsent.error().context, view.head};
-    }
+    TALLYMESH_TRY(now, examine_database(file, both, evidence));
   }
+  if (const auto tables = received_tables(file); now->height || tables.empty())
+    evidence.receiving_lag_ms =
+        receiving_lag_ms(both.chain, view, tables, now->height.value_or(0));
+  evidence.waits = now->waits();
+  evidence.has_unsent_changes = now->pending() > 0;
   for (auto& stuck : now->stuck_rows)
     if (const auto declared = view.head ? both.chain.table(stuck.key.table) : nullptr;
         declared && *declared != nullptr)
       stuck.name = stuck.key.table + " " + key_text(**declared, stuck.key);
-  print_status(file, *now, view, args);
-  return now->needs_person() || has_rest || view.needs_person() ? exit_code::differs
-                                                                : exit_code::ok;
+  print_status(file, *now, evidence, args);
+  return exit_code_of(evidence);
 }
 
 void add_run(command& parent) {
@@ -302,8 +302,10 @@ void add_run(command& parent) {
 void add_status(command& parent) {
   add_with_file(
       parent, "status",
-      "Show lag, pending changes, refusals and conflicts.\nExit code 1 if a person is needed, "
-      "also if the process has crashed or hangs; its state is then `silent`.",
+      "Show lag, pending changes, refusals and conflicts.\nExit code 0 only if the process "
+      "runs "
+      "or was stopped, the node answers, nothing waits for a person, and no change has waited "
+      "longer than max_lag_seconds.",
       {"tally sync status sync.toml"}, [](const settings& file, const invocation& args) {
         return show_status(file, std::nullopt, args);
       });

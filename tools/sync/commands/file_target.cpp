@@ -132,9 +132,11 @@ outcome check_files(const settings& file, const invocation& args) {
   return exit_code::ok;
 }
 
-outcome show_files_status(const settings& file, chain_view chain, process_view process,
+outcome show_files_status(const settings& file, chain_view chain, health_evidence evidence,
                           const invocation& args) {
   TALLYMESH_TRY(const auto store, files::open_store(file));
+  auto& process = evidence.process;
+  auto lowest_height = UINT64_MAX;
   json::array tables;
   std::vector<std::vector<cell>> rows;
   for (const auto& table : file.files->tables) {
@@ -150,6 +152,7 @@ outcome show_files_status(const settings& file, chain_view chain, process_view p
                    process.head};
     }
     const auto manifest = stored->value_or(files::manifest());
+    lowest_height = std::min(lowest_height, manifest.height);
     tables.push_back(json::object{{"table", table},
                                   {"height", manifest.height},
                                   {"changes", manifest.changes},
@@ -160,15 +163,19 @@ outcome show_files_status(const settings& file, chain_view chain, process_view p
   TALLYMESH_TRY(const auto lost, tables.size() < file.files->tables.size()
                                      ? std::vector<std::string>() // the store has failed
                                      : lost_files(file, *store));
+  if (tables.size() == file.files->tables.size())
+    evidence.receiving_lag_ms =
+        receiving_lag_ms(chain, process, received_tables(file), lowest_height);
+  evidence.max_lag_ms += std::uint64_t{file.files->flush_seconds} * 1000;
+  if (!lost.empty())
+    evidence.waits.push_back({"lost_files", "files with changes of lost blocks", lost.size()});
   if (args.json()) {
-    print_json(json::object{{"name", file.name},
-                            {"state", name_of(process.state)},
-                            {"problem", process.problem},
-                            {"head", process.head ? json::value(*process.head) : json::value()},
-                            {"tables", tables},
-                            {"lost_files", json_list(lost)}});
+    auto out = health_json(file, evidence);
+    out["tables"] = tables;
+    out["lost_files"] = json_list(lost);
+    print_json(out);
   } else {
-    print_process(file, process);
+    print_process(file, evidence);
     if (!rows.empty())
       print_table(std::cout, {{"table"}, {"height", true}, {"changes", true}, {"files", true}},
                   rows);
@@ -179,7 +186,7 @@ outcome show_files_status(const settings& file, chain_view chain, process_view p
       std::cout << "when you have saved what you need: tally sync discard "
                 << printable(file.path) << " --lost\n";
   }
-  return process.needs_person() || !lost.empty() ? exit_code::differs : exit_code::ok;
+  return exit_code_of(evidence);
 }
 
 outcome discard_lost_files(const settings& file, bool is_confirmed, const invocation& args) {

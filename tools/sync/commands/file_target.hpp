@@ -10,7 +10,7 @@ namespace tallymesh::tally::sync {
 void add_files(command& parent);
 
 outcome check_files(const settings& file, const invocation& args);
-outcome show_files_status(const settings& file, chain_view chain, process_view process,
+outcome show_files_status(const settings& file, chain_view chain, health_evidence evidence,
                           const invocation& args);
 outcome discard_lost_files(const settings& file, bool is_confirmed, const invocation& args);
 outcome remove_files(const settings& file, bool is_confirmed, const invocation& args);

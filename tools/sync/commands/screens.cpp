@@ -39,18 +39,80 @@ void print_values(const status::stuck_entry& stuck) {
   print_table(std::cout, columns, lines);
 }
 
-json::object status_json(const settings& file, const status& now, const process_view& process) {
+json::value number_or_null(std::optional<std::uint64_t> number) {
+  return number ? json::value(*number) : json::value();
+}
+
+std::string finding_text(const health_finding& finding, const health_evidence& evidence) {
+  using enum health_finding::kind;
+  const auto text_of = [](std::uint64_t ms) {
+    return duration_text(std::chrono::milliseconds(ms));
+  };
+  const auto age = text_of(finding.age_ms)
+                   + (finding.age_ms > evidence.max_lag_ms
+                          ? "; max_lag_seconds allows " + text_of(evidence.max_lag_ms)
+                          : "");
+  switch (finding.type) {
+  case no_node:
+    return "the node does not answer, or has no quorum";
+  case no_process:
+    return evidence.process.state == process_state::silent
+               ? "`tally sync run` has crashed, hangs, or cannot reach the node"
+               : "`tally sync run` is not known to run";
+  case failing:
+    return "the problem above keeps it from working";
+  case sending_unknown:
+    return "it is unknown which changes the chain lacks";
+  case sending_late:
+    return "a change has not reached the chain for " + age;
+  case receiving_unknown:
+    return "it is unknown which changes of the chain are missing here";
+  case receiving_late:
+    return "a change of the chain has not arrived for " + age;
+  case needs_person:
+  case overdue:
+    break;
+  }
+  return finding.wait->text + ": " + grouped(finding.wait->count)
+         + (finding.type == overdue ? ", for " + age : "");
+}
+
+void print_state(const settings& file, const process_view& process) {
+  using enum process_state;
+  const bool is_bad =
+      process.state == failing || process.state == silent || process.state == unknown;
+  std::cout << file.name << ": "
+            << painted(process.state == running ? colour::green
+                       : is_bad                 ? colour::red
+                                                : colour::none,
+                       name_of(process.state))
+            << (process.problem.empty() ? "" : " (" + printable(process.problem) + ")");
+}
+
+/// Each reason for the exit code 1.
+void print_findings(const health_evidence& evidence) {
+  auto label = painted(colour::red, "not in order:") + "   ";
+  for (const auto& finding : assess_health(evidence))
+    std::cout << std::exchange(label, std::string(16, ' ')) << finding_text(finding, evidence)
+              << '\n';
+}
+
+json::object status_json(const settings& file, const status& now,
+                         const health_evidence& evidence) {
   using enum entry_status;
+  const auto& process = evidence.process;
   auto out = json_tree(report_of(now, process.state, process.problem, process.head.value_or(0)))
                  .as_object();
   for (const auto* unknown_here : {"instance", "location", "decisions"})
     out.erase(unknown_here);
-  out["name"] = file.name;
+  for (const auto& [key, content] : health_json(file, evidence))
+    out[key] = content;
   out["height"] = now.height ? json::value(*now.height) : json::value();
   if (!process.head) out["lag_blocks"] = nullptr;
   for (const auto state : {done, discarded, waiting, paused})
     out[name_of(state)] = now.count(state);
   out["pending"] = now.pending();
+  if (!evidence.sending_lag_ms) out["pending"] = out["oldest_pending_ms"] = nullptr;
   out["in_parts"] = now.split;
   out["superseded"] = now.superseded;
   out["held"] = now.count(inbox_status::waiting);
@@ -87,10 +149,10 @@ json::object status_json(const settings& file, const status& now, const process_
   return out;
 }
 
-void print_inbox_line(const status& now, const process_view& process) {
+void print_inbox_line(const status& now, const health_evidence& evidence) {
+  const auto& process = evidence.process;
   const auto lag = process.head.value_or(0) - std::min(*now.height, process.head.value_or(0));
-  const bool is_level = process.head && lag == 0 && now.inbox.empty() && !now.needs_person()
-                        && process.state != process_state::failing;
+  const bool is_level = lag == 0 && now.inbox.empty() && assess_health(evidence).empty();
   std::cout << "from the chain: at height " << grouped(*now.height)
             << (is_level ? ", level" : "");
   if (lag > 0) // the last report of a run can be a block itself
@@ -108,17 +170,14 @@ void print_inbox_line(const status& now, const process_view& process) {
   std::cout << '\n';
 }
 
-void print_summary(const settings& file, const status& now, const process_view& process) {
-  std::cout << file.name << ": "
-            << painted(process.state == process_state::running   ? colour::green
-                       : process.state == process_state::failing ? colour::red
-                                                                 : colour::none,
-                       name_of(process.state))
-            << (process.problem.empty() ? "" : " (" + printable(process.problem) + ")") << '\n';
-  if (now.height) print_inbox_line(now, process);
+void print_summary(const settings& file, const status& now, const health_evidence& evidence) {
+  print_state(file, evidence.process);
+  std::cout << '\n';
+  if (now.height) print_inbox_line(now, evidence);
   for (const auto& [account, problem] : now.idle_writers)
     std::cout << "its writer:     " << printable(account) << ' ' << problem << '\n';
-  std::cout << "to the chain:   " << grouped(now.pending()) << " pending"
+  std::cout << "to the chain:   "
+            << (evidence.sending_lag_ms ? grouped(now.pending()) + " pending" : "unknown")
             << (now.pending() == 0
                     ? ""
                     : " (for " + duration_text(std::chrono::milliseconds(now.oldest_pending_ms))
@@ -215,12 +274,34 @@ std::string counted(std::uint64_t count, const std::string& one, const std::stri
   return grouped(count) + " " + (count == 1 ? one : many);
 }
 
-void print_process(const settings& file, const process_view& process) {
-  std::cout << file.name << ": " << name_of(process.state)
-            << (process.head ? "; the chain is at height " + std::to_string(*process.head) : "")
-            << '\n';
-  if (!process.problem.empty())
-    std::cout << painted(colour::red, printable(process.problem)) << '\n';
+void print_process(const settings& file, const health_evidence& evidence) {
+  const auto& head = evidence.process.head;
+  print_state(file, evidence.process);
+  std::cout << (head ? "; the chain is at height " + std::to_string(*head) : "") << '\n';
+  print_findings(evidence);
+}
+
+json::object health_json(const settings& file, const health_evidence& evidence) {
+  json::array findings, waits;
+  for (const auto& finding : assess_health(evidence))
+    findings.push_back(json::object{{"code", name_of(finding.type)},
+                                    {"text", finding_text(finding, evidence)}});
+  for (const auto& wait : evidence.waits)
+    waits.push_back(json::object{{"name", wait.name},
+                                 {"count", wait.count},
+                                 {"needs_person", wait.end == named_wait::ends_by::person}});
+  return {{"name", file.name},
+          {"state", name_of(evidence.process.state)},
+          {"problem", evidence.process.problem},
+          {"head", number_or_null(evidence.process.head)},
+          {"sending_lag_ms", number_or_null(evidence.sending_lag_ms)},
+          {"receiving_lag_ms", number_or_null(evidence.receiving_lag_ms)},
+          {"waits", std::move(waits)},
+          {"findings", std::move(findings)}};
+}
+
+exit_code exit_code_of(const health_evidence& evidence) {
+  return assess_health(evidence).empty() ? exit_code::ok : exit_code::differs;
 }
 
 void print_plan(const settings& file, const plan& planned, const invocation& args) {
@@ -259,10 +340,11 @@ void print_plan(const settings& file, const plan& planned, const invocation& arg
     std::cout << "\nthe database is set up\n";
 }
 
-void print_status(const settings& file, const status& now, const process_view& process,
+void print_status(const settings& file, const status& now, const health_evidence& evidence,
                   const invocation& args) {
-  if (args.json()) return print_json(status_json(file, now, process));
-  print_summary(file, now, process);
+  if (args.json()) return print_json(status_json(file, now, evidence));
+  print_summary(file, now, evidence);
+  print_findings(evidence);
   print_lines("notes:", now.notes);
   for (const auto& stuck : now.stuck) {
     std::cout << "\nentry " << stuck.number << ", " << printable(stuck.target) << ": "

@@ -7,18 +7,6 @@
 
 namespace tallymesh::tally::sync {
 
-/// What the gateway knows.
-struct process_view {
-  process_state state = process_state::stopped;
-  std::string problem{};
-  std::optional<std::uint64_t> head{};
-
-  /// A silent process has ended, or hangs, without saying so.
-  bool needs_person() const {
-    return state == process_state::failing || state == process_state::silent;
-  }
-};
-
 struct verified_table {
   comparison compared;
   repair repaired{};
@@ -34,9 +22,12 @@ json::array json_list(const std::vector<std::string>& texts);
 void print_statements(statements missing_columns);
 
 /// The first lines of the status of a target that is no database.
-void print_process(const settings& file, const process_view& process);
+void print_process(const settings& file, const health_evidence& evidence);
+/// The members of a status in JSON that every kind of target has.
+json::object health_json(const settings& file, const health_evidence& evidence);
+exit_code exit_code_of(const health_evidence& evidence);
 void print_plan(const settings& file, const plan& planned, const invocation& args);
-void print_status(const settings& file, const status& now, const process_view& process,
+void print_status(const settings& file, const status& now, const health_evidence& evidence,
                   const invocation& args);
 void print_comparisons(const settings& file, const std::vector<verified_table>& tables,
                        verify_mode mode, const invocation& args);

@@ -1,11 +1,39 @@
 #include "tools/sync/commands/status.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/feed.hpp"
 #include "tools/sync/log/backlog.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/topics/positions.hpp"
 
 namespace tallymesh::tally::sync {
+
+std::vector<named_wait> status::waits() const {
+  using enum named_wait::ends_by;
+  std::uint64_t inbox_rows = 0;
+  for (const auto& [state, rows] : inbox)
+    inbox_rows += rows;
+  std::vector<named_wait> all{
+      {"refused", "changes that were refused", count(entry_status::refused)},
+      {"conflict", "changes in conflict", count(entry_status::conflict)},
+      {"paused", "paused deletes of this database", count(entry_status::paused)},
+
+      {"rejected", "rows that the database rejects", count(inbox_status::rejected)},
+      {"paused_from_chain", "paused deletes of the chain", count(inbox_status::paused)},
+      {"referenced", "deleted rows that others refer to", count(inbox_status::referenced)},
+      {"incomplete", "rows of a transaction without an end", overdue_rows()},
+
+      {"lost_rows", "recoveries whose lost rows the mirrors keep", keeps_lost_rows},
+      {"unverified", "tables that may differ from the chain", unverified.size()},
+      {"schema_changes", "tables whose schema has changed", schema_changes.size()},
+  };
+  std::erase_if(all, [](const named_wait& wait) { return wait.count == 0; });
+  // Whatever a row of the inbox waits for, the limit of the lag applies to it.
+  if (inbox_rows > 0)
+    all.push_back(
+        {"inbox", "rows that wait in the inbox", inbox_rows, itself, oldest_inbox_ms});
+  return all;
+}
 
 static json::value json_or_null(const std::string& text) {
   auto parsed = parse_json(text);
@@ -75,6 +103,8 @@ static result<void> read_inbox(local_database& local, status& now) {
   for (const auto& row : counts)
     if (const auto state = enum_named<inbox_status>(row["status"]))
       now.inbox[*state] = row.number("row_count");
+  TALLYMESH_TRY(now.oldest_inbox_ms,
+                counts.empty() ? 0 : local.number("age_of_oldest_inbox_row"));
   if (now.count(inbox_status::incomplete) > 0) {
     TALLYMESH_TRY(now.oldest_incomplete_ms, local.number("age_of_oldest_incomplete_row"));
   }
@@ -132,6 +162,47 @@ result<source::backlog> read_log_backlog(const plan& planned, local_database& lo
           found.oldest_ms = now_ms - std::min(now_ms, unsent.transaction.commit.time_ms());
       }));
   return found;
+}
+
+health_evidence observe_process(const settings& file, client::connection& node) {
+  health_evidence evidence{.max_lag_ms = file.max_lag_seconds * 1000};
+  auto& process = evidence.process;
+  // A node that is cut off from the mesh would still tell its own height.
+  const auto head = head_height(node, true);
+  const auto reports = head ? node.syncs() : head.error();
+  if (!reports) {
+    process.problem = reports.error().context;
+    return evidence;
+  }
+  process = {process_state::unknown, "the node has no report of it", *head};
+  for (const auto& report : *reports)
+    if (report.name == file.name && report.problem) {
+      process.state = enum_named<process_state>(report.state).value_or(process_state::unknown);
+      process.problem = *report.problem;
+    }
+  return evidence;
+}
+
+/// Blocks alone are no lag, because most can be about other tables.
+std::optional<std::uint64_t> receiving_lag_ms(chain_view& chain, const process_view& process,
+                                              const std::set<std::string>& tables,
+                                              std::uint64_t height) {
+  constexpr auto patience = std::chrono::seconds(10);
+  if (tables.empty()) return 0;
+  if (!process.head || !chain.refresh()) return std::nullopt;
+  const auto deadline = std::chrono::steady_clock::now() + patience;
+  change_feed feed(chain);
+  for (feed_cursor cursor{id_after(chain.self, height), height};
+       cursor.height < *process.head;) {
+    const auto run = feed.read(tables, cursor.id, {});
+    if (!run) return std::nullopt;
+    for (const auto& event : run->events)
+      if (tables.contains(event.table))
+        return std::max<std::int64_t>(wall_clock_ms() - event.time_ms, 1);
+    if (std::chrono::steady_clock::now() > deadline) return std::nullopt;
+    cursor = run->end;
+  }
+  return 0;
 }
 
 api::sync_report report_of(const status& now, process_state state, std::string_view problem,

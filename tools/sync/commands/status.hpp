@@ -2,27 +2,12 @@
 // Errors are those of the database. One thread.
 #pragma once
 
+#include "tools/sync/machines/health.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/source.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
-
-/// The last three are not reported by a process.
-enum class process_state {
-  loading,
-  running,
-  paused,
-  failing,
-  stopped,
-  silent,
-  unknown,
-  finished
-};
-constexpr auto names_of(process_state) {
-  return std::array{"loading", "running", "paused",  "failing",
-                    "stopped", "silent",  "unknown", "finished"};
-}
 
 struct status {
   /// The entry that has caused a refusal or a conflict.
@@ -63,6 +48,7 @@ struct status {
   bool is_loaded = true;                           ///< otherwise all tables are unverified
   std::vector<std::string> notes;                  ///< guarantees that it cannot give
   std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read
+  std::uint64_t oldest_inbox_ms = 0;
 
   void add(const source::backlog& unsent) {
     outbox[entry_status::pending] += unsent.changes;
@@ -96,10 +82,8 @@ struct status {
   bool is_stuck() const {
     return holds_local_changes() || count(inbox_status::rejected) + paused_deletes() > 0;
   }
-  bool needs_person() const {
-    return is_stuck() || keeps_lost_rows || overdue_rows() > 0 || !unverified.empty()
-           || !schema_changes.empty();
-  }
+  /// All that waits, except for changes that only have not had their turn.
+  std::vector<named_wait> waits() const;
 };
 
 /// `planned`: adds what only the catalog shows; it can be null. `with_finished`: also counts
@@ -110,6 +94,15 @@ result<status> read_status(local_database& local, const plan* planned, bool with
 /// conflict, if the log has a gap.
 result<source::backlog> read_log_backlog(const plan& planned, local_database& local,
                                          chain_view& chain);
+
+/// What the node says about the process. The lags are still unknown.
+health_evidence observe_process(const settings& file, client::connection& node);
+
+/// For how long the oldest change of `tables` after `height` has been on the chain; 0 if there
+/// is none. Nothing if the node does not tell.
+std::optional<std::uint64_t> receiving_lag_ms(chain_view& chain, const process_view& process,
+                                              const std::set<std::string>& tables,
+                                              std::uint64_t height);
 
 /// For POST /v1/syncs/NAME, without entries. `head`: the height of the chain.
 api::sync_report report_of(const status& now, process_state state, std::string_view problem,

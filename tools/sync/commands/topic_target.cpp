@@ -72,15 +72,21 @@ outcome check_topics(const settings& file, const invocation& args) {
   return exit_code::ok;
 }
 
-outcome show_topics_status(const settings& file, chain_view chain, process_view process,
+outcome show_topics_status(const settings& file, chain_view chain, health_evidence evidence,
                            const invocation& args) {
+  auto& process = evidence.process;
   auto stored = examine_topics(file, chain);
-  if (!stored) process = {process_state::failing, stored.error().context, process.head};
+  if (!stored && process.head)
+    process = {process_state::failing, stored.error().context, process.head};
+  std::optional<std::uint64_t> lowest_height; // none without all snapshots
+  if (stored) lowest_height = UINT64_MAX;
   json::array topics;
   std::vector<std::vector<cell>> rows;
   for (const auto& topic : stored ? topics_of(file) : std::vector<std::string>()) {
     const auto& cursor = stored->topics[topic];
     const bool has_snapshot = !cursor.event_id.empty();
+    lowest_height =
+        has_snapshot ? std::min(lowest_height, std::optional(cursor.height)) : std::nullopt;
     topics.push_back(
         json::object{{"topic", topic},
                      {"height", has_snapshot ? json::value(cursor.height) : nullptr},
@@ -88,18 +94,19 @@ outcome show_topics_status(const settings& file, chain_view chain, process_view 
     rows.push_back({topic, has_snapshot ? std::to_string(cursor.height) : "no snapshot yet",
                     grouped(cursor.events)});
   }
+  if (lowest_height)
+    evidence.receiving_lag_ms =
+        receiving_lag_ms(chain, process, received_tables(file), *lowest_height);
   if (args.json()) {
-    print_json(json::object{{"name", file.name},
-                            {"state", name_of(process.state)},
-                            {"problem", process.problem},
-                            {"head", process.head ? json::value(*process.head) : json::value()},
-                            {"topics", topics}});
+    auto out = health_json(file, evidence);
+    out["topics"] = topics;
+    print_json(out);
   } else {
-    print_process(file, process);
+    print_process(file, evidence);
     if (!rows.empty())
       print_table(std::cout, {{"topic"}, {"height", true}, {"events", true}}, rows);
   }
-  return process.needs_person() ? exit_code::differs : exit_code::ok;
+  return exit_code_of(evidence);
 }
 
 outcome discard_lost_events(const settings& file, bool is_confirmed, const invocation& args) {

@@ -210,10 +210,12 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
   TALLYMESH_TRY(const auto document, configs::parse_toml(text, path));
   configs::reading state{path, {}};
   section root(state, document, "", 1,
-               {"name", "adopted", "joined", "mesh", "database", "table", "files", "kafka"});
+               {"name", "max_lag_seconds", "adopted", "joined", "mesh", "database", "table",
+                "files", "kafka"});
   settings out{path};
   out.text = text;
   root.name("name", out.name, true);
+  root.number("max_lag_seconds", out.max_lag_seconds, 1, 1'000'000'000);
   root.texts("adopted", out.adopted, max_listed_names);
   root.texts("joined", out.joined, max_listed_names);
   read_mesh(root.table("mesh", {"directory", "node", "account", "url", "token_file", "ca_file",
@@ -289,6 +291,8 @@ std::string to_toml(const settings& file) {
                               : "a database")
               + " in step with the chain. See `tally sync --help`.\n"
               + toml_line("name", file.name, "in metrics and in `why`");
+  if (file.max_lag_seconds != settings().max_lag_seconds)
+    text += "max_lag_seconds = " + std::to_string(file.max_lag_seconds) + "\n";
   if (!file.adopted.empty())
     text += toml_list("adopted", file.adopted,
                       "these contracts follow the catalog of this database");

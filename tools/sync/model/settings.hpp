@@ -62,8 +62,9 @@ struct kafka_settings {
 std::string why_topics_are_invalid(const std::string& pattern);
 
 struct settings {
-  std::string path; ///< for messages
-  std::string name; ///< in reports to the gateway
+  std::string path;                   ///< for messages
+  std::string name;                   ///< in reports to the gateway
+  std::uint64_t max_lag_seconds = 60; ///< `status` fails if a change has waited longer
   place mesh;
   std::filesystem::path token_file, password_file;
   std::string connection;

@@ -124,6 +124,9 @@ from {tally_inbox} where {waits_for_confirmation} group by chain_table order by 
 select count(*) from {tally_inbox} where action = 'delete'
   and row_key in (select row_key from {tally_outbox} where {decided} and old_key is null and action = 'update')
 
+-- name: age_of_oldest_inbox_row
+select {age_ms} from {tally_inbox} order by number limit 1
+
 -- name: count_inbox_rows
 select status, count(distinct row_key) as row_count from {tally_inbox} group by status
 

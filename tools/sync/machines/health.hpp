@@ -1,0 +1,85 @@
+// Decides whether a synchronisation is in order, for every kind of source and target. This is
+// the exit code of `tally sync status` (R6.7). A member of the evidence that nobody has filled
+// in means "unknown", and that is never in order. Pure; any thread.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace tallymesh::tally::sync {
+
+/// The last three are not reported by a process. A silent one has ended, or hangs, without
+/// saying so. A finished one is the caller itself, at the end of `run --once`.
+enum class process_state {
+  loading,
+  running,
+  paused,
+  failing,
+  stopped,
+  silent,
+  unknown,
+  finished
+};
+constexpr auto names_of(process_state) {
+  return std::array{"loading", "running", "paused",  "failing",
+                    "stopped", "silent",  "unknown", "finished"};
+}
+
+/// What the node knows.
+struct process_view {
+  process_state state = process_state::unknown;
+  std::string problem{};
+  std::optional<std::uint64_t> head{}; ///< of the chain; none if the node does not answer
+};
+
+/// All that waits for one reason.
+struct named_wait {
+  enum class ends_by { itself, person };
+
+  std::string name; ///< for programs
+  std::string text; ///< for people, after the count: "changes in conflict"
+  std::uint64_t count = 0;
+  ends_by end = ends_by::person;
+  std::uint64_t age_ms = 0; ///< of the oldest one, if it ends by itself
+};
+
+struct health_evidence {
+  process_view process{};
+  /// The age of the oldest change that the chain lacks, and of the oldest one that the target
+  /// has not read. 0 if there is none.
+  std::optional<std::uint64_t> sending_lag_ms{}, receiving_lag_ms{};
+  std::vector<named_wait> waits{};
+  std::uint64_t max_lag_ms = 0;
+  bool has_unsent_changes = false;
+};
+
+struct health_finding {
+  enum class kind {
+    no_node,
+    no_process,
+    failing,
+    sending_unknown,
+    sending_late,
+    receiving_unknown,
+    receiving_late,
+    needs_person,
+    overdue, ///< a wait that should have ended by itself
+  };
+
+  kind type;
+  std::uint64_t age_ms = 0;
+  std::optional<named_wait> wait{};
+};
+constexpr auto names_of(health_finding::kind) {
+  return std::array{"no_node",         "no_process",   "failing",
+                    "sending_unknown", "sending_late", "receiving_unknown",
+                    "receiving_late",  "needs_person", "overdue"};
+}
+
+/// Empty if all is in order.
+std::vector<health_finding> assess_health(const health_evidence& evidence);
+
+} // namespace tallymesh::tally::sync
