@@ -87,6 +87,7 @@ add_library(tallymesh_sync STATIC
   outbox/outbox_source.cpp
   outbox/sender_driver.cpp
   outbox/truncate_watch.cpp
+  statement_watch.cpp
   survey.cpp
   topics/held_values.cpp
   topics/positions.cpp
@@ -111,8 +112,10 @@ tallymesh_subprogram(sync SOURCES
   commands/main.cpp
   commands/origin.cpp
   commands/process.cpp
+  commands/process_lock.cpp
   commands/screens.cpp
   commands/status.cpp
+  commands/supervision.cpp
   commands/topic_target.cpp
   publishing/publisher.cpp
   LINK tallymesh_sync_files Threads::Threads)

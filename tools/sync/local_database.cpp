@@ -1,6 +1,7 @@
 #include "tools/sync/local_database.hpp"
 
 #include "tools/sync/planning/formats.hpp"
+#include "tools/sync/statement_watch.hpp"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -63,7 +64,7 @@ result<void> local_database::keep_state_apart(const settings& file, bool creates
 
 result<local_database> local_database::open(std::unique_ptr<database::session> session) {
   local_database opened;
-  opened.session_ = std::move(session);
+  opened.session_ = watched(std::move(session));
   TALLYMESH_TRY(opened.dialect_, dialect::open(*opened.session_));
   return opened;
 }

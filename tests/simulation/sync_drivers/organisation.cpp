@@ -23,7 +23,6 @@ public:
   ~faulty_session() override { disconnect(); }
 
   tally::database::product kind() const override { return tally::database::product::sqlite; }
-  result<bool> try_lock(const std::string&) override { return true; }
 
   result<std::uint64_t> execute(const std::string& sql, const row_visitor& visit) override {
     const auto planned = real_ ? between_() : fault::request_lost;

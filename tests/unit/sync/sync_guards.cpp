@@ -27,6 +27,16 @@ BOOST_AUTO_TEST_CASE(a_column_that_resembles_two_fields_gets_neither) {
 const database_identity primary{"erp", "cluster", "primary"},
     standby{"erp", "cluster", "standby"};
 
+BOOST_AUTO_TEST_CASE(
+    a_host_with_a_file_of_the_state_takes_over_again_when_the_other_has_ended) {
+  const auto after = [](activity other) {
+    return origin_of(primary, primary, {{"other host", other}}, identity_store::host);
+  };
+  BOOST_TEST((after(activity::ended) == origin::successor));
+  BOOST_TEST((after(activity::recent) == origin::undecided));
+  BOOST_TEST((after(activity::running) == origin::copy));
+}
+
 BOOST_AUTO_TEST_CASE(a_database_that_stays_in_place_is_the_original) {
   BOOST_TEST((origin_of(primary, primary, {}) == origin::original));
   BOOST_TEST(

@@ -5,6 +5,7 @@
 #include "tools/sync/commands/file_target.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
+#include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/topic_target.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
@@ -216,11 +217,32 @@ void add_check(command& parent) {
       .flag("--sql", *as_sql, "Print the statements, for an administrator who runs them");
 }
 
+/// The node notices a crash only after a minute, but the lock ends with the process. A process
+/// also gives it up for a moment when it makes a new plan. With Kafka, each host has its own.
+result<void> notice_crash(const settings& file, examined& both, process_view& process) {
+  using namespace std::chrono_literals;
+  const auto claims_to_run = [&] {
+    return process.state == process_state::loading || process.state == process_state::running
+           || process.state == process_state::paused;
+  };
+  if (file.kafka || !claims_to_run()) return {};
+  result<bool> is_taken = false;
+  poll_until(3s, 50ms, [&] {
+    return !(is_taken = process_lock::is_taken(file, both.local)) || *is_taken;
+  });
+  if (!is_taken) return is_taken.error();
+  if (*is_taken) return {};
+  process = observe_process(file, both.chain.node).process; // it may have stopped meanwhile
+  if (claims_to_run()) process = {process_state::silent, "", process.head};
+  return {};
+}
+
 /// Looks at the catalog and the log itself, so it is right also while no process runs.
 result<status> examine_database(const settings& file, examined& both,
                                 health_evidence& evidence) {
   auto& [local, chain, planned] = both;
   auto& process = evidence.process;
+  TALLYMESH_CHECK(notice_crash(file, both, process));
   if (process.head) TALLYMESH_CHECK(both.make_plan(file));
   TALLYMESH_TRY(auto now, read_status(local, &planned, true));
   TALLYMESH_TRY(const auto state, local.state());
@@ -234,6 +256,11 @@ result<status> examine_database(const settings& file, examined& both,
   if (!problem.empty()) process = {process_state::failing, problem, process.head};
   if (process.head) {
     TALLYMESH_TRY(now.idle_writers, idle_writers(planned, chain));
+  }
+
+  if (process.head && file.has_state_file()) {
+    TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
+    TALLYMESH_TRY(now.waiting_at_other_host, check.waiting_at_other_host());
   }
 
   // An outbox knows what the chain lacks. For a log, only the chain knows.
@@ -740,7 +767,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   if (file.files) return remove_files(file, options.is_confirmed || options.is_forced, args);
   if (file.writes_kafka()) return remove_topics(file, args);
   TALLYMESH_TRY(auto local, local_database::open(file));
-  TALLYMESH_CHECK(lock_database(file, local));
+  TALLYMESH_TRY(const auto lock, process_lock::take(file, local));
   TALLYMESH_CHECK(confirm_removal(file, local.ours(), options, args));
   if (file.reads_log() && !options.is_forced) TALLYMESH_CHECK(check_log_is_sent(file));
   // The report of a copy's original must stay.

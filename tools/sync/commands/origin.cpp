@@ -1,6 +1,7 @@
 #include "tools/sync/commands/origin.hpp"
 
 #include "tools/sync/commands/status.hpp"
+#include "tools/sync/commands/supervision.hpp"
 
 #include <thread>
 
@@ -8,8 +9,6 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// A process reports every two seconds, unless it is very busy.
-constexpr std::int64_t max_report_age_ms = 15'000;
 /// Silence is no event, so `claim` polls. It ends when the other process reports again, or when
 /// its report is too old.
 constexpr std::chrono::milliseconds report_poll_interval{200};
@@ -42,11 +41,18 @@ result<origin_check::last_report> origin_check::ask_node() const {
     if (!report.problem || report.instance != instance_ || instance_.empty()
         || (newest.sender && newest.age_ms < age_ms))
       continue;
-    const bool has_ended =
-        age_ms > max_report_age_ms || report.state == name_of(process_state::stopped);
-    newest = {last_sender{report.location, has_ended ? last_sender::activity::ended
-                                                     : last_sender::activity::recent},
-              age_ms};
+    // A process is also blocked if its database is gone, and must not hold up the successor.
+    const bool is_blocked = report.location.ends_with(blocked_mark);
+    const bool has_ended = is_blocked
+                           || std::chrono::milliseconds(age_ms) > heartbeat::max_interval
+                           || report.state == name_of(process_state::stopped);
+    newest = {
+        last_sender{report.location.substr(0, report.location.size()
+                                                  - (is_blocked ? blocked_mark.size() : 0)),
+                    has_ended ? last_sender::activity::ended : last_sender::activity::recent},
+        age_ms,
+        report.refused + report.conflicts + report.rejected + report.unverified
+            + (report.state == name_of(process_state::paused) ? 1 : 0)};
   }
   return newest;
 }
@@ -63,7 +69,21 @@ error origin_check::copy_error() const {
                                           + file_->path + "`");
 }
 
-result<void> origin_check::mark_as_copy() {
+/// A new file of the state has recorded nothing, but the node can know a rival all the same.
+origin origin_check::judge(const last_report& last) const {
+  return origin_of(recorded_.value_or(here_), here_, last.sender,
+                   file_->has_state_file() ? identity_store::host : identity_store::database);
+}
+
+/// A process on another host cannot run beside us on the same database, because we have its
+/// lock. So it has a copy, or we do, and we must not take over later when it has stopped.
+/// Topics have neither a lock nor copies, so there we are only a standby.
+result<void> origin_check::yield_to_rival() {
+  has_met_rival_ = true;
+  if (file_->kafka)
+    return make_error(errc::conflict, "another process of `tally sync run` reads these topics");
+  // If we were frozen, the server has ended our session, and a standby has got the lock.
+  TALLYMESH_CHECK(local_->execute("keep_alive"));
   TALLYMESH_CHECK(local_->set_state({{state_key::is_copy, "yes"}}));
   return copy_error();
 }
@@ -71,34 +91,39 @@ result<void> origin_check::mark_as_copy() {
 result<void> origin_check::look() const {
   if (!recorded_) return {};
   TALLYMESH_TRY(const auto last, ask_node());
-  if (is_known_copy_ || origin_of(*recorded_, here_, last.sender) == origin::copy)
-    return copy_error();
-  return {};
+  return is_known_copy_ || judge(last) == origin::copy ? copy_error() : result<void>();
 }
 
 result<void> origin_check::claim(const std::function<bool()>& is_stopping) {
   if (is_known_copy_) return copy_error();
-  for (std::int64_t earlier_age_ms = 0; recorded_;) {
+  if (instance_.empty()) return {};
+  for (std::int64_t earlier_age_ms = 0;;) {
     TALLYMESH_TRY(auto last, ask_node());
     if (last.sender && last.sender->state == last_sender::activity::recent
         && last.age_ms < earlier_age_ms)
       last.sender->state = last_sender::activity::running;
     earlier_age_ms = last.age_ms;
-    const auto found = origin_of(*recorded_, here_, last.sender);
-    // It must not take over later, when the other one has stopped.
+    const auto found = judge(last);
     if (found == origin::copy)
-      return last.sender && recorded_->name == here_.name ? mark_as_copy() : copy_error();
-    if (found != origin::undecided) break;
+      return last.sender && recorded_.value_or(here_).name == here_.name ? yield_to_rival()
+                                                                         : copy_error();
+    if (found != origin::undecided)
+      return found == origin::original && recorded_ == here_ ? result<void>() : record();
     if (is_stopping()) return make_error(errc::unavailable, "stopped by a signal");
     std::this_thread::sleep_for(report_poll_interval);
   }
-  return instance_.empty() || recorded_ == here_ ? result<void>() : record();
 }
 
 result<void> origin_check::watch() {
   TALLYMESH_TRY(const auto last, ask_node());
-  if (!last.sender || last.sender->state == last_sender::activity::ended) return {};
-  return origin_of(here_, here_, last.sender) == origin::copy ? mark_as_copy() : result<void>();
+  const bool has_rival = last.sender && last.sender->location != here_.location
+                         && last.sender->state != last_sender::activity::ended;
+  return has_rival ? yield_to_rival() : result<void>();
+}
+
+result<std::uint64_t> origin_check::waiting_at_other_host() const {
+  TALLYMESH_TRY(const auto last, ask_node());
+  return last.sender && last.sender->location != here_.location ? last.waiting : 0;
 }
 
 result<void> origin_check::promote() {

@@ -15,14 +15,19 @@ public:
   /// Changes nothing, and does not wait. Errors: also bad_config, for a copy.
   result<void> look() const;
   /// At the start: waits until it is clear whether the original still runs, and then tells the
-  /// node that this database sends. Errors: also bad_config, for a copy.
+  /// node that this database sends. Errors: also bad_config, for a copy; conflict, if a process
+  /// on another host reads the same topics.
   result<void> claim(const std::function<bool()>& is_stopping);
-  /// While it runs. Errors: also bad_config, if another database sends too.
+  /// While it runs. Errors: as above, if another process sends too.
   result<void> watch();
+  /// Then this process must send no more reports.
+  bool has_met_rival() const { return has_met_rival_; }
   /// For a person who says that this is the original. Errors: also conflict, while another one
   /// runs.
   result<void> promote();
 
+  /// How many changes and tables wait for a person, if the last report is from elsewhere.
+  result<std::uint64_t> waiting_at_other_host() const;
   /// For each report to the node.
   void add_identity(api::sync_report& report) const;
 
@@ -33,11 +38,13 @@ private:
   struct last_report {
     std::optional<last_sender> sender;
     std::int64_t age_ms = 0;
+    std::uint64_t waiting = 0; ///< for a person
   };
   result<last_report> ask_node() const;
   result<void> record();
   error copy_error() const;
-  result<void> mark_as_copy();
+  origin judge(const last_report& last) const;
+  result<void> yield_to_rival();
 
   const settings* file_;
   local_database* local_;
@@ -45,7 +52,7 @@ private:
   std::string instance_; ///< empty before the set-up
   std::optional<database_identity> recorded_;
   database_identity here_;
-  bool is_known_copy_ = false;
+  bool is_known_copy_ = false, has_met_rival_ = false;
 };
 
 } // namespace tallymesh::tally::sync

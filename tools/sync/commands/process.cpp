@@ -1,10 +1,11 @@
 #include "tools/sync/commands/process.hpp"
 
-#include "messages/base/clock.hpp"
 #include "tools/sync/chain_reports.hpp"
 #include "tools/sync/commands/console_entries.hpp"
 #include "tools/sync/commands/origin.hpp"
+#include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/supervision.hpp"
 #include "tools/sync/files/exporter.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
 #include "tools/sync/inbox/comparison.hpp"
@@ -17,9 +18,7 @@
 #include "tools/sync/topics/topic_source.hpp"
 
 #include <atomic>
-#include <csignal>
 #include <future>
-#include <iostream>
 
 namespace tallymesh::tally::sync {
 
@@ -39,21 +38,6 @@ constexpr auto resend_pause = 250ms;
 constexpr auto lock_retry_pause = 50ms;
 /// Between two comparisons of a table that differs.
 constexpr std::uint64_t compare_again_ms = 300'000;
-
-std::atomic<bool> is_stopping = false;
-
-/// A second signal ends the process at once, which loses nothing either.
-void stop_on_signals() {
-  struct sigaction action {};
-  action.sa_handler = [](int) { is_stopping = true; };
-  action.sa_flags = SA_RESETHAND | SA_RESTART;
-  ::sigaction(SIGINT, &action, nullptr);
-  ::sigaction(SIGTERM, &action, nullptr);
-}
-
-void log_line(const std::string& text) {
-  std::cerr << time_text(wall_clock_ms()) + " " + printable(text) + "\n";
-}
 
 result<local_database> open_watched(const settings& file) {
   TALLYMESH_TRY(auto local, local_database::open(file));
@@ -90,7 +74,7 @@ public:
 
   /// Creates what is missing, and does the initial loads in both directions.
   result<void> start(bool refuses_failed_preconditions) {
-    TALLYMESH_CHECK(lock_database(file_, local_));
+    TALLYMESH_TRY(lock_, process_lock::take(file_, local_));
     if (const auto self = chain_.node.whoami();
         !self && self.error().code == errc::forbidden
         && is_absent_or_forbidden(self.error())
@@ -153,7 +137,7 @@ public:
       progress bar("comparing " + binding->settings.local, 0);
       const auto report = [&](std::uint64_t rows) {
         bar.update(rows);
-        return !is_stopping;
+        return !is_stopping();
       };
       TALLYMESH_CHECK(compare_and_record(*binding, plan_, local_, chain_, {.report = report}));
     }
@@ -183,7 +167,7 @@ public:
       report.entries = entries_.describe(last_status_, chain_, head ? *head : 0);
     report.decisions = outcomes_;
     if (now) origin_->add_identity(report); // otherwise a standby may take over at once
-    const auto response = chain_.node.report_sync(file_.name, report);
+    const auto response = heartbeat_.send(chain_.node, report);
     if (response) outcomes_.clear();
     requests_ = response ? *response : api::sync_requests();
     if (head && (is_continuous_ || state == process_state::stopped)
@@ -204,11 +188,19 @@ public:
 
 private:
   result<void> claim_origin() {
-    origin_.reset();
+    give_up_origin();
     TALLYMESH_TRY(auto check, origin_check::open(file_, local_, chain_.node));
-    TALLYMESH_CHECK(check.claim([] { return is_stopping.load(); }));
+    TALLYMESH_CHECK(check.claim(is_stopping));
     origin_ = std::move(check);
+    auto report = report_of({}, process_state::loading, "", 0);
+    origin_->add_identity(report);
+    heartbeat_.prepare(std::move(report));
     return {};
+  }
+
+  void give_up_origin() {
+    origin_.reset();
+    heartbeat_.prepare(std::nullopt);
   }
 
   result<void> set_up(bool refuses_failed_preconditions, bool is_repeated = false) {
@@ -231,6 +223,8 @@ private:
                               + "; an administrator can do the set-up with `tally sync check "
                               + file_.path + " --sql`");
       if (!done) return done;
+      if (step.action == set_up_step::kind::our_tables)
+        TALLYMESH_CHECK(process_lock::extend_to_tables(file_, local_));
     }
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
@@ -255,7 +249,7 @@ private:
       if (has_lost_rows || !binding.settings.is_mirror()) continue;
       TALLYMESH_TRY(const auto compared,
                     compare(binding, plan_, local_, chain_,
-                            {.report = [](std::uint64_t) { return !is_stopping; }}));
+                            {.report = [](std::uint64_t) { return !is_stopping(); }}));
       has_lost_rows = !compared.differences.empty();
     }
     TALLYMESH_CHECK(
@@ -309,7 +303,7 @@ private:
       loading_ = table;
       load_bar_->update(total == 0 ? rows : std::min(rows, total));
       report_if_due(process_state::loading);
-      return !is_stopping;
+      return !is_stopping();
     };
     const auto on_loaded = [this](const std::string& table, std::uint64_t rows) {
       load_bar_.reset();
@@ -322,7 +316,7 @@ private:
 
   result<void> send_present_entries() {
     TALLYMESH_TRY(const auto newest, source_->end_position());
-    for (auto last_change = steady::now(); !is_stopping;) {
+    for (auto last_change = steady::now(); !is_stopping();) {
       TALLYMESH_TRY(const auto round, source_->send());
       TALLYMESH_TRY(const bool has_more, source_->has_unsent(newest));
       load_bar_.reset();
@@ -354,15 +348,15 @@ private:
   }
 
   result<void> apply_up_to(std::uint64_t head) {
-    while (applier_ && !applier_->has_read(head) && !is_stopping) {
+    while (applier_ && !applier_->has_read(head) && !is_stopping()) {
       TALLYMESH_CHECK(applier_->advance(100ms));
       report_if_due(process_state::running);
     }
-    if (is_stopping) return make_error(errc::unavailable, "stopped by a signal");
+    if (is_stopping()) return make_error(errc::unavailable, "stopped by a signal");
     if (!applier_) return {};
     TALLYMESH_CHECK(applier_->drain_inbox());
     if (!acknowledger_) return {};
-    return acknowledger_->drain(applier_->applied_heights(), [] { return is_stopping.load(); });
+    return acknowledger_->drain(applier_->applied_heights(), is_stopping);
   }
 
   /// For another thread.
@@ -389,7 +383,7 @@ private:
     return applier_->start([&](std::uint64_t rows) {
       bar.update(rows);
       report_if_due(process_state::loading);
-      return !is_stopping;
+      return !is_stopping();
     });
   }
 
@@ -405,7 +399,7 @@ private:
 
   result<void> send_entries() {
     next_maintenance_ = {};
-    for (auto pause = min_poll_pause; !is_stopping && !has_finished(applying_);) {
+    for (auto pause = min_poll_pause; !is_stopping() && !has_finished(applying_);) {
       const auto round = steady::now() >= next_maintenance_ ? maintain() : source_->send();
       if (!round && round.error().code != errc::overloaded) return round.error();
       load_bar_.reset();
@@ -509,7 +503,7 @@ private:
   result<sending::end_round> maintain() {
     next_maintenance_ = steady::now() + maintenance_interval;
     if (auto is_alone = origin_->watch(); !is_alone) {
-      if (is_alone.error().code == errc::bad_config) origin_.reset();
+      if (origin_->has_met_rival()) give_up_origin();
       return is_alone.error();
     }
     TALLYMESH_CHECK(maintain_tables());
@@ -534,6 +528,8 @@ private:
   }
 
   const settings& file_;
+  process_lock lock_;
+  heartbeat heartbeat_{file_};
   local_database local_;
   chain_view chain_;
   client::session account_;            ///< as the plan has seen it; other threads read it
@@ -570,7 +566,7 @@ result<void> with_synchronisation(const settings& file,
   }
   synchronisation running(file, std::move(*local), std::move(node));
   const auto done = work(running);
-  if (done || is_stopping)
+  if (done || is_stopping())
     running.report_state(process_state::stopped);
   else if (done.error().code != errc::expired)
     running.report_failure(done.error());
@@ -581,36 +577,23 @@ bool has_database(const settings& file) { return !file.files && !file.writes_kaf
 
 /// To files or topics.
 result<void> export_to(const settings& file, bool is_once, std::function<void()> on_started) {
+  heartbeat reports(file);
   return (file.files ? files::export_changes : publishing::publish_changes)(
       file, {.is_once = is_once,
-             .is_stopping = [] { return is_stopping.load(); },
+             .is_stopping = is_stopping,
              .has_file_changed = [&] { return changed_file(file).has_value(); },
              .on_started = std::move(on_started),
-             .log = log_line});
+             .log = log_line,
+             .report = std::bind_front(&heartbeat::send, &reports)});
 }
 
 } // namespace
 
-/// The lock of a process that has just ended can last a moment longer.
-result<void> lock_database(const settings& file, local_database& local) {
-  if (file.kafka) TALLYMESH_CHECK(local.keep_state_apart(file, true));
-  const auto scope =
-      file.has_state_file() ? "log " + file.name : local.sql().table("tally_state");
-  result<bool> has_lock = false;
-  poll_until(2s, 50ms, [&] {
-    return !(has_lock = (file.kafka ? local.ours() : local).session().try_lock(scope))
-           || *has_lock || is_stopping;
-  });
-  if (!has_lock) return has_lock.error();
-  if (*has_lock) return {};
-  return make_error(errc::conflict, "another process of `tally sync run` uses this database");
-}
-
 result<void> run_continuously(settings file) {
-  stop_on_signals();
+  stop_on_signals(exit_code::ok);
   std::string last_failure;
   bool has_started = false;
-  for (std::chrono::milliseconds pause = 50ms; !is_stopping;) {
+  for (std::chrono::milliseconds pause = 50ms; !is_stopping();) {
     if (auto changed = changed_file(file)) file = std::move(*changed);
     const auto started = steady::now();
     const auto on_started = [&] {
@@ -624,7 +607,7 @@ result<void> run_continuously(settings file) {
     };
     const auto done = has_database(file) ? with_synchronisation(file, work)
                                          : export_to(file, false, on_started);
-    if (done || is_stopping) break;
+    if (done || is_stopping()) break;
     const auto& [code, text, reason] = done.error();
     if (!has_started && (code == errc::bad_config || code == errc::not_found)) return done;
     if (std::exchange(last_failure, text) != text)
@@ -632,15 +615,14 @@ result<void> run_continuously(settings file) {
     pause = steady::now() - started > 2 * max_retry_pause
                 ? 50ms
                 : std::min<std::chrono::milliseconds>(2 * pause, max_retry_pause);
-    poll_until(code == errc::expired ? pause / 10 : pause, 20ms,
-               [] { return is_stopping.load(); });
+    poll_until(code == errc::expired ? pause / 10 : pause, 20ms, is_stopping);
   }
   return {};
 }
 
 result<status> run_once(settings file) {
   constexpr int max_attempts = 10;
-  stop_on_signals();
+  stop_on_signals(exit_code::failed);
   status last;
   for (int attempt = 1;; ++attempt) {
     if (auto changed = changed_file(file)) file = std::move(*changed);
@@ -654,7 +636,7 @@ result<status> run_once(settings file) {
     if (done) return last;
     const bool passes =
         done.error().code == errc::expired || done.error().code == errc::overloaded;
-    if (!passes || is_stopping || attempt == max_attempts) return done.error();
+    if (!passes || is_stopping() || attempt == max_attempts) return done.error();
     if (!has_database(file)) log_line(done.error().context);
   }
 }

@@ -12,7 +12,4 @@ result<void> run_continuously(settings file);
 /// Until the changes that both sides had at the start are exchanged. Errors: all.
 result<status> run_once(settings file);
 
-/// Errors: those of the database; conflict, if another process has the lock.
-result<void> lock_database(const settings& file, local_database& local);
-
 } // namespace tallymesh::tally::sync

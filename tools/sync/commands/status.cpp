@@ -26,6 +26,8 @@ std::vector<named_wait> status::waits() const {
       {"lost_rows", "recoveries whose lost rows the mirrors keep", keeps_lost_rows},
       {"unverified", "tables that may differ from the chain", unverified.size()},
       {"schema_changes", "tables whose schema has changed", schema_changes.size()},
+      {"other_host", "problems that `status` shows on the host that runs",
+       waiting_at_other_host},
   };
   std::erase_if(all, [](const named_wait& wait) { return wait.count == 0; });
   // Whatever a row of the inbox waits for, the limit of the lag applies to it.

@@ -49,6 +49,7 @@ struct status {
   std::vector<std::string> notes;                  ///< guarantees that it cannot give
   std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read
   std::uint64_t oldest_inbox_ms = 0;
+  std::uint64_t waiting_at_other_host = 0; ///< whose file of the state is not ours
 
   void add(const source::backlog& unsent) {
     outbox[entry_status::pending] += unsent.changes;

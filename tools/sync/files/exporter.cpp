@@ -46,11 +46,10 @@ public:
   void send_report(const char* state, const std::string& problem) {
     if (is_second_) return;
     if (const auto head = head_height(chain_.node, false)) head_ = *head;
-    std::ignore = chain_.node.report_sync(
-        file_.name,
-        {{.lag_blocks = head_ - lowest_height(), .unverified = tables_with_lost_changes()},
-         state,
-         valid_utf8(problem.substr(0, 1000))});
+    std::ignore = options_.report(chain_.node, {{.lag_blocks = head_ - lowest_height(),
+                                                 .unverified = tables_with_lost_changes()},
+                                                state,
+                                                valid_utf8(problem.substr(0, 1000))});
     reported_ = steady::now();
   }
 

@@ -12,6 +12,7 @@ struct export_options {
   std::function<bool()> is_stopping, has_file_changed;
   std::function<void()> on_started;
   std::function<void(const std::string&)> log;
+  std::function<result<api::sync_requests>(client::connection&, api::sync_report)> report;
 };
 
 /// Runs a target, and reports to the gateway how it has ended.

@@ -48,12 +48,19 @@ column_fields shared_columns(const std::vector<std::string>& listed,
 }
 
 origin origin_of(const database_identity& recorded, const database_identity& here,
-                 const std::optional<last_sender>& reported) {
+                 const std::optional<last_sender>& reported, identity_store store) {
   if (recorded.name != here.name) return origin::copy;
   const bool has_rival = reported && reported->location != here.location;
-  // Another database has taken over from this one, or claims to have.
-  if (recorded.location == here.location) return has_rival ? origin::copy : origin::original;
-  if (here.lineage.empty() || recorded.lineage != here.lineage) return origin::copy;
+  if (recorded.location == here.location) {
+    if (!has_rival) return origin::original;
+    // A process on another host would have recorded itself in this database. So another
+    // database has taken over from this one, or claims to have. A file of the state cannot show
+    // that, but it belongs to a log, whose position refuses a database that was left behind
+    // (L3).
+    if (store == identity_store::database) return origin::copy;
+  } else if (here.lineage.empty() || recorded.lineage != here.lineage) {
+    return origin::copy;
+  }
   if (!has_rival || reported->state == last_sender::activity::ended) return origin::successor;
   return reported->state == last_sender::activity::running ? origin::copy : origin::undecided;
 }

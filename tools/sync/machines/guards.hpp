@@ -47,8 +47,15 @@ enum class origin {
   copy,      ///< it sends nothing until a person promotes it
 };
 
+/// Where `recorded` is kept.
+enum class identity_store {
+  database,
+  host, ///< in a file of the state, of which each standby of the process has its own
+};
+
 /// R5.4. `recorded`: where this database was when it last ran.
 origin origin_of(const database_identity& recorded, const database_identity& here,
-                 const std::optional<last_sender>& reported);
+                 const std::optional<last_sender>& reported,
+                 identity_store store = identity_store::database);
 
 } // namespace tallymesh::tally::sync

@@ -205,10 +205,10 @@ public:
   void send_report(const char* state, const std::string& problem) {
     if (!lock_ || !is_alone()) return;
     if (const auto head = head_height(chain_.node, false)) head_ = *head;
-    std::ignore = chain_.node.report_sync(file_.name, {{.lag_blocks = head_ - lowest_height(),
-                                                        .location = derived_name(host_name())},
-                                                       state,
-                                                       valid_utf8(problem.substr(0, 1000))});
+    std::ignore = options_.report(chain_.node, {{.lag_blocks = head_ - lowest_height(),
+                                                 .location = derived_name(host_name())},
+                                                state,
+                                                valid_utf8(problem.substr(0, 1000))});
     reported_ = steady::now();
   }
 

@@ -24,6 +24,10 @@ result<std::unique_ptr<session>> open_sqlite(std::string_view settings);
 result<std::unique_ptr<replication_link>>
 open_postgresql_replication(std::string_view settings, const std::string& password);
 
+/// A statement may take any time. But a server whose host has vanished would never answer, so
+/// the connection ends when that host has acknowledged nothing for this long.
+constexpr int max_host_silence_ms = 120'000;
+
 template <auto release>
 struct releaser {
   void operator()(auto* held) const { release(held); }

@@ -9,6 +9,8 @@
 #include <map>
 #include <mysql.h>
 #include <mysqld_error.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sstream>
 
 namespace tallymesh::tally::database {
@@ -245,13 +247,6 @@ public:
     return 0;
   }
 
-  result<bool> try_lock(const std::string&) override {
-    bool is_taken = false;
-    TALLYMESH_CHECK(execute("select get_lock(concat('tally sync ', left(database(), 50)), 0)",
-                            [&](row found) { is_taken = found.values[0] == "1"; }));
-    return is_taken;
-  }
-
 private:
   result<std::uint64_t> execute_with_values(const std::string& statement,
                                             const row_visitor& visit) {
@@ -400,6 +395,11 @@ result<handle<MYSQL, mysql_close>> mariadb_link(std::string_view settings,
       || mysql_set_character_set(session.get(), "utf8mb4")
              != 0) // a server can ignore the option
     return connection_failed(mysql_error(session.get()));
+  // The library switches keepalives on, but they would begin after hours. A Unix socket refuses
+  // these options, and needs none.
+  for (const auto& [option, amount] :
+       {std::pair(TCP_KEEPIDLE, 30), std::pair(TCP_USER_TIMEOUT, max_host_silence_ms)})
+    ::setsockopt(mysql_get_socket(session.get()), IPPROTO_TCP, option, &amount, sizeof amount);
   return session;
 }
 

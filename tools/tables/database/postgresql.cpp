@@ -236,14 +236,6 @@ public:
     return {};
   }
 
-  result<bool> try_lock(const std::string& scope) override {
-    bool is_taken = false;
-    TALLYMESH_CHECK(execute("select pg_try_advisory_lock(hashtext('tally sync'), hashtext('"
-                                + to_hex(as_bytes(scope)) + "'))",
-                            [&](row found) { is_taken = found.values[0] == "t"; }));
-    return is_taken;
-  }
-
 private:
   /// The parameters have no types, so the server reads them like literals.
   bool send_with_values(const std::string& statement) {
@@ -386,12 +378,20 @@ result<handle<PGconn, PQfinish>> pg_link(std::string_view settings, const std::s
     if (std::string_view(each->keyword).ends_with("password") && each->val != nullptr)
       return password_in_target();
   // Later entries override earlier ones, and `dbname` is expanded.
-  const char* const keys[] = {
-      "connect_timeout", "keepalives_idle",  "dbname",
-      "password",        "client_encoding",  "fallback_application_name",
-      "replication",     "application_name", nullptr};
+  const auto silence_ms = std::to_string(max_host_silence_ms);
+  const char* const keys[] = {"connect_timeout",
+                              "keepalives_idle",
+                              "tcp_user_timeout",
+                              "dbname",
+                              "password",
+                              "client_encoding",
+                              "fallback_application_name",
+                              "replication",
+                              "application_name",
+                              nullptr};
   const char* const values[] = {"30",
                                 "30",
+                                silence_ms.c_str(),
                                 target.c_str(),
                                 password.c_str(),
                                 "UTF8",

@@ -60,9 +60,6 @@ public:
   virtual result<void> copy(const std::string& /*sql*/, std::string_view /*lines*/) {
     return make_error(errc::unsupported, "this database has no COPY");
   }
-  /// Takes a lock that only one session can have in this database, until the session ends.
-  /// `scope`: in PostgreSQL, each one has a lock of its own.
-  virtual result<bool> try_lock(const std::string& scope) = 0;
 };
 
 /// `target`: as for `connect`. Errors: bad_config (also behind a connection pooler),

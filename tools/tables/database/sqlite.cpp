@@ -1,10 +1,7 @@
 // SQLite. Each value has a type of its own, whatever its column declares.
-#include "messages/base/file_descriptor.hpp"
 #include "tools/tables/database/drivers.hpp"
 
-#include <fcntl.h>
 #include <sqlite3.h>
-#include <sys/file.h>
 
 namespace tallymesh::tally::database {
 
@@ -116,14 +113,6 @@ public:
     return static_cast<std::uint64_t>(sqlite3_changes64(file_.get()));
   }
 
-  /// Not on the database file: closing a descriptor of it would end SQLite's own locks.
-  result<bool> try_lock(const std::string&) override {
-    const auto path = std::string(sqlite3_db_filename(file_.get(), "main")) + "-tally";
-    lock_ = file_descriptor(::open(path.c_str(), O_RDONLY | O_CREAT | O_CLOEXEC, 0644));
-    if (!lock_) return connection_failed(path + " cannot be created");
-    return ::flock(lock_.get(), LOCK_EX | LOCK_NB) == 0;
-  }
-
 private:
   error failure(int code) const {
     const bool is_of_value =
@@ -135,7 +124,6 @@ private:
   }
 
   handle<sqlite3, sqlite3_close> file_;
-  file_descriptor lock_;
 };
 
 result<handle<sqlite3, sqlite3_close>> sqlite_file(std::string_view settings, int flags,

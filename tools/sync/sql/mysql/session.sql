@@ -68,6 +68,37 @@ set wait_timeout = 60
 -- name: allow_idleness
 set wait_timeout = default
 
+-- The lock of the process (R5.5). No user can list the locks of others here. So the row 'lock' of tally_state has the
+-- session and the random name of the one that counts. Until that table exists, a lock with a fixed name must do.
+
+-- name: fixed_lock
+concat('tally sync ', left(database(), 50))
+-- name: random_lock
+concat({token}, left(database(), 48))
+-- name: holder_in_row
+is_used_lock(concat(substring_index(value, ' ', -1), left(database(), 48)))
+-- name: is_row_held
+({holder_in_row} <=> cast(substring_index(value, ' ', 1) as unsigned))
+
+-- name: announce_lock
+-- It goes on if a stranger has the fixed name.
+select get_lock({fixed_lock}, 0)
+-- name: release_lock
+do release_lock({fixed_lock}), release_lock({random_lock})
+
+-- name: other_lock_holder
+select other.id from information_schema.processlist other join information_schema.processlist own using (user)
+where own.id = connection_id() and other.id <> own.id and other.id = is_used_lock({fixed_lock})
+
+-- name: take_lock_row
+do get_lock({random_lock}, 0);
+insert into tally_state (name, value) values ('lock', concat(connection_id(), ' ', {token}))
+  on duplicate key update value = if({is_row_held}, value, concat(connection_id(), ' ', {token}));
+-- name: has_lock_row
+select 1 from tally_state where name = 'lock' and {is_row_held} and {holder_in_row} = connection_id()
+-- name: other_holder_of_lock_row
+select 1 from tally_state where name = 'lock' and {is_row_held} and {holder_in_row} <> connection_id()
+
 -- name: is_captured_here
 transaction_id like concat(connection_id(), ' %')
 

@@ -114,6 +114,23 @@ select sum(n_tup_del) as "Value" from pg_stat_xact_user_tables
 select 1 from (select ctid as tally_id, {values} from {table} where {condition} and ({predicate})) written
 where exists (select from {table} where ctid <> written.tally_id and {conflict} and ({predicate})) limit 1
 
+-- The lock of the process (R5.5)
+
+-- name: announce_lock
+select 1 where pg_try_advisory_lock(hashtext({scope}), hashtext({token}))
+-- name: release_lock
+select pg_advisory_unlock(hashtext({scope}), hashtext({token}))
+
+-- name: other_lock_holder
+-- A lock counts only if its user could do our work: as our role, in our tables, or without these in our slot.
+select pid from pg_locks join pg_stat_activity using (pid) join pg_roles holder on holder.oid = usesysid
+where locktype = 'advisory' and granted and classid = hashtext({scope})::oid and pid <> pg_backend_pid()
+  and datname = current_database()
+  and (pg_has_role(holder.oid, current_user, 'member') or {has_no_tables} and rolreplication or exists (
+    select from pg_class c join pg_namespace n on n.oid = relnamespace
+    where relname = 'tally_state' and array[nspname::text, 'tally_state'] = parse_ident({state_table})
+      and has_table_privilege(holder.oid, c.oid, 'update')))
+
 -- Tables that we create
 
 -- name: create_schema
