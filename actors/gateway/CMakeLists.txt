@@ -15,6 +15,7 @@ add_library(tallymesh_api STATIC
   backend/cursor.cpp
   backend/display_names.cpp
   backend/executed_operations.cpp
+  backend/sync_memory.cpp
   backend/unwrapped_keys.cpp
   queries/changes.cpp
   queries/context.cpp

@@ -234,10 +234,10 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
 
       {"GET", "/v1/syncs", {}, diagnostic(readers), monitoring, page, get_syncs,
        "listSyncs", "What the processes of `tally sync` have reported to this node"},
-      {"POST", "/v1/syncs/{name}", {}, diagnostic(programs), monitoring, by_body_length, post_sync,
+      {"POST", "/v1/syncs/{name}", {}, diagnostic(programs), monitoring, page, post_sync,
        "reportSync", "Report the state of a synchronisation"},
-      {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), as_administration, quick, delete_sync,
-       "removeSync", "Forget a synchronisation of this account"},
+      {"DELETE", "/v1/syncs/{name}", {}, diagnostic(programs), as_administration, page, delete_sync,
+       "removeSync", "Forget a synchronisation of this account; an administrator, a silent one of its party"},
       {"POST", "/v1/syncs/{name}/decisions", {},
        {party_admins, session_use::needs_proof}, as_administration, by_body_length,
        returning<api::nothing>(post_sync_decision, 202),

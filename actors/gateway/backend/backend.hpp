@@ -5,6 +5,7 @@
 #include "actors/gateway/backend/comparison_registry.hpp"
 #include "actors/gateway/backend/cursor.hpp"
 #include "actors/gateway/backend/parsed_versions.hpp"
+#include "actors/gateway/backend/sync_memory.hpp"
 #include "actors/gateway/backend/unwrapped_keys.hpp"
 #include "actors/gateway/scheduling/callback.hpp"
 #include "actors/runtime/status/expiries.hpp"
@@ -100,6 +101,7 @@ struct backend {
     return std::vector<node::usage_report>();
   };
   std::shared_ptr<node::sync_registry> syncs = std::make_shared<node::sync_registry>();
+  std::shared_ptr<sync_memory> saved_syncs = std::make_shared<sync_memory>();
   /// The error says why the console cannot run jobs.
   std::function<result<void>()> check_jobs = [] { return result<void>(); };
   std::shared_ptr<peer_link::link_registry> links =

@@ -222,10 +222,13 @@ result<api::sync_list> get_syncs(const call& handled) {
 
 result<api::sync_requests> post_sync(const call& handled, api::sync_report report) {
   TALLYMESH_TRY(auto state, sync_state_of(handled, report));
-  const auto pending = handled.api.node.syncs->set(std::move(state));
+  const auto& node = handled.api.node;
+  const bool is_due = node.saved_syncs->is_due(state);
+  const auto pending = node.syncs->set(std::move(state));
   if (!pending)
     return make_error(errc::too_large, "an account or a hosted party can report 8 "
                                        "synchronisations, and a node keeps 256 of its own");
+  if (is_due) std::ignore = node.saved_syncs->save(); // decisions must go on with a full disk
   api::sync_requests requests;
   for (const auto& decision : *pending)
     requests.decisions.push_back({choice_of(decision), decision.author});
@@ -246,7 +249,18 @@ result<response> post_sync_decision(const call& handled, api::sync_decision_requ
 }
 
 result<api::nothing> delete_sync(const call& handled) {
-  handled.api.node.syncs->remove(handled.caller.full_name(), handled.path[0]);
+  const auto& node = handled.api.node;
+  const auto& caller = handled.caller;
+  auto named = node.syncs->all();
+  std::erase_if(named, [&](const auto& sync) { return sync.name != handled.path[0]; });
+  // An administrator can end the alarm for one whose account or database is gone. But its own
+  // `tally sync remove` must not hide another one with the same name.
+  const bool has_own = std::ranges::count(named, caller.full_name(), &node::sync_state::account) > 0;
+  for (const auto& sync : named)
+    if (has_own ? sync.account == caller.full_name()
+                : sync.is_silent() && caller.manages(party_of(sync.account)))
+      node.syncs->remove(sync.account, sync.name);
+  TALLYMESH_CHECK(node.saved_syncs->save());
   return api::nothing();
 }
 

@@ -101,6 +101,7 @@ function Deletes({ of, sync, tableOf }) {
 function Sync({ of: x, tableOf }) {
   const failed = x.entries.filter((each) => !each.rows);
   const deletes = [...Map.groupBy(x.entries.filter((each) => each.rows), (each) => each.status)];
+  const isCurrent = !['stopped', 'silent'].includes(x.state); // otherwise nobody counts new changes
   const hasButtons = (entries) => mayDecide(x) && entries.some((each) => each.version);
   const needsCommands = (x.refused + x.conflicts > 0 && !hasButtons(failed)) || x.rejected + x.unverified > 0
     || (x.state === 'paused' ? !hasButtons(deletes.flatMap(([, entries]) => entries)) : !['running', 'loading'].includes(x.state));
@@ -112,8 +113,8 @@ function Sync({ of: x, tableOf }) {
       <${Decisions} of=${x.decisions} />
       <div class="halves">
         <${Facts} of=${[
-          [t('lag'), x.lag_blocks ? t('lag.blocks', { n: x.lag_blocks }) : t('lag.none')],
-          [t('sync.pending'), x.pending ? t('sync.pending.for', { n: x.pending, time: duration(x.oldest_pending_ms) }) : number(0)],
+          [t('lag'), !isCurrent ? t('unknown') : x.lag_blocks ? t('lag.blocks', { n: x.lag_blocks }) : t('lag.none')],
+          [t('sync.pending'), !isCurrent ? t('unknown') : x.pending ? t('sync.pending.for', { n: x.pending, time: duration(x.oldest_pending_ms) }) : number(0)],
           [t('sync.report'), t('sync.ago', { time: duration(x.age_ms) })],
         ]} />
         <${Facts} of=${['refused', 'conflicts', 'rejected', 'unverified'].map((each) => [t(`sync.${each}`), count(x[each])])} />
@@ -124,7 +125,7 @@ function Sync({ of: x, tableOf }) {
           <${Detail} text=${x.problem} />
           <div class="halves">
             <${Step} text="sync.status" command="status sync.toml" />
-            ${['stopped', 'silent'].includes(x.state) && html`<${Step} text="sync.start" command="run sync.toml" />`}
+            ${!isCurrent && html`<${Step} text="sync.start" command="run sync.toml" />`}
             ${x.rejected > 0 && html`<${Step} text="sync.retry_all" command="retry sync.toml --all" />`}
           </div>
         </div>`}
