@@ -127,10 +127,8 @@ scenario a_standby_for_topics_waits_while_the_first_process_runs sqlite
 a_standby_for_topics_waits_while_the_first_process_runs() {
   share_topic 1
   start_running
-  mkdir second
-  cp sync.toml second
-  # shellcheck disable=SC2016
-  expect 2 unshare --uts --map-root-user sh -c 'hostname second && exec "$0" sync run second/sync.toml --once' "$tally"
+  cp sync.toml standby.toml
+  file=standby.toml on 2 run --once
   err_has 'another process'
   emit u 1 "$(named later)"
   soon state_is '.state == "running" and .pending == 0'

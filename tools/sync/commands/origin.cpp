@@ -22,9 +22,15 @@ result<origin_check> origin_check::open(const settings& file, local_database& lo
   // The position on the chain names the cluster of Kafka.
   TALLYMESH_TRY(check.here_, file.kafka ? database_identity{"Kafka", "Kafka", {}}
                                         : local.sql().identity(local.session()));
-  // "localhost" is another server on each host.
-  check.here_.location = derived_name(
-      check.here_.location + " " + (file.kafka ? "" : file.connection) + " " + host_name());
+  // "localhost" is another server on each host. Processes that read Kafka share a lock only if
+  // they share the file of the state.
+  std::error_code unknown;
+  const auto way = file.kafka
+                       ? std::filesystem::weakly_canonical(
+                             std::filesystem::absolute(file.state_path(), unknown), unknown)
+                             .string()
+                       : file.connection;
+  check.here_.location = derived_name(check.here_.location + " " + way + " " + host_name());
   if (state.is_set_up()) check.instance_ = "i" + state.instance;
   check.is_known_copy_ = state.is_copy;
   check.recorded_ = state.identity;
