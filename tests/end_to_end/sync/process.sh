@@ -26,7 +26,7 @@ only_changes_of_shared_tables_make_a_stopped_process_late() {
   create_items
   share_items 1
   limit_lag 1
-  put orders '{"id":"a"}'
+  put orders "$(new_order a 1)"
   db "update items set name = 'mine'"
   soon finds '["sending_late"]'
   put items '{"id":2}'
