@@ -9,6 +9,7 @@ ACCOUNTS_PER_WRITER = 4
 SPARE_ACCOUNTS = {'contested': 21, 'refused': 22, 'rejected': 23}  # ordinary work leaves these alone
 COUNTERS = range(1, 4)
 SMALL_TABLE = range(1, 13)  # enough rows for a pause, if the table loses all
+ROWS_IN_PARTS = 1200  # too many for one operation
 ORDINARY_TABLES = ['accounts', 'orders', 'probes']
 
 
@@ -27,7 +28,9 @@ def create_table(table, database, is_source):
 def initial_keys(table):
     if table == 'accounts':
         return [*range(1, 2 * ACCOUNTS_PER_WRITER + 1), *SPARE_ACCOUNTS.values()]
-    return COUNTERS if table == 'counters' else SMALL_TABLE if table in ('zone', 'queue', 'drafts', 'steps', 'tariffs') else [0]
+    if table in ('zone', 'queue', 'drafts', 'steps', 'tariffs'):
+        return SMALL_TABLE
+    return {'counters': COUNTERS, 'archive': range(ROWS_IN_PARTS)}.get(table, [0])
 
 
 def literal(value):

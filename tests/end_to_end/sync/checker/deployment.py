@@ -8,6 +8,7 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.error
 import urllib.request
 from contextlib import closing
 from pathlib import Path
@@ -56,14 +57,35 @@ class Mesh:
             raise RuntimeError(f'the node does not accept {contract_file}')
         self.tally('contract', 'approve', proposal)
 
+    def amounts_at(self, height, tables):
+        query = ' union all '.join(f"select '{table}' as name, id, amount from shop.{table}" for table in tables)
+        lines = self.tally('sql', query, '--at', str(height), '-o', 'csv').stdout
+        return {(table, int(key)): int(amount) for table, key, amount in re.findall(r'^(\w+),(\d+),(\d+)$', lines, re.M)}
+
+    def open_transactions(self):
+        """The state of each: open or expired."""
+        return [each['row']['state'] for each in json.loads(self._request('/v1/tables/distribution.open_transactions/rows'))['rows']]
+
+    def has_row(self, row):
+        try:
+            return bool(self._request(f'/v1/tables/shop.{row[0]}/rows/{row[1]}'))
+        except urllib.error.HTTPError as error:
+            if error.code != 404:
+                raise
+            return False
+
     def import_operations(self, operations):
-        """As the administrator. Returns the bytes that were sent."""
-        address = re.search(r'(?s)\[gateway\].*?\nlisten = "(.*?)"', (self.path / 'hq/node.toml').read_text())[1]
+        """Returns the bytes that were sent."""
         body = ''.join(json.dumps(operation) + '\n' for operation in operations).encode()
+        self._request('/v1/import', body)
+        return len(body)
+
+    def _request(self, path, body=None):
+        address = re.search(r'(?s)\[gateway\].*?\nlisten = "(.*?)"', (self.path / 'hq/node.toml').read_text())[1]
         headers = {'Authorization': 'Bearer ' + (self.path / 'hq/admin.token').read_text().strip(), 'Content-Type': 'application/x-ndjson'}
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        opener.open(urllib.request.Request(f'http://{address}/v1/import', body, headers), timeout=COMMAND_TIMEOUT_S).read()
-        return len(body)
+        with opener.open(urllib.request.Request(f'http://{address}{path}', body, headers), timeout=COMMAND_TIMEOUT_S) as response:
+            return response.read()
 
 
 class Host:
@@ -155,6 +177,13 @@ class Reader(threading.Thread):
 
     def images(self):
         return index(self.snapshot())
+
+    def claim(self):
+        """The height that a mirror claims, or None, and the amounts that it has at the same moment."""
+        with closing(self.database.connect()) as session:
+            lines = session(f"{self.query} union all select 'height', 0, cast(value as integer), null, null from tally_state where name = 'height'")
+        amounts = {line[:2]: line[2] for line in lines}
+        return amounts.pop(('height', 0), None), amounts
 
     def shows(self, transaction):
         return transaction in self.judge.shown

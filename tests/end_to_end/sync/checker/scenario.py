@@ -14,6 +14,7 @@ from connector import Connector
 from databases import PRODUCTS
 from deployment import Mesh, Reader, Site
 from history import History, Violation
+from judge import differing_rows
 
 
 class Scenario:
@@ -51,6 +52,7 @@ class Scenario:
                 self._check_complaint(administrator, is_known=awaits_person)
                 awaits_person = True
             self._check_no_local_changes()
+            self.check_mirror_heights()
 
         if awaits_person and self.random.random() < 0.5:
             administrator.decide()
@@ -74,7 +76,7 @@ class Scenario:
             time.sleep(self.random.choice([0, 0, 0.005, 0.02]))  # varies what travels together
             self.check_background()
 
-    def wait_until(self, condition, limit_s=None):
+    def wait_until(self, condition, limit_s=None, max_pause_s=1):
         """Returns whether it has come true in time. A violation that a reader finds meanwhile ends the wait."""
         began_s = time.monotonic()
         while not condition():
@@ -82,7 +84,7 @@ class Scenario:
             waited_s = time.monotonic() - began_s
             if waited_s > (limit_s or self.options.patience):
                 return False
-            time.sleep(min(0.02 + waited_s / 4, 1))
+            time.sleep(min(0.02 + waited_s / 4, max_pause_s))
         return True
 
     def lacking(self, transaction):
@@ -113,6 +115,13 @@ class Scenario:
                 if time.monotonic() > deadline_s:
                     raise Violation(Violation.PROGRESS, f'none of {len(probes)} probes of {application.site.name} arrives everywhere')
                 probes.append(probe())
+
+    def check_mirror_heights(self):
+        """A mirror that claims a height must have the rows that the chain had then."""
+        for site in self.sites:
+            height, amounts = site.reader.claim() if site.is_mirror else (None, None)
+            if height and (rows := differing_rows(amounts, self.mesh.amounts_at(height, self.tables))):
+                raise Violation(Violation.WHOLE, f'{site.name} claims the height {height}, but {len(rows)} rows differ, such as {min(rows)}')
 
     def _check_complaint(self, administrator, is_known):
         """A wait for a person may take a moment to show. From then on, `status` must show it every time."""

@@ -11,10 +11,10 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Callable
 
-from application import COUNTERS, SMALL_TABLE, SPARE_ACCOUNTS
+from administrator import Administrator
+from application import COUNTERS, ROWS_IN_PARTS, SMALL_TABLE, SPARE_ACCOUNTS
 from history import Violation
 
-ROWS_IN_PARTS = 1200  # too many for one operation
 MAX_BYTES_PER_ROW = 1000  # by which a huge transaction may raise the peak memory of a process
 MAX_STORED_PER_SENT_BYTE = 40
 MAX_STEADY_LAG_S = 1
@@ -76,18 +76,21 @@ def locked_row(scenario):
     return lambda: session('rollback')
 
 
-@trouble(needs_person=True)
+@trouble('bulk', needs_person=True, weight=1.5)
 def refused_value(scenario):
-    """A note is too long for the chain, until the application corrects it."""
+    """A note is too long for the chain, until the application corrects it. It can be in the last part of a large transaction."""
     application, key = scenario.applications[0], SPARE_ACCOUNTS['refused']
     scenario.objectionable_rows.add(('accounts', key))
+    is_large = scenario.random.random() < 0.25
 
     def write(statements):
+        if is_large:
+            statements.insert('bulk', ROWS_IN_PARTS)
         statements.update('accounts', key, note='x' * 300_000)
         if 'counters' in scenario.tables:
             statements.add(COUNTERS[0])
 
-    commit_with_account(application, 'refused value', write)
+    commit_with_account(application, 'large with a refused value' if is_large else 'refused value', write)
     return lambda: application.commit('correction', lambda statements: statements.update('accounts', key, note='corrected'))
 
 
@@ -133,6 +136,14 @@ def emptied_table(scenario):
     scenario.objectionable_rows.update(('drafts', key) for key in SMALL_TABLE)
     commit_with_account(scenario.random.choice(scenario.applications), 'delete of all rows',
                         lambda statements: statements.delete('drafts', 'id > 0'))
+
+
+@trouble('archive', needs_person=True, weight=0.4)
+def many_deletes(scenario):
+    """A transaction in parts deletes more rows than `max_deletes`, but not all."""
+    scenario.objectionable_rows.update(('archive', key) for key in range(ROWS_IN_PARTS))
+    commit_with_account(scenario.random.choice(scenario.applications), 'many deletes',
+                        lambda statements: statements.delete('archive', 'id >= 50'))
 
 
 # --- Transactions that must not wait
@@ -220,6 +231,32 @@ def crash(scenario):
     site.kill()
     scenario.work(3)
     site.start()
+
+
+@trouble('bulk', comes_first=True, weight=0.4)
+def expired_transaction(scenario):
+    """The source's process crashes between the parts of a transaction, and returns only after the chain's deadline."""
+    mesh, source = scenario.mesh, scenario.source
+    mesh.tally('call', 'distribution', 'set_transaction_deadline', 'seconds=3')
+    with stopped(scenario, source):
+        transaction = commit_with_account(scenario.applications[0], 'large insert', lambda statements: statements.insert('bulk', 3 * ROWS_IN_PARTS))
+        with scenario.lock:  # from the deadline on, partners may show a part
+            scenario.history.excuse(change.row for change in transaction.changes)
+    # The parts follow each other closely. If we miss them, this is an ordinary crash.
+    scenario.wait_until(lambda: mesh.open_transactions() or mesh.has_row(transaction.changes[-1].row), max_pause_s=0.005)
+    source.kill()
+    scenario.check_mirror_heights()
+    if not scenario.wait_until(lambda: 'open' not in mesh.open_transactions()):
+        raise Violation(Violation.BOUNDED, 'the chain does not end an unfinished transaction')
+    if mesh.open_transactions():
+        scenario.note('the transaction has expired')
+        for site in scenario.sites:
+            if site.status().returncode == 0:
+                raise Violation(Violation.STATUS, f'`status` exits with 0 at {site.name}, although a transaction has expired')
+    mesh.tally('call', 'distribution', 'set_transaction_deadline', 'seconds=600')
+    source.start()
+    if not scenario.wait_until(lambda: not Administrator(scenario).difference()):
+        raise Violation(Violation.EQUAL, 'an expired transaction is not completed when its writer returns')
 
 
 @trouble(applies=lambda plan: any('sqlite' not in product for product in (plan.source_product, *plan.targets)))
