@@ -124,11 +124,15 @@ static void write_usage(metric_writer& out, const std::vector<node::usage_report
 
 static void write_syncs(metric_writer& out, const std::vector<node::sync_state>& all) {
   using report = node::sync_state;
-  const auto family = [&](std::string_view name, std::string_view help, auto amount_of) {
+  // Nobody counts what a silent process has not sent or applied, so these have no sample.
+  constexpr bool grows_unseen = true;
+  const auto family = [&](std::string_view name, std::string_view help, auto amount_of,
+                          bool needs_report = false) {
     out.family(name, "gauge", help);
     for (const auto& each : all)
-      out.sample(name, std::to_string(std::invoke(amount_of, each)),
-                 "name=\"" + each.name + "\",account=\"" + each.account + "\"");
+      if (!needs_report || !each.is_silent())
+        out.sample(name, std::to_string(std::invoke(amount_of, each)),
+                   "name=\"" + each.name + "\",account=\"" + each.account + "\"");
   };
   if (all.empty()) return;
   family("sync_up", "1 if the process of `tally sync` works and reports.", [](const report& x) {
@@ -136,10 +140,13 @@ static void write_syncs(metric_writer& out, const std::vector<node::sync_state>&
   });
   family("sync_paused", "1 if deletes wait for a person.",
          [](const report& x) { return int{x.state == "paused"}; });
-  family("sync_lag_blocks", "Blocks that its database lacks.", &report::lag_blocks);
-  family("sync_pending", "Changes in its outbox that are not final.", &report::pending);
-  family("sync_oldest_pending_seconds", "Age of the oldest of them.",
-         [](const report& x) { return x.oldest_pending_ms / 1000; });
+  family("sync_lag_blocks", "Blocks that its database lacks.", &report::lag_blocks,
+         grows_unseen);
+  family("sync_pending", "Changes in its outbox that are not final.", &report::pending,
+         grows_unseen);
+  family(
+      "sync_oldest_pending_seconds", "Age of the oldest of them.",
+      [](const report& x) { return x.oldest_pending_ms / 1000; }, grows_unseen);
   family("sync_refused", "Refused changes that wait for a person.", &report::refused);
   family("sync_conflicts", "Conflicts that wait for a person.", &report::conflicts);
   family("sync_rejected", "Rows of the chain that its database cannot hold.",

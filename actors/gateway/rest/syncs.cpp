@@ -255,10 +255,14 @@ result<api::nothing> delete_sync(const call& handled) {
   std::erase_if(named, [&](const auto& sync) { return sync.name != handled.path[0]; });
   // An administrator can end the alarm for one whose account or database is gone. But its own
   // `tally sync remove` must not hide another one with the same name.
-  const bool has_own = std::ranges::count(named, caller.full_name(), &node::sync_state::account) > 0;
+  const bool has_own =
+      std::ranges::count(named, caller.full_name(), &node::sync_state::account) > 0;
+  const auto is_in_charge = [&](std::string_view party) { // also of one that has moved away
+    return caller.manages(party) || (caller.manages(node.name) && !node.hosts(party));
+  };
   for (const auto& sync : named)
     if (has_own ? sync.account == caller.full_name()
-                : sync.is_silent() && caller.manages(party_of(sync.account)))
+                : sync.is_silent() && is_in_charge(party_of(sync.account)))
       node.syncs->remove(sync.account, sync.name);
   TALLYMESH_CHECK(node.saved_syncs->save());
   return api::nothing();

@@ -60,6 +60,7 @@ a_restart_of_the_node_forgets_no_synchronisation() {
   advised sync_stopped
   get /metrics admin
   out_has 'tallymesh_sync_up{name="sync",account="erp@hq"} 0'
+  ! grep '^tallymesh_sync_pending' "$scratch/out" || fail 'the node cannot know what is pending'
 
   expect 0 curl -sf -X DELETE -H "Authorization: Bearer $(< "$mesh/hq/admin.token")" "$(url_of hq)/v1/syncs/sync"
   down && up

@@ -221,11 +221,7 @@ void add_check(command& parent) {
 /// also gives it up for a moment when it makes a new plan. With Kafka, each host has its own.
 result<void> notice_crash(const settings& file, examined& both, process_view& process) {
   using namespace std::chrono_literals;
-  const auto claims_to_run = [&] {
-    return process.state == process_state::loading || process.state == process_state::running
-           || process.state == process_state::paused;
-  };
-  if (file.kafka || !claims_to_run()) return {};
+  if (file.kafka || !process.claims_to_run()) return {};
   result<bool> is_taken = false;
   poll_until(3s, 50ms, [&] {
     return !(is_taken = process_lock::is_taken(file, both.local)) || *is_taken;
@@ -233,7 +229,7 @@ result<void> notice_crash(const settings& file, examined& both, process_view& pr
   if (!is_taken) return is_taken.error();
   if (*is_taken) return {};
   process = observe_process(file, both.chain.node).process; // it may have stopped meanwhile
-  if (claims_to_run()) process = {process_state::silent, "", process.head};
+  if (process.claims_to_run()) process = {process_state::silent, "", process.head};
   return {};
 }
 

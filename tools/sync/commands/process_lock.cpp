@@ -83,7 +83,8 @@ result<void> wait_for_lock(const std::function<result<bool>()>& try_take) {
   poll_until(2s, 50ms, [&] { return !(has_lock = try_take()) || *has_lock || is_stopping(); });
   if (!has_lock) return has_lock.error();
   if (*has_lock) return {};
-  return make_error(errc::conflict, "another process of `tally sync run` uses this database");
+  return make_error(errc::conflict, "another process of `tally sync run` uses this database, "
+                                    "or the server has not ended its session yet");
 }
 
 } // namespace

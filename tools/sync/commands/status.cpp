@@ -1,6 +1,7 @@
 #include "tools/sync/commands/status.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/commands/supervision.hpp"
 #include "tools/sync/feed.hpp"
 #include "tools/sync/log/backlog.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
@@ -166,22 +167,36 @@ result<source::backlog> read_log_backlog(const plan& planned, local_database& lo
   return found;
 }
 
+/// Files and topics have no lock that would show whether the process runs. So if its report is
+/// not fresh, this waits for the next one.
 health_evidence observe_process(const settings& file, client::connection& node) {
+  using namespace std::chrono_literals;
+  constexpr auto fresh_for = 5s, max_silence = heartbeat::max_interval + 5s;
   health_evidence evidence{.max_lag_ms = file.max_lag_seconds * 1000};
   auto& process = evidence.process;
   // A node that is cut off from the mesh would still tell its own height.
   const auto head = head_height(node, true);
-  const auto reports = head ? node.syncs() : head.error();
-  if (!reports) {
-    process.problem = reports.error().context;
-    return evidence;
-  }
-  process = {process_state::unknown, "the node has no report of it", *head};
-  for (const auto& report : *reports)
-    if (report.name == file.name && report.problem) {
-      process.state = enum_named<process_state>(report.state).value_or(process_state::unknown);
-      process.problem = *report.problem;
+  const auto is_conclusive = [&] {
+    const auto reports = head ? node.syncs() : head.error();
+    if (!reports) {
+      process = {process_state::unknown, reports.error().context};
+      return true;
     }
+    process = {process_state::unknown, "the node has no report of it", *head};
+    std::chrono::milliseconds age{};
+    for (const auto& report : *reports)
+      if (report.name == file.name && report.problem) {
+        process.state =
+            enum_named<process_state>(report.state).value_or(process_state::unknown);
+        process.problem = *report.problem;
+        age = std::chrono::milliseconds(report.age_ms);
+      }
+    if (!process.claims_to_run() || age <= fresh_for || !(file.kafka || file.files))
+      return true;
+    process.state = process_state::silent;
+    return age > max_silence;
+  };
+  poll_until(max_silence, 250ms, is_conclusive);
   return evidence;
 }
 

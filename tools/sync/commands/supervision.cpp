@@ -117,8 +117,7 @@ void heartbeat::repeat_while_blocked() {
     auto report = *last_;
     report.problem = statement_wait_text();
     if (report.problem.empty())
-      report.problem =
-          "a step has waited for the node or the source for " + duration_text(blocked);
+      report.problem = "one step of its work has already taken " + duration_text(blocked);
     if (blocked > std::chrono::seconds(file_.max_lag_seconds))
       report.state = name_of(process_state::failing);
     report.location += blocked_mark;

@@ -33,6 +33,11 @@ struct process_view {
   process_state state = process_state::unknown;
   std::string problem{};
   std::optional<std::uint64_t> head{}; ///< of the chain; none if the node does not answer
+
+  bool claims_to_run() const {
+    return state == process_state::loading || state == process_state::running
+           || state == process_state::paused;
+  }
 };
 
 /// All that waits for one reason.

@@ -101,7 +101,8 @@ function Deletes({ of, sync, tableOf }) {
 function Sync({ of: x, tableOf }) {
   const failed = x.entries.filter((each) => !each.rows);
   const deletes = [...Map.groupBy(x.entries.filter((each) => each.rows), (each) => each.status)];
-  const isCurrent = !['stopped', 'silent'].includes(x.state); // otherwise nobody counts new changes
+  const hasEnded = ['stopped', 'silent'].includes(x.state);
+  const isCurrent = !hasEnded && (x.state !== 'failing' || x.instance); // otherwise nobody counts new changes
   const hasButtons = (entries) => mayDecide(x) && entries.some((each) => each.version);
   const needsCommands = (x.refused + x.conflicts > 0 && !hasButtons(failed)) || x.rejected + x.unverified > 0
     || (x.state === 'paused' ? !hasButtons(deletes.flatMap(([, entries]) => entries)) : !['running', 'loading'].includes(x.state));
@@ -125,7 +126,7 @@ function Sync({ of: x, tableOf }) {
           <${Detail} text=${x.problem} />
           <div class="halves">
             <${Step} text="sync.status" command="status sync.toml" />
-            ${!isCurrent && html`<${Step} text="sync.start" command="run sync.toml" />`}
+            ${hasEnded && html`<${Step} text="sync.start" command="run sync.toml" />`}
             ${x.rejected > 0 && html`<${Step} text="sync.retry_all" command="retry sync.toml --all" />`}
           </div>
         </div>`}
