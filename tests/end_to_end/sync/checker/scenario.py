@@ -30,6 +30,8 @@ class Scenario:
         self.objectionable_rows = set()  # these cause a wait, so a person may give them up by name
         self.backup = directory / 'backup'  # of the source's host, after the initial load
         self.cleanup = ExitStack()
+        # Until the copies are equal again, a site can keep discarded values. Work on these has no outcome that is promised.
+        self._is_deciding = False
         self.journal, self._began_s = [], time.monotonic()
 
     @property
@@ -54,13 +56,19 @@ class Scenario:
             self._check_no_local_changes()
             self.check_mirror_heights()
 
+        self._is_deciding = True
         if awaits_person and self.random.random() < 0.5:
             administrator.decide()
+            for trouble in self.plan.troubles:
+                if trouble.recurs:
+                    self.note(f'trouble again: {trouble.name}')
+                    trouble.begin(self)
         self.note('the faults end')
         for end in filter(None, self.random.sample(endings, len(endings))):
             end()
         administrator.settle(may_decide=awaits_person)
         self.note('the copies are equal')
+        self._is_deciding = False
         self.work()
         administrator.settle(may_decide=False)
         for site in self.sites:
@@ -71,7 +79,7 @@ class Scenario:
             site.reader.judge.check_complete(site.reader.snapshot())
 
     def work(self, count=12):
-        for _ in range(count):
+        for _ in range(0 if self._is_deciding else count):
             self.random.choice(self.applications).work()
             time.sleep(self.random.choice([0, 0, 0.005, 0.02]))  # varies what travels together
             self.check_background()
@@ -100,16 +108,19 @@ class Scenario:
                 raise site.reader.failure
             site.check_process()
 
-    def check_progress(self):
-        """A new row of each writer must arrive everywhere, whatever else waits."""
+    def check_progress(self, has_lost_boundaries=False):
+        """A new row of each writer must arrive everywhere, whatever else waits.
+
+        Where the source cannot tell transactions apart, that row can count as part of one that waits. So it is in SQLite,
+        and until a process has made up for a lost state. A later row must then pass.
+        """
         for application in self.applications:
             def probe():
                 return application.commit('probe', lambda statements: statements.insert('probes'))
 
-            if application.site.database.product != 'sqlite' or self.connector:
+            if not has_lost_boundaries and (application.site.database.product != 'sqlite' or self.connector):
                 self.await_arrival(probe())
                 continue
-            # In SQLite, a probe can count as one transaction with an earlier one that waits. A later probe then must pass.
             probes, deadline_s = [probe()], time.monotonic() + self.options.patience
             while not self.wait_until(lambda: not all(map(self.lacking, probes)), 0.5):
                 if time.monotonic() > deadline_s:

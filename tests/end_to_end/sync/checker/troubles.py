@@ -28,15 +28,16 @@ class Trouble:
     applies: Callable  # to a plan
     needs_person: bool
     comes_first: bool  # it measures, so nothing else may wait yet
+    recurs: bool  # also right after a decision
     weight: float
 
 
 TROUBLES = {}
 
 
-def trouble(*tables, applies=lambda plan: True, needs_person=False, comes_first=False, weight=1):
+def trouble(*tables, applies=lambda plan: True, needs_person=False, comes_first=False, recurs=False, weight=1):
     def register(begin):
-        TROUBLES[begin.__name__] = Trouble(begin.__name__, begin, tables, applies, needs_person, comes_first, weight)
+        TROUBLES[begin.__name__] = Trouble(begin.__name__, begin, tables, applies, needs_person, comes_first, recurs, weight)
     return register
 
 
@@ -222,7 +223,7 @@ def large_transaction(scenario):
 
 # --- Failures of processes and files
 
-@trouble(weight=2)
+@trouble(recurs=True, weight=2)
 def crash(scenario):
     """A process is killed at work, and starts again."""
     site = scenario.random.choice(scenario.sites)
@@ -300,7 +301,7 @@ def repeated_events(scenario):
     scenario.connector.repeat(scenario.random.randint(1, 5))
 
 
-@trouble(applies=lambda plan: plan.keeps_rows, weight=2)
+@trouble(applies=lambda plan: plan.keeps_rows, recurs=True, weight=2)
 def old_state_file(scenario):
     """The source's host loses its file of the state, or gets it back as it was after the initial load."""
     site = scenario.source
@@ -310,6 +311,7 @@ def old_state_file(scenario):
     for path in scenario.backup.glob('*.state*') if scenario.random.random() < 0.7 else []:
         shutil.copy(path, site.host.directory)
     site.start()
+    scenario.check_progress(has_lost_boundaries=True)
 
 
 @trouble(applies=lambda plan: any('sqlite' in target for target in plan.targets[plan.writers - 1:]))
@@ -334,7 +336,7 @@ def standby(scenario):
         scenario.work()
         first.kill()
         first.wait()
-        scenario.check_progress()
+        scenario.check_progress(has_lost_boundaries=scenario.plan.keeps_rows)
 
 
 # --- Bounds
