@@ -21,16 +21,16 @@ SYNC_TEXTS = {
     ("commands/origin.cpp", "run"): "a_database_is_set_up_before_it_is_promoted",
     ("commands/process.cpp", "check"): "an_administrator_does_a_set_up_that_the_server_refuses",
     ("commands/process.cpp", "discard"): "a_mirror_with_lost_rows_is_not_changed_unasked",
-    ("log/slot.cpp", "promote"): "a_restored_log_waits_for_a_person",
-    ("log/slot.cpp", "remove"): "the_advice_ends_failed_preconditions_of_our_state",
+    ("sources/log/slot.cpp", "promote"): "a_restored_log_waits_for_a_person",
+    ("sources/stream_position.cpp", "remove"): "the_advice_ends_failed_preconditions_of_our_state",
     ("outbox/entries.cpp", "verify"): "a_change_that_the_trigger_could_not_read_is_repaired",
     ("planning/plan.cpp", "check"): "an_administrator_sets_up_an_ordinary_user",
     ("planning/planner.cpp", "remove"): "a_database_can_start_again_with_another_mesh",
     ("planning/publications.cpp", "remove"): "the_triggers_are_removed_before_the_log_is_read",
     ("planning/table_plans.cpp", "accept"): "accept_agrees_to_a_range_of_keys",
     ("publishing/publisher.cpp", "discard"): "lost_blocks_wait_for_a_person",
-    ("topics/positions.cpp", "remove"): "the_advice_ends_failed_preconditions_of_topics",
-    ("topics/topic_source.cpp", "promote"): "another_cluster_needs_a_promotion",
+    ("sources/topics/positions.cpp", "remove"): "the_advice_ends_failed_preconditions_of_topics",
+    ("sources/topics/topic_source.cpp", "promote"): "another_cluster_needs_a_promotion",
 }
 
 

@@ -71,13 +71,6 @@ add_library(tallymesh_sync STATIC
   inbox/row_writer.cpp
   inbox/undo.cpp
   local_database.cpp
-  log/backlog.cpp
-  log/changes.cpp
-  log/held_rows.cpp
-  log/log_source.cpp
-  log/slot.cpp
-  log/snapshot_repair.cpp
-  log/streamer_driver.cpp
   operation_text.cpp
   outbox/anonymising.cpp
   outbox/decisions.cpp
@@ -89,12 +82,31 @@ add_library(tallymesh_sync STATIC
   outbox/truncate_watch.cpp
   statement_watch.cpp
   survey.cpp
-  topics/held_values.cpp
-  topics/positions.cpp
-  topics/topic_source.cpp
 )
 tallymesh_target(tallymesh_sync)
-target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka)
+target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka tallymesh_sync_sources)
+
+# The sources that read a log, and what sends their transactions.
+add_library(tallymesh_sync_sources STATIC
+  sources/changes.cpp
+  sources/held_store.cpp
+  sources/log/backlog.cpp
+  sources/log/change_reader.cpp
+  sources/log/log_source.cpp
+  sources/log/slot.cpp
+  sources/log/snapshot.cpp
+  sources/repairs.cpp
+  sources/sources.cpp
+  sources/spool.cpp
+  sources/stream.cpp
+  sources/stream_position.cpp
+  sources/stream_sender.cpp
+  sources/topics/event_changes.cpp
+  sources/topics/positions.cpp
+  sources/topics/topic_source.cpp
+)
+tallymesh_target(tallymesh_sync_sources)
+target_link_libraries(tallymesh_sync_sources PUBLIC tallymesh_sync)
 
 # The target of files.
 add_library(tallymesh_sync_files STATIC
@@ -109,6 +121,7 @@ tallymesh_subprogram(sync SOURCES
   commands/console_entries.cpp
   commands/own_account.cpp
   commands/file_target.cpp
+  commands/held_decisions.cpp
   commands/main.cpp
   commands/origin.cpp
   commands/process.cpp

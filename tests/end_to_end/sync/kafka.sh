@@ -237,8 +237,8 @@ a_transaction_waits_for_its_events() {
   chain_gives "select count(*), count(distinct _operation) from history(shop.items) where name = 'half'" '2|1'
 }
 
-scenario a_bad_event_holds_only_its_row sqlite
-a_bad_event_holds_only_its_row() {
+scenario a_bad_event_holds_only_its_transaction sqlite
+a_bad_event_holds_only_its_transaction() {
   share_topic 4
   emit u 7 "$(named absent __debezium_unavailable_value)"
   emit u 1 "$(named short newer)"
@@ -269,6 +269,47 @@ a_bad_event_holds_only_its_row() {
   on 1 status
   take_advice 0 'stops this report'
   once
+}
+
+held_values() { sqlite3 sync.state 'select row_values from tally_held' | while read -r row; do base64 -d <<< "$row"; done | tr -d '\0'; }
+
+scenario events_wait_with_their_transaction_and_lose_erased_values sqlite
+events_wait_with_their_transaction_and_lose_erased_values() {
+  more_topics=erp.transaction:1 share_topic 3
+  transaction='{"id":"a:1"}'
+  emit u 1 "$(named much_too_long SECRET)" && emit u 2 "$(named first)"
+  end_transaction a:1 2
+  transaction='{"id":"a:2"}'
+  emit u 2 "$(named second)" && emit u 3 "$(named second)"
+  end_transaction a:2 2
+  once 1
+  items_are '1|row1' '2|row2' '3|row3'
+  [[ $(held_values) == *SECRET* ]] || fail 'the values are not held'
+
+  expect 0 "$tally" erase shop.items 1 --reason asked
+  once 1
+  out_satisfies '.entries | map(.reason) == ["erased"]'
+  items_are '2|second' '3|second'
+  [[ $(held_values) != *SECRET* ]] || fail 'the state has an erased value'
+}
+
+scenario a_deferred_key_in_events_sends_its_net_effect sqlite
+a_deferred_key_in_events_sends_its_net_effect() {
+  more_topics=erp.transaction:1 share_topic 1
+  # As PostgreSQL's connector writes it for a table with REPLICA IDENTITY FULL. OPERATION BEFORE [MEMBERS]
+  emit_with_old_row() {
+    binlog_position=$((binlog_position + 10))
+    local key value
+    IFS=$'\t' read -r key value < <(event "$1" 1 "${3:-}")
+    printf '%s\t%s\n' "$key" "$(jq -c --argjson before "$2" '.payload |= (.before = $before
+      | .source |= {connector: "postgresql", name, schema: .db, table, ts_ms, lsn: .pos, sequence: (["1", "\(.pos)"] | tojson)})' <<< "$value")" | produce erp.main.items 1
+  }
+  transaction='{"id":"a:1"}'
+  emit_with_old_row c null "$(named new)"
+  emit_with_old_row d "{\"id\":1,$(named row1)}"
+  end_transaction a:1 2
+  once
+  items_are '1|new'
 }
 
 scenario an_erased_row_does_not_return sqlite

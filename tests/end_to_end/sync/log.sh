@@ -18,7 +18,7 @@ join_log() {
 as_partner() { db_name=partner file=partner.toml "$@"; }
 partner_says() { "$tally" sync status partner.toml -o json | json_satisfies "$1"; }
 app_gives() { chain_gives "${1/ from / from app.}" "${@:2}"; }
-held_entry() { sqlite3 sync.state "select number from tally_outbox where status = 'refused' order by number limit 1"; }
+held_entry() { sqlite3 sync.state "select number from tally_held where status = 'refused' order by number limit 1"; }
 drop_slot() { db "select pg_drop_replication_slot(slot_name) from pg_replication_slots" > /dev/null; }
 slot_is_idle() { db_is 'select count(*) from pg_replication_slots where active' 0; }
 changes_of() { "$tally" history row "app.$1" "$2" -o json | jq '.changes | length'; }
@@ -175,6 +175,44 @@ a_refused_row_does_not_stop_the_log() {
   out_satisfies '.refused == 0 and (.unverified | has("items"))'
 }
 
+scenario a_logged_transaction_waits_behind_one_with_the_same_row postgresql
+a_logged_transaction_waits_behind_one_with_the_same_row() {
+  db "$log_items; insert into items values (1, 'a', 100, 0), (2, 'b', 100, 0), (3, 'c', 100, 0), (4, 'd', 100, 0)"
+  share_log
+  cp sync.state older
+  db "update items set quantity = quantity + 30 * (2 * id - 3) where id in (1, 2); insert into items values (5, 'e', 'NaN', 0)"
+  db 'update items set quantity = quantity + 5 * (id - 2) where id in (1, 3)'
+  db 'update items set quantity = 1 where id = 4'
+  once 1
+  app_gives 'select quantity from items order by id' 100.00 100.00 100.00 1.00
+
+  rm sync.state* && mv older sync.state
+  on 1 status
+  once 1
+  out_satisfies '.refused == 1 and .waiting == 3'
+  on 0 discard "$(held_entry)"
+  once 1
+  app_gives 'select quantity from items order by id' 65.00 130.00 105.00 1.00
+  chain_gives 'select count(distinct _operation) from history(app.items) where quantity in (65, 130, 105)' 1
+}
+
+# The transaction is too large for memory, and its deletes come last.
+scenario a_pause_holds_all_of_a_large_logged_transaction postgresql
+a_pause_holds_all_of_a_large_logged_transaction() {
+  db "create table unpaid (id int primary key); create table paid (id int primary key); insert into unpaid $(series 600) select i from s"
+  share_log
+  db "delete from unpaid; insert into unpaid $(series 600) select i + 600 from s"
+  once
+  db "insert into paid $(series 9000) select i from s; delete from unpaid"
+  once 1
+  out_satisfies '.paused == 600 and .waiting == 9000'
+  app_gives 'select count(*) from paid' 0
+  on 0 retry --deletes --yes
+  once
+  app_gives 'select count(*) from paid' 9000
+  app_gives 'select count(*) from unpaid' 0
+}
+
 # One parent is refused in the load, and one later. A partner would reject their children.
 scenario a_logged_child_waits_for_its_refused_parent postgresql
 a_logged_child_waits_for_its_refused_parent() {
@@ -201,6 +239,14 @@ a_deferred_key_in_the_log_sends_its_net_effect() {
   db "insert into items values (1, 'new'); delete from items where name = 'old'"
   once
   app_gives 'select id, name from items' '1|new' '2|other'
+
+  db "insert into items $(series 1100) select i, i from s where i > 2"
+  once
+  db 'update items set id = id + 1'
+  once
+  app_gives "select count(*), min(id), max(id) from items where name <> 'other'" '1099|2|1101'
+  chain_gives 'select count(distinct _height) < 10 from history(app.items)' true
+  [ "$(changes_of items 1101)" -ge 2 ] || fail 'the row has lost its history'
 }
 
 scenario long_values_that_the_log_lacks_stay postgresql

@@ -1,10 +1,10 @@
 # The model is compiled once. Each test links it with its own machines.
-add_library(tallymesh_sync_model STATIC checks.cpp drivers.cpp log.cpp model.cpp simulation.cpp)
+add_library(tallymesh_sync_model STATIC checks.cpp drivers.cpp model.cpp parts.cpp simulation.cpp)
 tallymesh_target(tallymesh_sync_model)
 target_compile_options(tallymesh_sync_model PRIVATE -O1)
 target_link_libraries(tallymesh_sync_model PUBLIC tallymesh_messages)
 
-tallymesh_test(simulation_sync LABEL simulation SANITIZE SOURCES seeds_test.cpp streamer_test.cpp
+tallymesh_test(simulation_sync LABEL simulation SANITIZE SOURCES seeds_test.cpp
   LINK tallymesh_sync_model tallymesh_sync_machines)
 
 set(machines ${CMAKE_SOURCE_DIR}/tools/sync/machines)

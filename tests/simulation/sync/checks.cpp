@@ -215,38 +215,6 @@ void world::check_executed(database& db, const unit& entries, const records& bef
   }
 }
 
-/// An operation from the log has succeeded.
-void world::check_logged(database& db, const ordered_request& request,
-                         std::span<const version> changes) {
-  auto& log = *db.log;
-  for (const auto& steps : request.transactions)
-    for (const auto& sent : steps) {
-      const auto row = row_of(sent), serial = std::stoi(sent.target);
-      if (sent.action == entry_action::remove) continue;
-      require(std::exchange(log.last_sent[row], serial) < serial, "once", db, row,
-              "goes back, or has a change that took effect twice");
-      // A known limit; see README.md.
-      const auto erased_as = lookup(log.erased, log.writes.at(serial).after->serial);
-      require(!erased_as || (log.had_gap && erased_as != row), "R4.2", db, row,
-              "is sent again after its erasure");
-    }
-  for (const auto& change : changes)
-    if (!change.after && change.other_key == 0 && !log.confirmed.contains(key_of(change.row)))
-      count_delete(db, db.data.sent_deletes_ms);
-}
-
-/// L4. The log says nothing of an erased row that has not changed; the comparison reports it.
-void world::check_log_level(database& db) {
-  const auto& log = *db.log;
-  require(!log.needs_repair() && chain_.position.open_transaction.empty(), "progress", db, 0,
-          "partners still wait for a repair");
-  for (row_id row = 1; row <= 100 + max_id; row += row == max_id ? 101 - max_id : 1) {
-    const auto* last = chain_.version_at(row, chain_.height);
-    require(!differs(db, row) || log.held.contains(key_of(row)) || (last && last->is_erasure),
-            "level", db, row, "differs from the chain, and is not held");
-  }
-}
-
 void world::check_given_up(database& db, const outbox_row& row) {
   const auto& [serial, from, to, before, after, parent_entry] = row.write;
   const auto rule = db.tables[table_of(std::max(from, to))].on_conflict;

@@ -74,7 +74,6 @@ void world::stop(database& db) {
   db.sender.reset();
   db.applier.reset();
   db.applying = {};
-  if (db.log) db.log->streamer.reset();
 }
 
 // --- The sender

@@ -160,37 +160,26 @@ sending::receipt chain_model::execute(const std::string& id, const std::vector<s
 sending::receipt chain_model::execute(const ordered_request& request) {
   using enum sending::receipt::outcome;
   ++height;
-  std::size_t place = 1; // the first step moves the position
-  if (request.from != position) return {.result = conflict, .height = height, .step = place};
+  const auto& steps = request.steps;
   operation_run run{rows};
-  for (const auto& steps : request.transactions) {
-    const auto first = place, known = run.versions.size();
-    for (const auto& change : steps) {
-      const auto is_changed = [&](const version& other) { return other.row == row_of(change); };
-      const bool is_allowed =
-          std::ranges::any_of(run.versions, is_changed) || allows(change, run.rows);
-      const auto result = is_allowed ? run.execute(change, place + 1) : conflict;
-      ++place;
-      if (result == done || (result == not_found && change.action == entry_action::remove))
-        continue;
-      // A gateway refuses some values without saying which row is meant.
-      if (result == refused && height % 2 == 0) return {refused, "out_of_range"};
-      return {.result = result, .height = height, .step = place};
-    }
-    if (!run.moving.empty())
-      return {.result = conflict, .height = height, .step = run.moving.begin()->second.step};
-    for (std::size_t i = 0; i < steps.size(); ++i)
-      if (has_references && run.breaks_reference(steps[i]))
-        return {.result = needs_other_row, .height = height, .step = first + i + 1};
-    for (auto& change : std::span(run.versions).subspan(known)) {
-      change.height = height;
-      change.is_part = !request.part_of.empty();
-      change.operation = change.is_part ? request.part_of
-                                        : std::to_string(height) + "/" + std::to_string(first);
-    }
+  for (std::size_t i = 0; i < steps.size(); ++i) {
+    const auto is_changed = [&](const version& other) { return other.row == row_of(steps[i]); };
+    const bool is_allowed =
+        std::ranges::any_of(run.versions, is_changed) || allows(steps[i], run.rows);
+    const auto result = is_allowed ? run.execute(steps[i], i + 1) : conflict;
+    if (result != done) return {.result = result, .height = height, .step = i + 1};
+  }
+  if (!run.moving.empty())
+    return {.result = conflict, .height = height, .step = run.moving.begin()->second.step};
+  for (std::size_t i = 0; i < steps.size(); ++i)
+    if (has_references && run.breaks_reference(steps[i]))
+      return {.result = needs_other_row, .height = height, .step = i + 1};
+  for (auto& change : run.versions) {
+    change.height = height;
+    change.is_part = !request.part_of.empty();
+    change.operation = change.is_part ? request.part_of : std::to_string(height) + "/1";
   }
   rows = std::move(run.rows);
-  position = request.to;
   if (request.ends_part_of) ends[request.part_of] = height;
   for (const auto& change : run.versions)
     history[change.row].push_back(log.emplace_back(change));

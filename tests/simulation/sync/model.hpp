@@ -5,7 +5,10 @@
 #include "tests/simulation/sync/simulation.hpp"
 #include "tools/sync/machines/applier.hpp"
 #include "tools/sync/machines/guards.hpp"
-#include "tools/sync/machines/streamer.hpp"
+#include "tools/sync/machines/sender.hpp"
+
+#include <deque>
+#include <functional>
 
 #include <algorithm>
 #include <bitset>
@@ -74,13 +77,11 @@ struct version {
   }
 };
 
-/// An operation of the streamer.
+/// An operation of the only writer.
 struct ordered_request {
-  log_position from, to;
   std::string part_of;
   bool ends_part_of = false;
-  std::uint64_t expires_ms = 0;
-  std::vector<std::vector<step>> transactions{};
+  std::vector<step> steps{};
 };
 
 /// Each operation is a block.
@@ -93,8 +94,7 @@ struct chain_model {
   std::map<std::string, bytes> requests; ///< by id, the steps
   std::uint64_t height = 0;
   bool has_references = false, has_cost = false;
-  bool has_one_writer = false; ///< it refuses all but ordered requests
-  log_position position;
+  bool has_one_writer = false;               ///< it refuses all but ordered requests
   std::map<std::string, std::uint64_t> ends; ///< of transactions in parts, the height
 
   sending::receipt execute(const std::string& id, const std::vector<step>& steps, bool hides);
@@ -205,29 +205,6 @@ struct batch_info {
   bool catches_up = false;
 };
 
-/// With the slot, the file of the state, and the process that reads it.
-struct write_ahead_log {
-  std::map<std::uint64_t, std::vector<local_write>> transactions; ///< by LSN
-  std::uint64_t end_lsn = 10, slot_lsn = 0;
-  bool has_gap = true, is_loaded = false;
-  streaming::held_rows held;
-  std::set<row_key> confirmed; ///< deletes
-
-  std::optional<streaming::streamer> streamer;
-  std::pair<std::uint64_t, std::size_t> next; ///< a transaction, and one of its writes
-  std::optional<std::set<row_key>> repaired;  ///< during a repair, the rows of `held` that end
-  std::vector<ordered_request> late;          ///< of a process that has crashed
-
-  // For the checks:
-  std::map<int, local_write> writes;           ///< by serial
-  std::map<row_id, int> last_write, last_sent; ///< serials of writes
-  std::map<int, row_id> erased;                ///< by the serial of a row, its key then
-  std::vector<records> committed{{}};
-  bool has_held = false, had_gap = false;
-
-  bool needs_repair() const;
-};
-
 struct database : settings {
   std::string name;
   storage data;
@@ -247,7 +224,7 @@ struct database : settings {
   bool has_full_window = false; ///< of the largest size
   batch_info batch;
   transaction applying;
-  std::optional<write_ahead_log> log; ///< instead of outbox, sender and applier
+  std::optional<std::deque<ordered_request>> log; ///< instead of outbox, sender and applier
 
   bool sees(row_id row) const { return !lacks_role || !is_restricted(row); }
   bool receives(row_id row) const { return tables[table_of(row)].receives; }
@@ -314,23 +291,11 @@ private:
   applying::rows_written write(database& db, const applying::write_rows& request);
   void commit(database& db, const applying::commit& request);
 
-  // log.cpp
+  // parts.cpp
   void append_to_log(database& db, const transaction& ended);
-  void lose_slot(database& db);
-  void start_streamer(database& db);
-  void step_streamer(database& db);
-  void read_log(database& db, int changes);
-  void store_notes(database& db);
-  void send_round(database& db);
-  sending::receipt execute_logged(database& db, const ordered_request& request);
-  void begin_repair(database& db);
-  void repair_table(database& db, int table, records& theirs);
-  void decide_held_rows(database& db, bool discards_all);
+  void send_part(database& db);
 
   // checks.cpp
-  void check_logged(database& db, const ordered_request& request,
-                    std::span<const version> changes);
-  void check_log_level(database& db);
   void check_sent(database& db, const unit& entries);
   void check_order(database& db, const entry& change);
   void check_executed(database& db, const unit& entries, const records& before);

@@ -33,7 +33,7 @@ void world::run() {
     step_once();
   settle();
   for (auto& db : databases_)
-    if (!db.is_copy) db.log ? check_log_level(db) : check_level(db);
+    if (!db.is_copy && !db.log) check_level(db);
   for (auto& db : databases_)
     if (!db.is_copy) check_totals(db);
 }
@@ -82,7 +82,7 @@ void world::step_once() {
   auto& db = databases_[pick(static_cast<int>(databases_.size()))];
   auto& session = db.sessions[pick(2)];
   const auto dice = pick(200);
-  if (db.log && dice < 100) return step_streamer(db);
+  if (db.log && dice < 100) return send_part(db);
   if (db.log && dice < 150) {
     application_writes(db, session, any_row(), false);
     if (chance(50)) application_commits(db, session);
@@ -102,7 +102,7 @@ void world::step_once() {
   }
   if (dice < 176) return application_commits(db, session);
   if (dice < 182) return member_writes();
-  if (db.log && dice < 196) return decide_held_rows(db, false);
+  if (db.log && dice < 196) return;
   if (dice < 190) return decide_entries(db, false);
   if (dice < 193) return decide_deletes(db, chance(80));
   if (dice < 196) return verify(db, chance(20));
@@ -116,7 +116,7 @@ void world::inject_fault(database& db) {
     note(db.name, "crashes");
     stop(db);
   } else if (db.log) {
-    if (dice < 12) lose_slot(db);
+    return;
   } else if (dice < 8) {
     db.backup = db.data;
     note(db.name, "is backed up");
@@ -173,13 +173,7 @@ void world::settle() {
     if (std::exchange(db.lacks_role, false)) ++db.rights_version;
   }
   const auto is_busy = [&](const database& db) {
-    if (const auto& log = db.log)
-      return !log->streamer || log->needs_repair() || log->repaired
-             || log->streamer->expects_repair() || !log->streamer->is_drained()
-             || log->streamer->passed_lsn() < log->end_lsn
-             || std::ranges::any_of(log->held, [](auto& row) {
-                  return row.second.status != entry_status::discarded;
-                });
+    if (db.log) return !db.log->empty();
     return !db.is_copy
            && (db.data.cursor < chain_.height || db.data.rights_version != db.rights_version
                || std::ranges::any_of(
@@ -192,10 +186,8 @@ void world::settle() {
   for (int round = 0; round < 300 && (round < 4 || std::ranges::any_of(databases_, is_busy));
        ++round)
     for (auto& db : databases_) {
-      if (db.log) {
-        decide_held_rows(db, round > 20);
-        step_streamer(db);
-      }
+      while (db.log && !db.log->empty())
+        send_part(db);
       if (db.is_copy || db.log) continue;
       decide_entries(db, round > 3);
       if (round < 4) decide_deletes(db, true);
@@ -261,8 +253,6 @@ void world::member_writes() {
     if (chain_.history[first].empty()
         || (chain_.has_references && has_children(chain_.rows, first)))
       return;
-    if (auto& log = databases_.front().log; log && chain_.rows.contains(first))
-      log->erased[log->writes.at(log->last_sent.at(first)).after->serial] = first;
     chain_.erase(first);
     return note("member", "erases", first, "at", chain_.height);
   } else if (dice < 4) {

@@ -125,8 +125,10 @@ result<void> organisation::start() {
   }
   BOOST_TEST_REQUIRE(planned.why_incomplete("") == "");
   TALLYMESH_CHECK(note_fingerprints(local, planned));
-  TALLYMESH_TRY(process_->outbox, open_outbox(file_, planned, local, process_->chain));
-  TALLYMESH_CHECK(process_->outbox->load({[](auto&&...) { return true; }, {}}));
+  TALLYMESH_TRY(process_->outbox, open_source
+                                      ? open_source(planned, local, process_->chain)
+                                      : open_outbox(file_, planned, local, process_->chain));
+  TALLYMESH_CHECK(process_->outbox->load({[](auto&&...) { return true; }, [](auto&&...) {}}));
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(auto second, open_session(true));
   chain_view chain(chain_.connect(name, between_));

@@ -21,6 +21,9 @@ public:
 
   const std::string name; ///< also of its account
 
+  /// In place of the outbox.
+  std::function<std::unique_ptr<source>(plan&, local_database&, chain_view&)> open_source;
+
   // --- The application. Each call is a session of its own.
 
   /// False if the database has refused it. Then nothing has changed.

@@ -3,15 +3,17 @@
 #include "tools/sync/chain_reports.hpp"
 #include "tools/sync/commands/adoption.hpp"
 #include "tools/sync/commands/file_target.hpp"
+#include "tools/sync/commands/held_decisions.hpp"
 #include "tools/sync/commands/origin.hpp"
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/topic_target.hpp"
 #include "tools/sync/inbox/row_writer.hpp"
-#include "tools/sync/log/slot.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/sources/sources.hpp"
+#include "tools/sync/sources/stream_position.hpp"
 
 #include <iostream>
 
@@ -414,11 +416,30 @@ result<std::uint64_t> keep_local_values(local_database& local, const decision_op
   return count;
 }
 
+/// Takes what it has decided out of `rows`. Returns the number of held rows.
+result<std::uint64_t> decide_held_rows(local_database& ours, selection& rows,
+                                       const decision_options& options, decision choice,
+                                       const invocation& args) {
+  TALLYMESH_TRY(const bool has_causes, has_held_causes(ours));
+  if (!has_causes || options.keeps_local) return 0;
+  std::optional<std::uint64_t> deletes;
+  if (!options.is_confirmed) {
+    TALLYMESH_TRY(deletes, held_deletes_sent_by(ours, rows, choice));
+    TALLYMESH_CHECK(confirm_deletes({.on_chain = *deletes}, 0, false, args));
+  }
+  const auto count =
+      decide_held(ours, rows, options.overwrites ? decision::overwrite : choice, deletes);
+  rows.numbers.clear();
+  return count;
+}
+
 outcome carry_out(const settings& file, const decision_options& options, decision choice,
                   const invocation& args) {
   if (options.lost) return discard_lost(file, options, args);
-  TALLYMESH_TRY(const auto entries, selection_of(options));
+  TALLYMESH_TRY(auto entries, selection_of(options));
   TALLYMESH_TRY(auto local, local_database::open(file));
+  TALLYMESH_TRY(const auto held,
+                decide_held_rows(local.ours(), entries, options, choice, args));
   TALLYMESH_TRY(const auto removed, removals_by(local.ours(), entries, choice));
   std::uint64_t dependents = 0;
   if (removed.referenced > 0 && !options.is_confirmed) {
@@ -426,12 +447,13 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
     TALLYMESH_TRY(dependents, count_dependents(both.local, both.planned));
   }
   TALLYMESH_CHECK(confirm_deletes(removed, dependents, options.is_confirmed, args));
-  TALLYMESH_TRY(const auto count,
+  TALLYMESH_TRY(auto count,
                 options.keeps_local
                     ? keep_local_values(local, options, entries)
                     : decide(local.ours(), entries,
                              options.overwrites ? decision::overwrite : choice,
                              options.is_confirmed ? std::nullopt : std::optional(removed)));
+  count += held;
   if (count == 0 && entries.chain_deletes && !entries.all) {
     TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
     for (const auto& stuck : now.stuck_rows)
@@ -698,7 +720,7 @@ outcome promote(const settings& file, bool is_confirmed, const invocation& args)
     TALLYMESH_TRY(const auto position,
                   position_on_chain(both.chain, slot_name(state.instance)));
     TALLYMESH_CHECK(
-        both.local.set_state({{state_key::promoted_at, position ? position->to_text() : ""}}));
+        both.local.set_state({{state_key::promoted_at, position ? position->of_source : ""}}));
   }
   if (args.json())
     print_json(json::object{{"pending", now.pending()}});
@@ -729,8 +751,9 @@ result<void> confirm_removal(const settings& file, local_database& local,
   TALLYMESH_TRY(const auto state, local.state());
   if (options.is_forced || !state.is_set_up()) return {};
   TALLYMESH_TRY(const bool has_changes, local.exists("has_unfinished_entries"));
+  TALLYMESH_TRY(const bool has_held_rows, local.exists("has_unsent_held_rows"));
   TALLYMESH_TRY(const auto copy_count, local.number("count_copies"));
-  if (has_changes)
+  if (has_changes || has_held_rows)
     return make_error(
         errc::refused,
         "the outbox has changes that are not on the chain; see `tally sync status " + file.path

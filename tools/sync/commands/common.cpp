@@ -3,7 +3,7 @@
 #include "messages/base/ascii.hpp"
 #include "tools/cli/question.hpp"
 #include "tools/sync/commands/origin.hpp"
-#include "tools/sync/log/slot.hpp"
+#include "tools/sync/sources/sources.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -48,10 +48,7 @@ result<void> examined::make_plan(const settings& file) {
   TALLYMESH_TRY(planned, survey_and_plan(file, local, chain));
   TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
   auto is_original = check.look();
-  if (is_original && planned.reads_log() && !file.kafka && planned.can_send
-      && planned.grants.empty())
-    if (const auto start = examine_log(file, planned, local, chain); !start)
-      is_original = start.error();
+  if (is_original) is_original = check_log_is_original(file, planned, local, chain);
   if (!is_original && is_original.error().code != errc::bad_config) return is_original.error();
   if (!is_original)
     planned.problems.push_back({problem::kind::copy, is_original.error().context});

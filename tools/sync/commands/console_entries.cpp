@@ -2,6 +2,7 @@
 
 #include "contracts/rows/digests.hpp"
 #include "tools/client/declaration.hpp"
+#include "tools/sync/commands/held_decisions.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -154,6 +155,19 @@ result<bool> decide_deletes(const api::sync_choice& request, decision choice, co
   return count && *count > 0;
 }
 
+result<bool> decide_held_request(const api::sync_choice& request, decision choice,
+                                 local_database& local) {
+  if (choice == decision::overwrite)
+    return make_error(errc::refused, "only a conflict can be overwritten");
+  if (!names_deletes(request))
+    return decide_held_version(local, static_cast<std::uint64_t>(request.number),
+                               request.version, choice);
+  const auto count = decide_held(
+      local, {.local_deletes = true, .deletes_version = request.version}, choice, std::nullopt);
+  if (!count && count.error().code != errc::conflict) return count.error();
+  return count && *count > 0;
+}
+
 /// See entry::seen. Nothing if the last change of the row is not that at this height.
 result<std::optional<value_map>> row_seen_at(std::uint64_t height, const row_key& key,
                                              chain_view& chain) {
@@ -206,6 +220,8 @@ result<bool> take_decision(const api::sync_choice& request, const status& now,
   const auto choice = enum_named<decision>(request.action).value_or(decision::none);
   if (choice != decision::retry && choice != decision::overwrite && choice != decision::discard)
     return make_error(errc::refused, "this release does not know that action");
+  TALLYMESH_TRY(const bool is_held, request.number > 0 ? has_held_causes(local) : false);
+  if (is_held) return decide_held_request(request, choice, local);
   if (names_deletes(request)) return decide_deletes(request, choice, now, local);
   const auto number = static_cast<std::uint64_t>(request.number);
   const auto mark = request.version.find(height_mark);

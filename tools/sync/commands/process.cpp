@@ -11,11 +11,9 @@
 #include "tools/sync/inbox/comparison.hpp"
 #include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
-#include "tools/sync/log/log_source.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/outbox/outbox_source.hpp"
 #include "tools/sync/publishing/publisher.hpp"
-#include "tools/sync/topics/topic_source.hpp"
+#include "tools/sync/sources/sources.hpp"
 
 #include <atomic>
 #include <future>
@@ -93,9 +91,7 @@ public:
 
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
-    TALLYMESH_TRY(source_, file_.kafka         ? open_topics(file_, plan_, local_, chain_)
-                           : file_.reads_log() ? open_log(file_, plan_, local_, chain_)
-                                               : open_outbox(file_, plan_, local_, chain_));
+    TALLYMESH_TRY(source_, open_source(file_, plan_, local_, chain_));
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
     reporter_.emplace(state.instance);

@@ -1,11 +1,11 @@
 #include "tools/sync/commands/status.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/commands/held_decisions.hpp"
 #include "tools/sync/commands/supervision.hpp"
 #include "tools/sync/feed.hpp"
-#include "tools/sync/log/backlog.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/topics/positions.hpp"
+#include "tools/sync/sources/sources.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -141,30 +141,13 @@ result<status> read_status(local_database& local, const plan* planned, bool with
     now.missing_columns = planned->missing_columns;
   }
   TALLYMESH_CHECK(read_outbox(local.ours(), with_finished, now));
+  TALLYMESH_CHECK(read_held_status(local.ours(), now));
   TALLYMESH_CHECK(read_inbox(local.ours(), now));
   TALLYMESH_TRY(now.copies, with_finished ? local.ours().number("count_copies") : 0);
   if (local.has_topics()) now.notes = local.topics().notes();
-  if (planned == nullptr || !planned->reads_log() || planned->log.is_kafka) return now;
-  TALLYMESH_TRY(const auto slot, read_slot(local, planned->log.slot));
-  now.retained_log_bytes = slot.retained_bytes;
+  if (planned == nullptr) return now;
+  TALLYMESH_TRY(now.retained_log_bytes, retained_log_bytes(*planned, local));
   return now;
-}
-
-result<source::backlog> read_log_backlog(const plan& planned, local_database& local,
-                                         chain_view& chain) {
-  constexpr std::uint64_t max_messages = 300'000;
-  if (planned.log.is_kafka) return read_topic_backlog(planned, local, chain);
-  const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
-  log_backlog log(planned, local);
-  TALLYMESH_CHECK(log.open());
-  TALLYMESH_TRY(const auto height, head_height(chain.node, true));
-  source::backlog found;
-  TALLYMESH_CHECK(
-      log.read(chain, height, max_messages, [&](const log_backlog::unsent_change& unsent) {
-        if (found.changes++ == 0)
-          found.oldest_ms = now_ms - std::min(now_ms, unsent.transaction.commit.time_ms());
-      }));
-  return found;
 }
 
 /// Files and topics have no lock that would show whether the process runs. So if its report is

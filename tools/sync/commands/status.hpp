@@ -91,11 +91,6 @@ struct status {
 /// finished entries and copies, which can be many.
 result<status> read_status(local_database& local, const plan* planned, bool with_finished);
 
-/// What the log has that the chain lacks. A long backlog is counted only in part. Errors: also
-/// conflict, if the log has a gap.
-result<source::backlog> read_log_backlog(const plan& planned, local_database& local,
-                                         chain_view& chain);
-
 /// What the node says about the process. The lags are still unknown.
 health_evidence observe_process(const settings& file, client::connection& node);
 

@@ -233,6 +233,30 @@ void decoder::find_old_key(event& out) const {
     out.old_key = std::move(before);
 }
 
+/// If the log has only the old key, Debezium fills in the other columns: with their defaults,
+/// with NULL, or else with a zero of their type. One value that is none of these shows that it
+/// has not.
+bool decoder::has_whole_old_row(const event& change) const {
+  const auto* before = member(value_.payload, "before");
+  if (before == nullptr || !before->is_object() || table_->family == database_family::mysql)
+    return false;
+  const auto is_real = [&](const json::value& column) {
+    const auto name = text_at(column, "field");
+    const auto *content = member(*before, name), *usual = member(column, "default");
+    if (content == nullptr || content->is_null() || find(change.key, name) != nullptr
+        || (usual != nullptr && *usual == *content))
+      return false;
+    const bool is_text = text_at(column, "type") == "string" && !member(column, "name");
+    return flag_at(column, "optional") || *content == json::value(true)
+           || (content->is_int64() && content->get_int64() != 0)
+           || (is_text && *content != json::value(""));
+  };
+  return std::ranges::any_of(list_at(value_.schema, "fields"), [&](const json::value& part) {
+    return text_at(part, "field") == "after"
+           && std::ranges::any_of(list_at(part, "fields"), is_real);
+  });
+}
+
 event decoder::decode(const record& received) {
   event out{event_kind::tombstone, received.offset};
   out.changes_key = received.changes_key;
@@ -241,6 +265,8 @@ event decoder::decode(const record& received) {
   if (out.type > event_kind::unreadable) return out;
   if (const auto has_key = read_key(received, out); done) done = has_key;
   if (done && out.type == event_kind::update) find_old_key(out);
+  if (done && out.is_in_log() && has_whole_old_row(out))
+    out.before = value_.row_at("/before", table_->columns);
   if (done && out.after.empty() && out.has_row())
     done = make_error(errc::malformed, "an event lacks its row");
   if (done) return out;

@@ -511,7 +511,9 @@ std::optional<merged_event> merger::merge_key_change(partition_state& partition)
   }
   take(*old_side, out);
   auto old_key = std::move(out.content.key);
+  auto before = std::move(out.content.before);
   take(*new_side, out);
+  out.content.before = std::move(before);
   out.content.old_key = std::move(old_key);
   return out;
 }

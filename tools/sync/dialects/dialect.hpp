@@ -58,8 +58,8 @@ struct database_traits {
 /// Our tables, in the order in which they are created. tally_state comes last, because it shows
 /// that the set-up is complete.
 inline const std::vector<std::string> service_tables{
-    "tally_outbox",  "tally_inbox",  "tally_undo", "tally_history",
-    "tally_columns", "tally_tables", "tally_state"};
+    "tally_outbox",  "tally_held",    "tally_inbox",  "tally_undo",
+    "tally_history", "tally_columns", "tally_tables", "tally_state"};
 
 class dialect : public sql_library {
 public:

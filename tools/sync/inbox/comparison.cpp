@@ -3,11 +3,11 @@
 #include "contracts/execution/floors.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/sync/inbox/keyless.hpp"
-#include "tools/sync/log/backlog.hpp"
-#include "tools/sync/log/held_rows.hpp"
 #include "tools/sync/outbox/entries.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/topics/positions.hpp"
+#include "tools/sync/sources/held_store.hpp"
+#include "tools/sync/sources/log/backlog.hpp"
+#include "tools/sync/sources/topics/positions.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <unordered_map>
@@ -103,7 +103,17 @@ private:
                                        visit(unsent.transaction, *unsent.change);
                                    }));
     backlog_.reset();
-    if (!is_unknown) return {};
+    return is_unknown ? awaits_repair() : result<void>();
+  }
+
+  result<std::set<row_key>> read_held_keys() {
+    const auto& table = binding_.settings.chain;
+    TALLYMESH_TRY(auto keys, held_store(plan_, local_).keys_of(table));
+    if (keys.contains(streaming::all_rows_of(table))) return awaits_repair();
+    return keys;
+  }
+
+  error awaits_repair() const {
     return make_error(
         errc::conflict,
         binding_.settings.local
@@ -114,9 +124,8 @@ private:
     TALLYMESH_CHECK(each_unsent([&](const auto&, const streaming::logged_change& change) {
       skipped_.insert({change.key, change.old_key});
     }));
-    TALLYMESH_TRY(const auto held, read_held_rows(local_));
-    for (const auto& [key, row] : held)
-      if (row.held.status != entry_status::discarded) skipped_.insert(key);
+    TALLYMESH_TRY(auto held, read_held_keys());
+    skipped_.merge(held);
     for (const auto& key : skipped_)
       if (key.table == binding_.settings.chain) digests_.erase(key.hex);
     return {};
@@ -143,8 +152,8 @@ private:
       if (!key.empty() && differing.erase(key) > 0) skipped_.insert(key);
       return !differing.empty();
     };
-    TALLYMESH_TRY(const auto held, read_held_rows(local_));
-    for (const auto& [key, row] : held)
+    TALLYMESH_TRY(const auto held, read_held_keys());
+    for (const auto& key : held)
       skip(key);
     if (!differing.empty())
       TALLYMESH_CHECK(each_unsent_row(binding_, plan_, local_, chain_, head_,

@@ -1,7 +1,7 @@
 #include "tools/sync/inbox/repair.hpp"
 
 #include "tools/sync/inbox/row_writer.hpp"
-#include "tools/sync/log/held_rows.hpp"
+#include "tools/sync/sources/held_store.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -74,10 +74,9 @@ result<repair> plan_repair(const comparison& compared, side source, const plan& 
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
   for (const auto& found : compared.differences) {
     const bool is_logged = binding.is_logged(found.key); // L9
-    if (is_logged && source == side::local) {
-      out.logged[{binding.settings.chain, binding.rules.is_keyless ? "" : found.key.hex}] = {
-          .reason = planned.log.is_kafka ? streaming::compared_reason : "",
-          .is_blocking = planned.log.is_kafka};
+    if (is_logged && source == side::local && (!found.key.empty() || !planned.log.is_kafka)) {
+      out.logged.insert(
+          {binding.settings.chain, binding.rules.is_keyless ? "" : found.key.hex});
       out.deletes +=
           found.type == difference::kind::only_chain && !binding.rules.is_keyless ? 1 : 0;
     }
@@ -100,7 +99,7 @@ result<void> start_repair(const table_binding& binding, const repair& repairs,
                                       ours.sql().table("tally_outbox")
                                           + " (target, action, arguments, expect, row_key)",
                                       repairs.outbox));
-    TALLYMESH_CHECK(store_held_rows(local, planned, repairs.logged, decision::confirm));
+    TALLYMESH_CHECK(held_store(planned, local).add_compared(repairs.logged));
     return local.suspect(binding.settings.local, "it is being repaired");
   });
 }

@@ -4,7 +4,6 @@
 #pragma once
 
 #include "tools/sync/inbox/comparison.hpp"
-#include "tools/sync/machines/streamer.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -14,8 +13,8 @@ constexpr auto names_of(side) { return std::array{"chain", "local"}; }
 struct repair {
   std::vector<row_change> inbox{};
   std::vector<cell_row> outbox{};
-  streaming::held_rows logged{}; ///< instead, if the log is read
-  std::uint64_t deletes = 0;     ///< of rows on the other side
+  std::set<row_key> logged{}; ///< instead, if the log is read
+  std::uint64_t deletes = 0;  ///< of rows on the other side
 
   std::uint64_t rows() const { return inbox.size() + outbox.size() + logged.size(); }
 };

@@ -6,20 +6,18 @@ namespace tallymesh::tally::sync {
 
 std::string log_position::to_text() const {
   using pgoutput::lsn_text;
-  std::ostringstream text;
-  text << lsn_text(lsn) << ' ' << changes << ' ' << lsn_text(last_commit.lsn) << ' '
-       << last_commit.time_us << ' ' << lsn_text(snapshot_lsn) << ' ' << operations << ' '
-       << source.database << ' ' << source.timeline << ' ' << source.publications
-       << (open_transaction.empty() ? "" : " ") << open_transaction;
-  return text.str();
+  using std::to_string;
+  return lsn_text(lsn) + ' ' + to_string(changes) + ' ' + lsn_text(last_commit.lsn) + ' '
+         + to_string(last_commit.time_us) + ' ' + lsn_text(snapshot_lsn) + ' ' + source.database
+         + ' ' + to_string(source.timeline) + ' ' + source.publications;
 }
 
 std::optional<log_position> log_position::from_text(const std::string& text) {
   log_position found;
   std::string lsn, commit_lsn, snapshot_lsn;
   std::istringstream(text) >> lsn >> found.changes >> commit_lsn >> found.last_commit.time_us
-      >> snapshot_lsn >> found.operations >> found.source.database >> found.source.timeline
-      >> found.source.publications >> found.open_transaction;
+      >> snapshot_lsn >> found.source.database >> found.source.timeline
+      >> found.source.publications;
   found.lsn = pgoutput::lsn_in(lsn);
   found.last_commit.lsn = pgoutput::lsn_in(commit_lsn);
   found.snapshot_lsn = pgoutput::lsn_in(snapshot_lsn);
@@ -39,6 +37,69 @@ log_verdict judge_log(const log_position& on_chain, const log_facts& here) {
                          && on_chain.lsn <= common_end
                          && on_chain.source.publications == here.identity.publications;
   return continues ? log_verdict::continues : log_verdict::has_gap;
+}
+
+static error diverged() {
+  return make_error(errc::conflict,
+                    "the log has other transactions than the chain has got from it");
+}
+
+log_cursor::log_cursor(log_position position, std::uint64_t slot_lsn)
+    : position_(std::move(position)), passed_lsn_(slot_lsn),
+      awaits_last_commit_(position_.last_commit.lsn != 0
+                          && slot_lsn <= position_.last_commit.lsn) {}
+
+result<void> log_cursor::pass(std::uint64_t lsn) {
+  if (is_in_transaction()) return {};
+  if (awaits_last_commit_ && lsn > position_.last_commit.lsn) return diverged();
+  passed_lsn_ = std::max(passed_lsn_, lsn);
+  return {};
+}
+
+result<void> log_cursor::begin(pgoutput::commit_mark commit) {
+  TALLYMESH_CHECK(pass(commit.lsn));
+  reading_ = commit;
+  counted_ = 0;
+  return {};
+}
+
+result<log_cursor::change_state> log_cursor::count_change() {
+  const auto& last = position_.last_commit;
+  if (reading_ == last) awaits_last_commit_ = false;
+  const bool is_on_chain =
+      std::pair(reading_.lsn, ++counted_) <= std::pair(position_.lsn, position_.changes);
+  if ((is_on_chain || awaits_last_commit_) && reading_.lsn >= last.lsn && reading_ != last)
+    return diverged();
+  return !is_on_chain                   ? change_state::unsent
+         : reading_.lsn < position_.lsn ? change_state::repeated
+                                        : change_state::sent;
+}
+
+bool log_cursor::commit(std::uint64_t end_lsn) {
+  const auto ended = std::exchange(reading_, {});
+  passed_lsn_ = std::max(passed_lsn_, end_lsn);
+  if (counted_ == 0 || ended.lsn < position_.lsn) return false;
+  position_ = {position_.source, end_lsn, 0, ended, position_.snapshot_lsn};
+  return true;
+}
+
+bool log_cursor::catch_up() {
+  if (is_in_transaction() || awaits_last_commit_ || position_.changes > 0
+      || passed_lsn_ <= position_.lsn)
+    return false;
+  position_.lsn = passed_lsn_;
+  return true;
+}
+
+void log_cursor::jump_to_snapshot(std::uint64_t lsn) {
+  passed_lsn_ = position_.lsn = position_.snapshot_lsn = lsn;
+  position_.changes = 0;
+  if (position_.last_commit.lsn >= lsn) position_.last_commit = {}; // an older one was promoted
+  awaits_last_commit_ = false;
+}
+
+log_position log_cursor::position_in_transaction() const {
+  return {position_.source, reading_.lsn, counted_, reading_, position_.snapshot_lsn};
 }
 
 } // namespace tallymesh::tally::sync

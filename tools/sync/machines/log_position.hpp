@@ -24,8 +24,6 @@ struct log_position {
   std::uint64_t changes = 0;           ///< and so many changes of the one that commits there
   pgoutput::commit_mark last_commit{}; ///< of the last of them that has changed a shared table
   std::uint64_t snapshot_lsn = 0;      ///< of the last repair
-  std::uint64_t operations = 0;        ///< so each operation moves it, also within a repair
-  std::string open_transaction{};      ///< R2.7: its id, if parts lack their end mark
 
   /// One line of words, which begins with the LSN.
   std::string to_text() const;
@@ -49,5 +47,44 @@ enum class log_verdict {
   other_database,
 };
 log_verdict judge_log(const log_position& on_chain, const log_facts& here);
+
+/// Follows the stream of a slot, which begins before the position. Errors: conflict, if it is
+/// not the log whose position the chain has (L3).
+class log_cursor {
+public:
+  /// `slot_lsn`: where the stream begins.
+  log_cursor(log_position position, std::uint64_t slot_lsn);
+
+  /// The server has sent all transactions that commit before it.
+  result<void> pass(std::uint64_t lsn);
+  result<void> begin(pgoutput::commit_mark commit);
+  enum class change_state {
+    repeated, ///< the chain has its whole transaction
+    sent,     ///< the chain has it, but not the end of its transaction
+    unsent,
+  };
+  /// Call it for each change of a published table.
+  result<change_state> count_change();
+  /// Returns whether the transaction has moved the position.
+  bool commit(std::uint64_t end_lsn);
+  /// Between transactions: moves the position to `passed_lsn`. Returns whether it has.
+  bool catch_up();
+  /// The chain gets the rows of this snapshot (L5).
+  void jump_to_snapshot(std::uint64_t lsn);
+
+  /// After the last transaction.
+  const log_position& position() const { return position_; }
+  /// After the change that was counted last.
+  log_position position_in_transaction() const;
+  std::uint64_t passed_lsn() const { return passed_lsn_; }
+  bool is_in_transaction() const { return reading_.lsn != 0; }
+
+private:
+  log_position position_;
+  std::uint64_t passed_lsn_;
+  bool awaits_last_commit_;
+  pgoutput::commit_mark reading_{}; ///< the transaction that has begun
+  std::uint64_t counted_ = 0;       ///< of its changes
+};
 
 } // namespace tallymesh::tally::sync

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/sync/dialects/dialect.hpp"
+#include "tools/sync/machines/brake.hpp"
 #include "tools/sync/model/table_state.hpp"
 
 namespace tallymesh::tally::sync {
@@ -31,6 +32,7 @@ struct sync_state {
   /// R4.2: keys that another row has on the chain, but an erased one may still have here.
   /// Separated by spaces.
   std::string reused_keys{};
+  brake sender_brake{};
 
   std::string loaded_for{};                    ///< plan::load_version
   std::string history_for{};                   ///< the same of the tables in tally_history
@@ -57,6 +59,9 @@ enum class state_key {
   identity_location,
   is_copy,
   has_read_log,
+  held_digest, ///< this one and the next two: only for held_store
+  staged_digest,
+  held_number,
   applier_mark,
   diverged_at,
   promoted_at,
@@ -72,16 +77,18 @@ enum class state_key {
   deletes_sent,
   deletes_applied,
   topic_schemas,
+  sender_brake,
 };
 constexpr auto names_of(state_key) {
   return std::array{"chain",           "instance",         "format",
                     "identity_name",   "identity_lineage", "identity_location",
-                    "is_copy",         "has_read_log",     "applier_mark",
+                    "is_copy",         "has_read_log",     "held_digest",
+                    "staged_digest",   "held_number",      "applier_mark",
                     "diverged_at",     "promoted_at",      "recoveries",
                     "keeps_lost_rows", "erased_through",   "reused_keys",
                     "loaded_for",      "history_for",      "position",
                     "height",          "local_height",     "deletes_sent",
-                    "deletes_applied", "topic_schemas"};
+                    "deletes_applied", "topic_schemas",    "sender_brake"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

@@ -377,7 +377,7 @@ result<bool> apply_erasures(local_database& local, chain_view& chain, const plan
     });
   };
   const auto purge = [&](const auto& part) -> result<void> {
-    if (!planned.reads_log()) { // L4: no values
+    if (!planned.reads_log()) { // it has no outbox
       TALLYMESH_CHECK(purge_entries(part));
       TALLYMESH_TRY(const bool is_complete, anonymise_outbox(local, chain, planned, part));
       is_incomplete = is_incomplete || !is_complete;

@@ -347,24 +347,6 @@ select {age_ms} from {tally_outbox} where {oldest_with_status}
 select number, status, reason, detail, target, request, chain_row, attempts, operation_id, row_key, old_key, {created_ms} as created_ms
 from {tally_outbox} where {is_failed} and reason <> 'transaction' order by status, number limit 20
 
--- The rows that are held back from a log (L4). Only those from Kafka have values, in `arguments` (K7). `height` is a position
--- in the log, and `is_in_doubt` says that later changes of the row are held too.
-
--- name: held_rows
-select number, row_key, old_key, status, reason, detail, decision, height, action, is_in_doubt, arguments from {tally_outbox} order by number
-
--- name: has_rows_to_repair
-select 1 from {tally_outbox} where status = 'pending'
-  or status = 'waiting' and not exists (select 1 from {tally_outbox} where status = 'refused') limit 1
-
--- name: delete_held_rows
-delete from {tally_outbox} where row_key in {keys}
-
--- name: keep_discarded_rows
--- A row that has left the key of an erased one stays held.
-update {tally_outbox} set status = 'discarded', decision = null, action = 'update', is_in_doubt = case when old_key is null then 0 else 1 end
-where number in {numbers}
-
 -- name: long_value_bytes
 -- R7.8: an update leaves out longer values, unless it changes them.
 256

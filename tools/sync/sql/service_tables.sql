@@ -31,6 +31,20 @@
 create index tally_outbox_status on {tally_outbox} (status, number);
 create index tally_outbox_height on {tally_outbox} (height);
 
+-- name: create_tally_held
+-- Only with a log. held.sql explains it.
+{create_service_table} {tally_held} (
+  id {serial_key}, created_at {created_at},
+  row_key {key_text}, chain_table varchar(200), stage varchar(8), number bigint, last_change bigint, group_id bigint,
+  height bigint, status varchar(16), reason varchar(64), detail {long_text}, decision varchar(16), request {long_text},
+  has_left smallint, written bigint, origin_key {key_text}, is_inserted smallint, is_erased smallint,
+  row_digest varchar(32), row_values {long_text}, duplicates {long_text}){table_options};
+create index tally_held_row_key on {tally_held} (row_key);
+create index tally_held_origin_key on {tally_held} (origin_key);
+create index tally_held_group on {tally_held} (group_id, row_key);
+create index tally_held_status on {tally_held} (status, group_id);
+create index tally_held_stage on {tally_held} (stage);
+
 -- name: create_tally_inbox
 {create_service_table} {tally_inbox} (
   number {serial_key}, created_at {created_at},
@@ -60,7 +74,7 @@ create index tally_history_row_id on {tally_history} (row_id);
 drop table if exists {table}
 
 -- name: drop_service_tables
-drop table if exists {tally_outbox}, {tally_inbox}, {tally_undo}, {tally_history}, {tally_columns}, {tally_tables}, {tally_state}
+drop table if exists {tally_outbox}, {tally_held}, {tally_inbox}, {tally_undo}, {tally_history}, {tally_columns}, {tally_tables}, {tally_state}
 
 -- name: create_table
 create table {table} (

@@ -23,6 +23,9 @@ drop table if exists tally_replaced
 -- name: forget_trigger_values
 delete from tally_replaced
 
+-- name: forget_old_pages
+pragma wal_checkpoint(truncate)
+
 -- name: begin
 begin immediate
 -- name: begin_snapshot
@@ -55,6 +58,7 @@ select deletes as "Value" from temp.tally_counter
 
 -- name: drop_service_tables
 drop table if exists {tally_outbox};
+drop table if exists {tally_held};
 drop table if exists {tally_inbox};
 drop table if exists {tally_undo};
 drop table if exists {tally_history};

@@ -1,0 +1,289 @@
+#include "tools/sync/machines/held_rows.hpp"
+
+#include "messages/base/digest.hpp"
+#include "messages/encoding/encoding.hpp"
+
+namespace tallymesh::tally::sync::streaming {
+
+namespace {
+
+/// Others wait for it without changing it.
+bool is_provided(const row_key& key) {
+  return key.table == link_table || key == all_rows_of(key.table);
+}
+
+void set_status(held_row& row, entry_status status, std::string reason = {},
+                std::string detail = {}) {
+  row.status = status;
+  row.reason = std::move(reason);
+  row.detail = std::move(detail);
+  row.decision = decision::none;
+}
+
+/// The newest change of a row decides whether it is a cause. So when the application corrects
+/// or deletes a refused row, its group is repaired without a person.
+void judge_row(held_row& row, const logged_change& change, const holder::context& transaction) {
+  using enum entry_status;
+  if (change.treatment == treatment::give_up)
+    set_status(row, discarded);
+  else if (row.is_erased())
+    set_status(row, refused, erased_reason,
+               "the chain has erased this row, and the database still has it; delete it here, "
+               "or send it again with `retry --overwrite`");
+  else if (change.problem)
+    set_status(row, refused, std::string(change.problem->name()), change.problem->context);
+  else if (change.treatment == treatment::anonymised)
+    set_status(row, refused, anonymised_reason,
+               "the chain has anonymised this row, and takes no other values in these fields; "
+               "give them the values that `tally get` shows");
+  else if (!change.is_delete() && transaction.is_repair && row.status == paused)
+    return; // the repair has deleted a row to make room for this one
+  else if (!change.is_delete())
+    set_status(row, waiting, row.reason == anonymised_reason ? row.reason : "");
+  else if (!change.is_confirmed
+           && (change.treatment == treatment::pause || row.status == paused
+               || transaction.paused_tables.contains(change.key.table)))
+    set_status(row, paused);
+  else
+    set_status(row, waiting);
+  if (change.is_confirmed) row.decision = decision::confirm;
+}
+
+} // namespace
+
+std::string image_digest(const value_map& row) {
+  return hash(digest_kind::record, encode(row)).hex().substr(0, 32);
+}
+
+void add_keys_of(const logged_change& change, const link_reader& links,
+                 std::set<row_key>& keys) {
+  keys.insert({change.key, all_rows_of(change.key.table)});
+  if (!change.old_key.empty()) keys.insert(change.old_key);
+  const auto found = links(change);
+  for (const auto* ids : {&found.identities, &found.parents})
+    for (const auto& id : *ids)
+      keys.insert({link_table, id});
+}
+
+holder::holder(held_rows known, std::uint64_t last_number, const link_reader& links)
+    : rows_(std::move(known)), last_number_(last_number), links_(links) {
+  for (const auto& [key, row] : rows_) {
+    if (row.group == 0) continue;
+    known_groups_.insert(row.group);
+    order_.hold(row.group, is_provided(key) ? footprint{.provides = {key.to_text()}}
+                                            : footprint{.rows = {key}});
+  }
+}
+
+const held_row* holder::find_row(const row_key& key) const {
+  const auto found = rows_.find(key);
+  return found == rows_.end() ? nullptr : &found->second;
+}
+
+/// Rows without a key hold up no others. But a repair finds them by comparing their whole
+/// table, so it cannot tell whose they are, and all that wait must be in one group.
+footprint holder::footprint_of(const logged_change& change, bool is_held) const {
+  footprint found{.needs = {all_rows_of(change.key.table).to_text()}};
+  if (is_provided(change.key))
+    found.provides = found.needs;
+  else if (is_held || !change.key.hex.empty())
+    found.rows.insert(change.key);
+  if (!change.old_key.empty()) found.rows.insert(change.old_key);
+  const auto links = links_(change);
+  for (const auto& id : links.parents)
+    found.needs.insert(row_key{link_table, id}.to_text());
+  for (const auto& id : is_held ? links.identities : link_ids()) {
+    const auto link = row_key{link_table, id}.to_text();
+    found.provides.insert(link);
+    found.needs.insert(link); // it is stored with one group
+  }
+  return found;
+}
+
+bool holder::is_apart(const context& transaction, const logged_change& change) const {
+  if (change.treatment == treatment::skip) return false;
+  if (change.is_erased || change.treatment == treatment::give_up
+      || change.treatment == treatment::anonymised)
+    return true;
+  if (change.is_insert)
+    return change.is_attached && transaction.deleted && transaction.deleted->is_erased;
+  const auto* row = find_row(change.former_key());
+  return row != nullptr
+         && (row->is_erased() || (row->reason == anonymised_reason && !change.is_delete()));
+}
+
+bool holder::blocks(std::span<const logged_change> changes) const {
+  return !order_.empty() && std::ranges::any_of(changes, [&](const logged_change& change) {
+    return !is_apart({}, change) && !order_.blockers_of(footprint_of(change, false)).empty();
+  });
+}
+
+void holder::begin(context& transaction) {
+  if (transaction.first == 0) transaction.first = transaction.group = ++last_number_;
+}
+
+void holder::hold(context& transaction, std::span<const logged_change> changes) {
+  begin(transaction);
+  known_groups_.insert(transaction.group);
+  order_.hold(transaction.group, {});
+  for (const auto& change : changes) {
+    const bool is_sent =
+        change.number < transaction.sent || change.treatment == treatment::skip;
+    if (!is_sent && is_apart(transaction, change)) {
+      holds_apart(transaction, change);
+      continue;
+    }
+    const auto touched = footprint_of(change, true);
+    order_.hold(transaction.group, touched);
+    for (const auto& link : touched.provides)
+      enter(row_key::from_text(link), transaction.group);
+    for (const auto& key : touched.rows)
+      enter(key, transaction.group);
+    if (!is_sent) fold(transaction, change, transaction.group);
+  }
+  transaction.group = order_.group_of(transaction.group);
+}
+
+void holder::end(const context& transaction, const streaming::transaction& whole,
+                 const std::string& open_id) {
+  for (const auto& id : whole.open_ids)
+    keep_open(transaction.group, id);
+  if (!open_id.empty()) keep_open(transaction.group, open_id);
+  if (whole.is_repair()) release(whole.released_group);
+}
+
+bool holder::holds_apart(context& transaction, const logged_change& change) {
+  // An earlier change of the same transaction can have left a row there.
+  const auto is_taken = [&](const row_key& key) {
+    const auto* row = find_row(key);
+    return change.treatment != treatment::skip && row != nullptr
+           && (row->is_erased() || (row->group != 0 && (row->has_left || row->version())));
+  };
+  if (!is_apart(transaction, change) && !is_taken(change.key) && !is_taken(change.old_key)) {
+    transaction.deleted.reset();
+    return false;
+  }
+  begin(transaction);
+  const auto group = ++last_number_;
+  footprint touched;
+  for (const auto* key : {&change.key, &change.old_key})
+    if (!key->empty()) touched.rows.insert(*key);
+  order_.hold(group, touched);
+  fold(transaction, change, group);
+  return true;
+}
+
+void holder::keep_open(std::uint64_t group, const std::string& id) {
+  order_.hold(group, {});
+  enter({open_table, id}, group);
+}
+
+/// A discarded row holds up nothing, and begins anew unless it is erased.
+held_row& holder::enter(const row_key& key, std::uint64_t group) {
+  auto& row = rows_[key];
+  if (row.group != 0 && row.status != entry_status::discarded) return row;
+  if (!row.is_erased()) row = {.number = ++last_number_, .last_change = last_number_};
+  row.group = group;
+  changed_.insert(key);
+  return row;
+}
+
+/// Removes the row that the change concerns from its key. With a deferred key, the transaction
+/// can have brought a second row there. Then the old values say which of the two is meant.
+row_version holder::take_row(const context& transaction, const logged_change& change,
+                             held_row& row) {
+  auto& versions = row.versions;
+  const auto is_older = [&](const row_version& version) {
+    return version.number < transaction.first;
+  };
+  auto found = std::ranges::find(versions, change.old_image, &row_version::image);
+  const bool may_be_doubled = !change.old_image.empty() && !row.is_erased();
+  const bool is_original = transaction.is_repair || versions.empty()
+                           || (may_be_doubled && found == versions.end() && !row.has_left
+                               && std::ranges::none_of(versions, is_older));
+  if (is_original) {
+    if (change.is_erased) return {};
+    return {.origin = std::exchange(row.has_left, true) ? row_key() : change.former_key()};
+  }
+  if (!may_be_doubled || found == versions.end()) found = std::prev(versions.end());
+  auto taken = std::move(*found);
+  versions.erase(found);
+  if (!may_be_doubled) versions.clear();
+  return taken;
+}
+
+void holder::fold(context& transaction, const logged_change& change, std::uint64_t group) {
+  const auto touch = [&](const row_key& key) -> held_row& {
+    auto& row = enter(key, group);
+    if (row.last_change < transaction.first && row.versions.size() > 1)
+      row.versions.erase(row.versions.begin(), std::prev(row.versions.end()));
+    row.last_change = ++last_number_;
+    changed_.insert(key);
+    return row;
+  };
+  const auto deleted = std::exchange(transaction.deleted, std::nullopt);
+  auto& row = touch(change.key);
+  if (is_provided(change.key) || change.key.hex.empty()) {
+    if (change.request.action == entry_action::truncate) row.versions = {{last_number_}};
+    if (change.problem || change.treatment == treatment::give_up)
+      judge_row(row, change, transaction);
+    return;
+  }
+
+  auto& former = change.old_key.empty() ? row : touch(change.old_key);
+  const bool stays_discarded =
+      former.is_erased()
+      && (former.status == entry_status::discarded || former.decision == decision::discard);
+  row_version version{.is_inserted = true};
+  if (!change.is_insert)
+    version = take_row(transaction, change, former);
+  else if (change.is_attached && deleted && !transaction.is_repair)
+    version = *deleted;
+  version.is_erased = version.is_erased || change.is_erased;
+  if (&former != &row && former.versions.empty()) set_status(former, entry_status::waiting);
+  if (change.is_delete()) judge_row(row, change, transaction);
+  // The chain should lack a row under a key that it has only got in held changes. But a repair
+  // can have sent it before it was refused, and a producer can repeat an insert. So the next
+  // repair deletes it, and the brake does not count that. Not so if an equal row may have
+  // stayed (R6.5).
+  const bool may_be_on_chain =
+      version.number != 0 && !version.is_erased
+      && (version.number < transaction.first || change.old_image.empty());
+  if ((change.is_delete() || &former != &row) && may_be_on_chain
+      && !std::exchange(former.has_left, true))
+    former.decision = decision::confirm;
+
+  if (change.is_delete()) {
+    transaction.deleted = std::move(version);
+    return;
+  }
+  auto columns = version.is_erased ? value_map() : change.columns;
+  for (auto& [name, content] : columns)
+    if (const auto* earlier = find(version.columns, name);
+        earlier && content == unavailable_value)
+      content = *earlier;
+  version.columns = std::move(columns);
+  version.number = last_number_;
+  if (version.is_erased) version.origin = {};
+  if (transaction.is_repair && change.old_key.empty() && change.request.expect.is_null())
+    version.is_inserted = true;
+  if (const auto* values = change.request.arguments.as<value_map>();
+      values && !version.is_erased)
+    version.image = image_digest(*values);
+  row.versions.push_back(std::move(version));
+  judge_row(row, change, transaction);
+  if (stays_discarded && row.is_erased()) set_status(row, entry_status::discarded);
+}
+
+held_update holder::update() const {
+  held_update out{.released = released_, .last_number = last_number_};
+  for (const auto& key : changed_) {
+    auto& row = out.rows[key] = rows_.at(key);
+    row.group = row.status == entry_status::discarded ? 0 : order_.group_of(row.group);
+  }
+  for (const auto group : known_groups_)
+    if (order_.group_of(group) != group) out.merged[group] = order_.group_of(group);
+  return out;
+}
+
+} // namespace tallymesh::tally::sync::streaming

@@ -1,0 +1,79 @@
+// The changes and transactions that the log of a database yields, whether it is read from
+// PostgreSQL or through Kafka. Value types; any thread.
+#pragma once
+
+#include "tools/sync/machines/entry.hpp"
+
+namespace tallymesh::tally::sync::streaming {
+
+/// L1: how far a source has been read, by stream. Only the source understands the texts. A
+/// stream that is not listed has not moved.
+using positions = std::map<std::string, std::string>;
+/// The stream that each source has. The others are named as in distribution.positions.
+inline const std::string main_stream = "";
+
+inline void advance(positions& reached, const positions& later) {
+  for (const auto& [stream, text] : later)
+    reached.insert_or_assign(stream, text);
+}
+
+/// K7: in `columns`, a large value that has not changed, and that the source has left out.
+inline const value unavailable_value = false;
+
+/// The key of a change after which any row of the table can differ.
+inline row_key all_rows_of(const std::string& table) { return {table, "*"}; }
+
+enum class treatment {
+  send,
+  skip,       ///< the chain has it, so only its key matters
+  pause,      ///< a delete that waits for a person, whatever the brake says
+  repair,     ///< only a repair can send its transaction
+  anonymised, ///< L7: it has values that the chain has erased
+  give_up,    ///< a person has discarded it
+};
+
+struct logged_change {
+  const captured_table* table = nullptr;
+  row_key key{};     ///< without `hex` if the table has no key, or it cannot be read
+  row_key old_key{}; ///< of a rekey
+  step request{};    ///< for `all_rows_of`, the action is `truncate` or else `load`
+  std::size_t size_bytes = 0;
+  bool is_insert = false;
+  bool is_confirmed = false; ///< a delete that a person has agreed to
+  bool is_erased = false;    ///< L7: the chain has erased its row
+  /// It goes into the operation of the change before it. An insert of the log that has this can
+  /// be the row that was just deleted, on its way to another partition.
+  bool is_attached = false;
+  bool is_postponed = false; ///< to the end of its repair
+  streaming::treatment treatment = treatment::send;
+  std::optional<error> problem{}; ///< why it cannot be sent
+  /// R6.5: `image_digest` of the old row, if the key can be deferred. It tells apart the rows
+  /// that have one key for a moment.
+  std::string old_image{};
+  value_map columns{};      ///< K7: the new row, if the source cannot read it again
+  positions reached{};      ///< after it
+  std::uint64_t number = 0; ///< in its transaction, from 0
+
+  bool is_delete() const { return request.action == entry_action::remove; }
+  /// The key that its row had before. Empty for an insert.
+  const row_key& former_key() const { return is_insert || !old_key.empty() ? old_key : key; }
+};
+
+std::string image_digest(const value_map& row);
+
+struct transaction {
+  /// One that is too large for memory comes in segments.
+  enum class extent { whole, segment, last_segment };
+
+  std::vector<logged_change> changes{};
+  positions reached{};
+  std::uint64_t time_ms = 0; ///< of its commit
+  /// L5: the group of held rows whose place it takes; 0 if it comes from the log.
+  std::uint64_t released_group = 0;
+  std::set<std::string> open_ids{}; ///< R2.7: of parts of that group which the chain has
+  extent size = extent::whole;
+
+  bool is_repair() const { return released_group != 0; }
+};
+
+} // namespace tallymesh::tally::sync::streaming

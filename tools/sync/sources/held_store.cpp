@@ -1,0 +1,341 @@
+#include "tools/sync/sources/held_store.hpp"
+
+#include "messages/encoding/encoding.hpp"
+#include "tools/sync/operation_text.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using streaming::held_row, streaming::held_rows, streaming::row_version;
+
+std::string packed_text(const value_map& values) {
+  return values.empty() ? "" : to_base64(encode(values));
+}
+
+value_map values_in_text(const std::string& text) {
+  auto values = decode<value_map>(from_base64(text).value_or(bytes()));
+  return values ? std::move(*values) : value_map();
+}
+
+/// All versions but the last, each as a word.
+std::string duplicates_text(const held_row& row) {
+  std::string text;
+  for (std::size_t i = 0; i + 1 < row.versions.size(); ++i) {
+    const auto& version = row.versions[i];
+    text += packed_text({{"columns", version.columns},
+                         {"image", version.image},
+                         {"is_erased", version.is_erased},
+                         {"is_inserted", version.is_inserted},
+                         {"number", std::to_string(version.number)},
+                         {"origin", version.origin.to_text()}})
+            + " ";
+  }
+  return text;
+}
+
+held_row held_row_in(const text_row& stored) {
+  held_row row{stored.number("number"),
+               stored.number("last_change"),
+               stored.number("group_id"),
+               enum_named<entry_status>(stored["status"]).value_or(entry_status::waiting),
+               stored["reason"],
+               stored["detail"],
+               enum_named<decision>(stored["decision"]).value_or(decision::none),
+               stored.is_true("has_left")};
+  for (const auto& word : words_in(stored["duplicates"]))
+    if (const auto members = values_in_text(word);
+        members.size() == 6 && members[0].second.as<value_map>())
+      row.versions.push_back({number_in(members[4].second.to_text()),
+                              row_key::from_text(members[5].second.to_text()),
+                              members[3].second == value(true),
+                              members[2].second == value(true), members[1].second.to_text(),
+                              *members[0].second.as<value_map>()});
+  std::ranges::sort(row.versions, {}, &row_version::number);
+  if (stored.number("written") > 0)
+    row.versions.push_back({stored.number("written"), row_key::from_text(stored["origin_key"]),
+                            stored.is_true("is_inserted"), stored.is_true("is_erased"),
+                            stored["row_digest"], values_in_text(stored["row_values"])});
+  return row;
+}
+
+/// The status names a refused row by this step.
+std::string request_text(const table_binding* binding, const row_key& key,
+                         const held_row& row) {
+  if (binding == nullptr || row.status != entry_status::refused) return {};
+  auto values = key_values(*binding->declared, key);
+  return values ? steps_text({{entry_action::store, key.table, std::move(*values)}}) : "";
+}
+
+} // namespace
+
+sql_arguments key_range_of(const dialect& sql, const std::string& table) {
+  return {{"first_key", sql.text(table + ":")}, {"end_key", sql.text(table + ";")}};
+}
+
+result<held_store::header> held_store::read_header() {
+  TALLYMESH_TRY(const auto rows, ours_.select("held_state"));
+  header found;
+  for (const auto& row : rows) {
+    const auto key = enum_named<state_key>(row["name"]);
+    if (key == state_key::held_digest) found.digest = row["value"];
+    if (key == state_key::staged_digest) found.staged_digest = row["value"];
+    if (key == state_key::held_number) found.last_number = row.number("value");
+  }
+  return found;
+}
+
+result<held_rows> held_store::look_up(const std::set<row_key>& keys, bool only_staged) {
+  const auto& sql = ours_.sql();
+  held_rows found;
+  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto rows,
+                  ours_.select("held_rows_with_keys",
+                               {{"keys", sql.key_list(part)},
+                                {"condition", only_staged ? sql.fill("is_staged") : "true"}}));
+    for (const auto& row : rows)
+      found[row_key::from_text(row["row_key"])] = held_row_in(row);
+    return {};
+  }));
+  return found;
+}
+
+result<void> held_store::each_page(const std::string& table, std::optional<std::uint64_t> group,
+                                   std::string_view condition, const page_visitor& visit) {
+  constexpr std::size_t page_rows = 500;
+  const auto& sql = ours_.sql();
+  auto arguments = key_range_of(sql, table);
+  arguments.insert(
+      arguments.end(),
+      {{"group_condition", group ? sql.fill("is_in_group", {{"group", *group}}) : "true"},
+       {"condition", condition.empty() ? "true" : sql.fill(condition)},
+       {"count", page_rows}});
+  for (;;) {
+    TALLYMESH_TRY(const auto rows, ours_.select("page_of_held_rows", arguments));
+    held_rows page;
+    for (const auto& row : rows)
+      page[row_key::from_text(row["row_key"])] = held_row_in(row);
+    if (!page.empty()) TALLYMESH_CHECK(visit(std::move(page)));
+    if (rows.size() < page_rows) return {};
+    arguments.front().sql = sql.text(rows.back()["row_key"] + " "); // sorts before any digit
+  }
+}
+
+result<std::set<row_key>> held_store::keys_of(const std::string& table) {
+  std::set<row_key> keys;
+  TALLYMESH_CHECK(each_page(table, std::nullopt, {}, [&](const held_rows& page) {
+    for (const auto& [key, row] : page)
+      if (row.group != 0) keys.insert(key);
+    return result<void>();
+  }));
+  return keys;
+}
+
+result<void> held_store::insert(const held_rows& rows, const std::string& stage,
+                                std::uint64_t height) {
+  static const row_version none;
+  return in_parts(
+      rows,
+      [&](const auto& part) {
+        std::vector<cell_row> all;
+        for (const auto& [key, row] : part) {
+          const auto& version = row.version() ? *row.version() : none;
+          const bool is_row =
+              key.table != streaming::link_table && key.table != streaming::open_table;
+          all.push_back({text_or_null(key.to_text()),
+                         text_or_null(is_row ? key.table : ""),
+                         text_or_null(stage),
+                         number_cell(row.number),
+                         number_cell(row.last_change),
+                         number_cell(row.group),
+                         number_cell(height),
+                         text_or_null(name_of(row.status)),
+                         text_or_null(row.reason),
+                         text_or_null(valid_utf8(row.detail)),
+                         text_or_null(name_of(row.decision)),
+                         text_or_null(request_text(plan_.sender_of(key.table), key, row)),
+                         number_cell(row.has_left ? 1 : 0),
+                         row.version() ? number_cell(version.number) : database::cell(),
+                         text_or_null(version.origin.to_text()),
+                         number_cell(version.is_inserted ? 1 : 0),
+                         number_cell(version.is_erased ? 1 : 0),
+                         text_or_null(version.image),
+                         text_or_null(packed_text(version.columns)),
+                         text_or_null(duplicates_text(row))});
+        }
+        return ours_.sql().insert(ours_.session(),
+                                  ours_.sql().table("tally_held")
+                                      + " (row_key, chain_table, stage, number, last_change, "
+                                        "group_id, height, status, "
+                                        "reason, detail, decision, request, has_left, written, "
+                                        "origin_key, is_inserted, "
+                                        "is_erased, row_digest, row_values, duplicates)",
+                                  all);
+      },
+      500);
+}
+
+/// Groups are merged at once. If the operation fails, the same transaction is held again.
+result<std::string> held_store::stage(const streaming::held_update& update,
+                                      std::uint64_t operation, std::uint64_t height) {
+  const auto& sql = ours_.sql();
+  std::string staged;
+  const auto write = [&]() -> result<void> {
+    TALLYMESH_TRY(const auto before, read_header());
+    auto content = before.digest + before.staged_digest + " " + std::to_string(operation);
+    std::vector<row_key> keys;
+    for (const auto& [key, row] : update.rows)
+      content += " " + keys.emplace_back(key).to_text();
+    TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) {
+      return ours_.execute("delete_staged_rows", {{"keys", sql.key_list(part)}});
+    }));
+    for (const auto& [group, joined] : update.merged) {
+      TALLYMESH_CHECK(ours_.execute(
+          "merge_groups", {{"group", joined}, {"groups", number_list(std::array{group})}}));
+    }
+    TALLYMESH_CHECK(in_parts(update.released, [&](const auto& part) {
+      return ours_.execute("stage_removal_of_groups", {{"groups", number_list(part)}});
+    }));
+    TALLYMESH_CHECK(insert(update.rows, "added", height));
+    TALLYMESH_TRY(const bool holds_rows, has_rows());
+    staged = holds_rows ? hash(digest_kind::record, as_bytes(content)).hex().substr(0, 32)
+                        : nothing_held;
+    return ours_.set_state(
+        {{state_key::staged_digest, staged},
+         {state_key::held_number,
+          std::to_string(std::max(before.last_number, update.last_number))}});
+  };
+  TALLYMESH_CHECK(ours_.transaction(write));
+  return staged;
+}
+
+result<void> held_store::keep_staged() {
+  has_unchecked_rows_ = true;
+  return ours_.transaction([&]() -> result<void> {
+    TALLYMESH_TRY(const auto before, read_header());
+    TALLYMESH_CHECK(ours_.execute("keep_staged_rows"));
+    return ours_.set_state(
+        {{state_key::held_digest, before.staged_digest}, {state_key::staged_digest, ""}});
+  });
+}
+
+result<void> held_store::drop_staged() {
+  return ours_.transaction([&]() -> result<void> {
+    TALLYMESH_CHECK(ours_.execute("drop_staged_rows"));
+    return ours_.set_state({{state_key::staged_digest, ""}});
+  });
+}
+
+result<void> held_store::start_over(const std::string& digest) {
+  TALLYMESH_CHECK(drop_staged());
+  TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+    TALLYMESH_CHECK(ours_.execute("drop_doubtful_rows"));
+    return ours_.set_state({{state_key::held_digest, digest}});
+  }));
+  return ours_.execute("forget_old_pages");
+}
+
+result<void> held_store::add_compared(const std::set<row_key>& keys) {
+  if (keys.empty()) return {};
+  TALLYMESH_TRY(auto stored, read_header());
+  TALLYMESH_TRY(const auto known, look_up(keys));
+  const auto group = ++stored.last_number;
+  held_rows rows;
+  std::vector<row_key> replaced;
+  for (const auto& key : keys) {
+    const auto found = known.find(key);
+    if (found != known.end() && (found->second.group != 0 || found->second.is_erased()))
+      continue;
+    if (found != known.end()) replaced.push_back(key);
+    const auto number = ++stored.last_number;
+    rows[key] = {
+        number, number, group, entry_status::waiting, compared_reason, {}, decision::confirm,
+        true};
+  }
+  TALLYMESH_CHECK(in_parts(replaced, [&](const auto& part) {
+    return ours_.execute("delete_held_rows", {{"keys", ours_.sql().key_list(part)}});
+  }));
+  TALLYMESH_CHECK(insert(rows, "kept", 0));
+  return ours_.set_state({{state_key::held_number, std::to_string(stored.last_number)}});
+}
+
+/// Returns whether it has changed the row. An erasure from before the row was held can be of an
+/// earlier row with that key. A detail can quote a value, so the next repair judges the row
+/// anew.
+result<bool> held_store::erase_values(chain_view& chain, const row_key& key, held_row& row,
+                                      std::uint64_t held_at) {
+  auto& version = row.versions.back();
+  const auto chain_key = version.origin.empty() ? key : version.origin;
+  const auto orders = erasures_.find(chain_key);
+  const auto* binding = plan_.sender_of(key.table);
+  if (orders == erasures_.end() || binding == nullptr) return false;
+  const bool is_anonymised = row.reason == streaming::anonymised_reason;
+  const auto columns = version.columns;
+  bool is_concerned = false;
+  for (const auto& order : orders->second) {
+    const bool is_later = order.height > held_at;
+    if (order.anonymised.empty() && !is_later && !version.is_inserted) {
+      TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding->declared, chain_key));
+      version.is_erased = version.is_erased || last.state != chain_row::presence::present;
+    }
+    if (!is_later && !is_anonymised) continue;
+    is_concerned = is_concerned || is_later;
+    version.is_erased = version.is_erased || (is_later && order.anonymised.empty());
+    const auto names =
+        binding->column_names_of(present_names(*binding->declared, order.anonymised));
+    for (auto& [name, content] : version.columns)
+      if (names.contains(name)) content = streaming::unavailable_value;
+  }
+  if (!version.is_erased && !is_concerned && version.columns == columns) return false;
+  if (version.is_erased) version = {.number = version.number, .is_erased = true};
+  version.image.clear();
+  row.versions = {row_version(version)};
+  if (row.status == entry_status::refused && (version.is_erased || !is_anonymised)) {
+    row.status = entry_status::waiting;
+    row.reason = row.detail = {};
+  }
+  return true;
+}
+
+result<void> held_store::apply_erasures(chain_view& chain) {
+  TALLYMESH_TRY(const bool holds_rows, has_rows());
+  if (!holds_rows) return {};
+  std::set<row_key> keys;
+  auto through = erased_through_;
+  TALLYMESH_CHECK(chain.node.each_row(
+      "erasure.erasures", {{"height.gt", erased_through_}}, [&](const client::row& order) {
+        const auto height = static_cast<std::uint64_t>(number_at(order.fields, "height"));
+        through = std::max(through, height);
+        const row_key key{order.text("table"), order.text("row_key")};
+        if (key.hex.empty() || plan_.sender_of(key.table) == nullptr) return true;
+        erasures_[key].push_back({height, words_in(order.text("fields"))});
+        keys.insert(key);
+        return true;
+      }));
+  erased_through_ = through;
+  if (std::exchange(has_unchecked_rows_, false))
+    for (const auto& [key, orders] : erasures_)
+      keys.insert(key);
+  bool has_erased = false;
+  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto rows,
+                  ours_.select("held_rows_from_keys", {{"keys", ours_.sql().key_list(part)}}));
+    for (const auto& stored : rows) {
+      const auto key = row_key::from_text(stored["row_key"]);
+      auto row = held_row_in(stored);
+      TALLYMESH_TRY(const bool has_changed,
+                    erase_values(chain, key, row, stored.number("height")));
+      if (!has_changed) continue;
+      has_erased = true;
+      TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+        TALLYMESH_CHECK(ours_.execute("delete_held_rows",
+                                      {{"keys", ours_.sql().key_list(std::array{key})}}));
+        return insert({{key, row}}, "kept", std::max(through, stored.number("height")));
+      }));
+    }
+    return {};
+  }));
+  return has_erased ? ours_.execute("forget_old_pages") : result<void>();
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,79 @@
+// The table tally_held (L4, L6). It must change together with the position on the chain, so an
+// update is staged before its operation is sent, and kept or dropped when the outcome is known.
+// The position has a digest of all updates, which also shows whether this table belongs to it.
+// Errors are those of the database that has our tables. One thread.
+#pragma once
+
+#include "tools/sync/machines/held_rows.hpp"
+#include "tools/sync/survey.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// Its values are to be read from the database, because a comparison has found it.
+inline const std::string compared_reason = "compared";
+/// The digest while no row is held.
+inline const std::string nothing_held = "-";
+
+class held_store {
+public:
+  /// The references must outlive it.
+  held_store(const plan& planned, local_database& local)
+      : plan_(planned), ours_(local.ours()) {}
+
+  struct header {
+    std::string digest = nothing_held;
+    std::string staged_digest{}; ///< empty if nothing is staged
+    std::uint64_t last_number = 0;
+
+    bool operator==(const header&) const = default;
+  };
+  result<header> read_header();
+  /// Whether it has rows that later changes must know of.
+  result<bool> has_rows() { return ours_.exists("has_held_rows"); }
+
+  /// As they will be when the staged ones are kept.
+  result<streaming::held_rows> look_up(const std::set<row_key>& keys, bool only_staged = false);
+  using page_visitor = std::function<result<void>(streaming::held_rows)>;
+  /// The rows of a table of the chain. `group`: none for all. `condition`: a section.
+  result<void> each_page(const std::string& table, std::optional<std::uint64_t> group,
+                         std::string_view condition, const page_visitor& visit);
+  /// The keys of the rows of a table that are not discarded.
+  result<std::set<row_key>> keys_of(const std::string& table);
+
+  /// Can be repeated for one operation. `height`: of the chain now. Returns the staged digest.
+  result<std::string> stage(const streaming::held_update& update, std::uint64_t operation,
+                            std::uint64_t height);
+  result<void> keep_staged();
+  result<void> drop_staged();
+  /// L6: gives up its rows, which are those of another position, and takes the chain's digest.
+  result<void> start_over(const std::string& digest);
+
+  /// Within a transaction. These rows differ, and the next repair sends them together.
+  result<void> add_compared(const std::set<row_key>& keys);
+
+  /// L7: removes the values of rows that the chain has erased or anonymised. Nothing may be
+  /// staged.
+  result<void> apply_erasures(chain_view& chain);
+
+private:
+  struct erasure_order {
+    std::uint64_t height = 0;
+    field_names anonymised{};
+  };
+
+  result<void> insert(const streaming::held_rows& rows, const std::string& stage,
+                      std::uint64_t height);
+  result<bool> erase_values(chain_view& chain, const row_key& key, streaming::held_row& row,
+                            std::uint64_t held_at);
+
+  const plan& plan_;
+  local_database& ours_;
+  std::map<row_key, std::vector<erasure_order>> erasures_;
+  std::uint64_t erased_through_ = 0;
+  bool has_unchecked_rows_ = true; ///< they can be of old erasures
+};
+
+/// For the section is_of_table.
+sql_arguments key_range_of(const dialect& sql, const std::string& table);
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,40 @@
+// The changes in the log that the chain lacks, for the status and for comparisons. It reads a
+// copy of the slot, so it works beside the process that sends them. Errors are those of the
+// database and the gateway. One thread.
+#pragma once
+
+#include "tools/sync/sources/log/change_reader.hpp"
+#include "tools/sync/sources/log/slot.hpp"
+
+namespace tallymesh::tally::sync {
+
+class log_backlog {
+public:
+  /// The references must outlive it.
+  log_backlog(const plan& planned, local_database& local) : plan_(planned), local_(local) {}
+  ~log_backlog();
+  log_backlog(const log_backlog&) = delete;
+  log_backlog& operator=(const log_backlog&) = delete;
+
+  /// Call it before the height for `read` is chosen. Errors: also conflict, if there is no
+  /// slot.
+  result<void> open();
+
+  struct unsent_change {
+    const table_binding& binding;
+    const pgoutput::begin& transaction;
+    std::optional<streaming::logged_change> change; ///< none: any row can have changed
+  };
+  /// Those that the chain did not have after this block. It reads whole transactions, until it
+  /// has seen about `max_messages`. Errors: also conflict, if the log has a gap.
+  result<void> read(chain_view& chain, std::uint64_t height,
+                    std::optional<std::uint64_t> max_messages,
+                    const std::function<void(unsent_change)>& visit);
+
+private:
+  const plan& plan_;
+  local_database& local_;
+  std::string copy_;
+};
+
+} // namespace tallymesh::tally::sync

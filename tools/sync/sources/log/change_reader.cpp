@@ -1,0 +1,87 @@
+#include "tools/sync/sources/log/change_reader.hpp"
+
+namespace tallymesh::tally::sync {
+
+using streaming::logged_change;
+
+void change_reader::learn(const pgoutput::relation& described) {
+  relations_.erase(described.oid);
+  const auto* binding = binding_of(described.oid);
+  if (binding == nullptr) return;
+  const auto& names = described.columns;
+  relation found{names.size(), {}};
+  for (const auto& shared : binding->fields) {
+    auto column = std::ranges::find(names, shared.column.name);
+    if (column == names.end())
+      column = std::ranges::find_first_of(names, shared.former_columns);
+    const auto place = column == names.end() ? SIZE_MAX : column - names.begin();
+    // Rows without a key cannot be repaired, so they go without a column that the log lacks.
+    const bool is_needed = !shared.column.name.empty() && !binding->rules.is_keyless;
+    if (is_needed && place == SIZE_MAX) return;
+    if (is_needed && shared.column.is_key && !described.is_in_identity[place]) {
+      if (&shared != binding->constant_owner() || binding->rules.key.size() == 1) return;
+      found.lacks_owner = true;
+    }
+    found.columns.push_back(place);
+  }
+  relations_[described.oid] = std::move(found);
+}
+
+void change_reader::learn(const pgoutput::logical_message& emitted) {
+  const auto& mark = plan_.log.applier_mark;
+  is_applied_ = is_applied_ || (!mark.empty() && emitted.content == mark);
+}
+
+const table_binding* change_reader::binding_of(std::uint32_t oid) const {
+  const auto found = plan_.log.tables.find(oid);
+  return found == plan_.log.tables.end() ? nullptr : plan_.of_local(found->second);
+}
+
+std::optional<logged_change> change_reader::read(const pgoutput::change& change) const {
+  using enum pgoutput::column_value::kind;
+  const auto described = relations_.find(change.oid);
+  if (described == relations_.end()) return std::nullopt;
+  const auto& [width, columns, lacks_owner] = described->second;
+  const auto& binding = *binding_of(change.oid);
+  const auto* assumed = lacks_owner ? binding.constant_owner() : nullptr;
+  const auto &old_row = change.old_row, &new_row = change.new_row;
+  if ((!old_row.empty() && old_row.size() != width)
+      || (!new_row.empty() && new_row.size() != width))
+    return std::nullopt;
+  const auto image_of = [&, &places = columns](bool is_old) {
+    return binding.read_columns([&](std::size_t field) -> table_binding::column_text {
+      const auto place = places[field];
+      if (place == SIZE_MAX
+          || (is_old && !binding.fields[field].column.is_key
+              && !binding.rules.has_deferred_key))
+        return std::nullopt;
+      if (is_old && &binding.fields[field] == assumed)
+        return std::optional<std::string_view>(binding.own_values.front());
+      auto content = (is_old ? old_row : new_row)[place];
+      if (content.type == unchanged && !old_row.empty() && old_row[place].type == text)
+        content = old_row[place];
+      if (content.type == unchanged) return std::nullopt;
+      return content.type == text ? std::optional(content.text)
+                                  : std::optional<std::string_view>();
+    });
+  };
+  const auto before = old_row.empty() ? row_image() : image_of(true);
+  // A row whose key cannot be read has never reached the chain. Only a repair shows whether
+  // there are more.
+  if (!old_row.empty() && before.key.empty()) return std::nullopt;
+  logged_change logged;
+  if (change.action == pgoutput::change::kind::remove) {
+    logged = delete_of(binding, before.key, before.values);
+    if (assumed != nullptr) logged.request.expect = "present"; // it can be another writer's
+  } else {
+    logged =
+        store_of(binding, image_of(false), change.action == pgoutput::change::kind::insert);
+    if (!old_row.empty() && before.key != logged.key)
+      logged = as_rekey(binding, std::move(logged), before.key);
+  }
+  if (binding.rules.has_deferred_key && !old_row.empty())
+    logged.old_image = streaming::image_digest(before.values);
+  return logged;
+}
+
+} // namespace tallymesh::tally::sync

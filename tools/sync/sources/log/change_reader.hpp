@@ -1,0 +1,37 @@
+// Turns the messages of pgoutput into changes for the streamer. Pure; one thread.
+#pragma once
+
+#include "tools/sync/machines/pgoutput.hpp"
+#include "tools/sync/sources/changes.hpp"
+
+namespace tallymesh::tally::sync {
+
+class change_reader {
+public:
+  /// `planned` must outlive it.
+  explicit change_reader(const plan& planned) : plan_(planned) {}
+
+  void learn(const pgoutput::relation& described);
+  void learn(const pgoutput::begin&) { is_applied_ = false; }
+  void learn(const pgoutput::logical_message& emitted);
+  /// L9: whether the present transaction is the applier's. Its changes are not even counted.
+  bool is_applied() const { return is_applied_; }
+  /// Null if the table is not shared.
+  const table_binding* binding_of(std::uint32_t oid) const;
+  /// Nothing if the log has other columns or another replica identity than the plan. The table
+  /// must be shared.
+  std::optional<streaming::logged_change> read(const pgoutput::change& change) const;
+
+private:
+  struct relation {
+    std::size_t width = 0;
+    std::vector<std::size_t> columns; ///< for each field; SIZE_MAX if it has none
+    bool lacks_owner = false;         ///< in its replica identity
+  };
+
+  const plan& plan_;
+  std::map<std::uint32_t, relation> relations_; ///< those that have all shared columns
+  bool is_applied_ = false;
+};
+
+} // namespace tallymesh::tally::sync

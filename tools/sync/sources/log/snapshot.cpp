@@ -1,0 +1,81 @@
+#include "tools/sync/sources/log/snapshot.hpp"
+
+#include "tools/sync/sources/changes.hpp"
+
+namespace tallymesh::tally::sync {
+
+result<log_snapshot> log_snapshot::import(const settings& file, const plan& planned,
+                                          const std::string& name) {
+  TALLYMESH_TRY(auto reader, local_database::open(file));
+  TALLYMESH_CHECK(reader.execute("import_snapshot", {{"snapshot", reader.sql().quoted(name)}}));
+  return log_snapshot(planned, std::move(reader));
+}
+
+result<void> log_snapshot::lock(const table_binding& binding) {
+  if (!locked_.insert(&binding).second) return {};
+  TALLYMESH_CHECK(reader_.execute("lock_for_load", {{"table", binding.table.sql_name}}));
+  const auto& tables = plan_->log.tables;
+  const auto oid = std::ranges::find(tables, binding.settings.local,
+                                     &decltype(log_plan::tables)::value_type::second)
+                       ->first;
+  TALLYMESH_TRY(const bool was_rewritten, reader_.exists("was_rewritten", {{"oid", oid}}));
+  if (!was_rewritten) return {};
+  return make_error(errc::overloaded,
+                    binding.settings.local + " was rewritten; it is read again");
+}
+
+result<void> log_snapshot::yield_to_locks() {
+  TALLYMESH_TRY(const bool is_in_the_way, reader_.exists("blocks_a_lock"));
+  if (!is_in_the_way) return {};
+  return make_error(errc::overloaded,
+                    "a statement needs a lock; the repair continues after it");
+}
+
+result<void> log_snapshot::read_where(const table_binding& binding,
+                                      const std::string& condition,
+                                      const change_source::page_visitor& visit) {
+  const auto& sql = reader_.sql();
+  TALLYMESH_CHECK(lock(binding));
+  const auto columns = join(binding.fields, [](const field_binding& shared) {
+    return shared.column.name.empty() ? "null" : identifier(shared.column.name);
+  });
+  TALLYMESH_CHECK(reader_.execute(
+      "open_cursor",
+      {{"query", sql.fill("read_columns", {{"columns", columns},
+                                           {"table", binding.table.sql_name},
+                                           {"condition", condition},
+                                           {"order", load_order(sql, binding)}})}}));
+  for (;;) {
+    std::vector<row_image> page;
+    TALLYMESH_CHECK(reader_.each_row("fetch_from_cursor", {}, [&](database::session::row row) {
+      page.push_back(binding.read_columns(
+          [&](std::size_t field) { return table_binding::column_text(row.values[field]); }));
+    }));
+    if (page.empty()) return reader_.execute("close_cursor");
+    TALLYMESH_CHECK(visit(std::move(page)));
+  }
+}
+
+result<std::map<row_key, streaming::logged_change>>
+log_snapshot::read_held(const table_binding& binding, const streaming::held_rows& rows) {
+  constexpr std::size_t keys_at_once = 250;
+  const auto& sql = reader_.sql();
+  std::vector<std::string> conditions;
+  for (const auto& [key, row] : rows)
+    if (const auto values = key_values(*binding.declared, key))
+      conditions.push_back(sql.with_literals(binding.key_condition(sql, *values)));
+  std::map<row_key, streaming::logged_change> found;
+  const auto note_page = [&](std::vector<row_image> page) {
+    for (auto& row : page)
+      if (auto key = row.key; rows.contains(key)) // the database can take two keys for equal
+        found[std::move(key)] = store_of(binding, std::move(row), false);
+    return result<void>();
+  };
+  const auto read_part = [&](const auto& part) {
+    return read_where(binding, join(part, std::identity(), " or "), note_page);
+  };
+  TALLYMESH_CHECK(in_parts(conditions, read_part, keys_at_once));
+  return found;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,33 @@
+// The rows of the database as they were at one position of its log (L5). Errors are those of
+// the database; also overloaded, if another snapshot is needed. One thread.
+#pragma once
+
+#include "tools/sync/sources/change_source.hpp"
+
+namespace tallymesh::tally::sync {
+
+class log_snapshot {
+public:
+  /// `name`: under which a new slot has exported it. `planned` must outlive it.
+  static result<log_snapshot> import(const settings& file, const plan& planned,
+                                     const std::string& name);
+
+  /// As in change_source.
+  result<std::map<row_key, streaming::logged_change>>
+  read_held(const table_binding& binding, const streaming::held_rows& rows);
+  result<void> read_where(const table_binding& binding, const std::string& condition,
+                          const change_source::page_visitor& visit);
+  /// All queries of the application would wait behind an ALTER TABLE that waits for us.
+  result<void> yield_to_locks();
+
+private:
+  log_snapshot(const plan& planned, local_database reader)
+      : plan_(&planned), reader_(std::move(reader)) {}
+  result<void> lock(const table_binding& binding);
+
+  const plan* plan_;
+  local_database reader_;
+  std::set<const table_binding*> locked_;
+};
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,622 @@
+#include "tools/sync/sources/repairs.hpp"
+
+#include "contracts/execution/floors.hpp"
+#include "tools/sync/model/row_digests.hpp"
+#include "tools/sync/sources/changes.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
+
+#include <bitset>
+#include <thread>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using streaming::held_row, streaming::held_rows, streaming::logged_change, streaming::treatment;
+
+/// What all tables of a repair use. It sends while further rows are read.
+class repair_job {
+public:
+  const plan& planned;
+  local_database& local;
+  chain_view& chain;
+  held_store& held;
+  change_source& log;
+  stream_sender& sender;
+  const load_progress& progress;
+  std::uint64_t time_ms = 0, height = 0;
+  int delays = 0;
+  std::map<std::string, std::map<std::string, std::uint64_t>> erasures{}; ///< by table
+
+  result<void> report(const table_binding& binding, std::uint64_t rows) {
+    if (progress.report(binding.settings.local, rows, 0)) return log.check_repair();
+    return make_error(errc::expired, "the load was stopped");
+  }
+
+  /// Keeps a round on its way, as long as there is enough for one.
+  result<void> commit(streaming::transaction end) {
+    TALLYMESH_CHECK(sender.commit(std::move(end)));
+    while (sender.is_full()) {
+      TALLYMESH_CHECK(end_round());
+      TALLYMESH_CHECK(sender.begin_round());
+    }
+    return {};
+  }
+
+  result<void> drain() {
+    for (;;) {
+      TALLYMESH_CHECK(end_round());
+      if (sender.is_drained()) return {};
+      TALLYMESH_CHECK(sender.begin_round());
+    }
+  }
+
+  /// By row_key::hex, the height of its last erasure.
+  result<const std::map<std::string, std::uint64_t>*> erasures_of(const std::string& table) {
+    if (!erasures.contains(table)) {
+      TALLYMESH_TRY(auto heights, erasure_heights(chain.node, table));
+      erasures[table] = std::move(heights);
+    }
+    return &erasures.at(table);
+  }
+
+private:
+  /// A snapshot holds up the database's maintenance, so it does not wait long for the mesh.
+  result<void> end_round() {
+    constexpr int max_delays = 6;
+    if (!sender.is_sending()) return {};
+    TALLYMESH_TRY(const auto delay, sender.end_round());
+    delays = delay.empty() ? 0 : delays + 1;
+    if (delays > max_delays) return make_error(errc::unavailable, delay);
+    if (!delay.empty())
+      std::this_thread::sleep_for(std::chrono::milliseconds(100 << delays)); // back-off
+    return log.check_repair();
+  }
+};
+
+/// One bit for each number.
+class number_set {
+public:
+  bool contains(std::uint64_t number) const {
+    const auto found = blocks_.find(number / block_size);
+    return found != blocks_.end() && found->second[number % block_size];
+  }
+  void insert(std::uint64_t number) { blocks_[number / block_size].set(number % block_size); }
+
+private:
+  static constexpr std::size_t block_size = 1024;
+  std::map<std::uint64_t, std::bitset<block_size>> blocks_;
+};
+
+/// The changes of one table. Each held row yields at least one, even if nothing is to be sent,
+/// because they replace the group if it must wait again.
+class table_repairer {
+public:
+  /// `group`: 0 for an initial load.
+  table_repairer(repair_job& job, const table_binding& binding, std::uint64_t group)
+      : job_(job), binding_(binding), declared_(*binding.declared), table_(declared_.full_name),
+        group_(group), is_whole_(group == 0), counts_(binding) {}
+
+  result<void> open() {
+    const auto all_rows = streaming::all_rows_of(table_);
+    TALLYMESH_TRY(const auto known, job_.held.look_up({all_rows, {table_, ""}}));
+    for (const auto& [key, row] : known) {
+      is_whole_ = is_whole_ || row.group == group_;
+      if (key != all_rows)
+        unkeyed_ = row;
+      else if (row.group == group_ && row.version() != nullptr)
+        truncated_at_ = row.version()->number;
+    }
+    return {};
+  }
+
+  /// They come first, and children before their parents, so that they free unique values.
+  result<void> remove_rows() {
+    return is_whole_ ? result<void>() : each_in_place("is_removed_in_place");
+  }
+
+  result<void> write_rows() {
+    if (is_whole_) {
+      TALLYMESH_CHECK(read_chain());
+      TALLYMESH_CHECK(each_in_place("is_removed_in_place"));
+    }
+    TALLYMESH_CHECK(move_rows());
+    TALLYMESH_CHECK(each_in_place("is_written_in_place"));
+    if (is_whole_)
+      TALLYMESH_CHECK(binding_.rules.is_keyless ? compare_without_key() : compare());
+    if (has_given_up_ || binding_.receives) // L9
+      return job_.local.suspect(binding_.settings.local, has_given_up_
+                                                             ? "changes of it were discarded"
+                                                             : "it was repaired");
+    return {};
+  }
+
+  std::uint64_t rows_read() const { return rows_; }
+
+private:
+  struct row_on_chain {
+    digest content;
+    bool is_ours = true;
+  };
+  /// What has become of the row that the chain had under a key.
+  enum class occupant { present, gone, stays };
+
+  result<void> emit(logged_change change) {
+    TALLYMESH_CHECK(job_.sender.add(std::move(change)));
+    return group_ == 0 ? job_.commit({}) : result<void>();
+  }
+
+  logged_change change_of_key(const row_key& key, treatment how) const {
+    return {.table = &binding_.rules, .key = key, .treatment = how};
+  }
+
+  /// A key of an earlier version of the contract names no row.
+  logged_change removal_of(const row_key& key, const held_row& row) const {
+    const auto values = key_values(declared_, key);
+    if (!values) return change_of_key(key, treatment::skip);
+    auto change = delete_of(binding_, key, *values);
+    change.is_confirmed = row.decision == decision::confirm;
+    if (row.status == entry_status::paused) change.treatment = treatment::pause;
+    return change;
+  }
+
+  /// The chain lacks the row, and it may take the key of an erased one.
+  static logged_change as_new(logged_change store) {
+    store.is_insert = true;
+    if (store.request.expect == value("not_erased")) store.request.expect = {};
+    return store;
+  }
+
+  // --- Held rows
+
+  result<void> each_held_page(std::string_view condition,
+                              const held_store::page_visitor& visit) {
+    if (group_ == 0) return {};
+    return job_.held.each_page(table_, group_, condition, [&](held_rows page) -> result<void> {
+      page.erase(streaming::all_rows_of(table_));
+      page.erase({table_, ""});
+      TALLYMESH_CHECK(visit(std::move(page)));
+      return job_.log.check_repair();
+    });
+  }
+
+  result<std::map<row_key, logged_change>> read_local(held_rows& rows) {
+    for (auto& [key, row] : rows)
+      if (row.version() != nullptr && row.version()->number < truncated_at_)
+        row.versions.clear();
+    return job_.log.read_held(binding_, rows);
+  }
+
+  result<void> each_in_place(std::string_view condition) {
+    return each_held_page(condition, [&](held_rows page) -> result<void> {
+      TALLYMESH_TRY(auto local, read_local(page));
+      for (const auto& [key, row] : page) {
+        auto now = local.extract(key);
+        TALLYMESH_CHECK(
+            repair_in_place(key, row, now ? &now.mapped() : nullptr, occupant::present));
+      }
+      return {};
+    });
+  }
+
+  /// `now`: null if the database has no such row.
+  result<void> repair_in_place(const row_key& key, const held_row& row, logged_change* now,
+                               occupant theirs) {
+    const auto compared = on_chain_.extract(key.hex);
+    if (is_whole_ && !compared) theirs = occupant::gone;
+    if (row.decision == decision::discard) return give_up(key, now != nullptr, row.is_erased());
+    const bool removes = theirs == occupant::present && (row.has_left || is_whole_);
+    auto change = now != nullptr ? std::move(*now)
+                  : removes      ? removal_of(key, row)
+                                 : change_of_key(key, treatment::skip);
+    if (now != nullptr && row.is_erased()) {
+      change.is_erased = true;
+    } else if (now != nullptr && row.version() != nullptr && row.version()->is_inserted) {
+      change = as_new(std::move(change));
+      change.is_insert = !removes; // otherwise it replaces a row
+    }
+    // L9: the application may have taken back its change of another writer's row.
+    if (change.problem && !binding_.is_logged(key)) {
+      TALLYMESH_TRY(const auto last, last_change_of(job_.chain.node, declared_, key));
+      if (now != nullptr ? is_equal(last, change) : !is_present(last))
+        change = change_of_key(key, treatment::skip);
+    }
+    return emit(std::move(change));
+  }
+
+  result<void> give_up(const row_key& key, bool has_row = false, bool is_erased = false) {
+    has_given_up_ = true;
+    if (!key.hex.empty() && !binding_.is_logged(key)) // R1.4
+      TALLYMESH_CHECK(job_.local.ours().append_to_inbox(
+          std::array{row_change{key, change_action::repair, binding_.shared_fields()}}));
+    auto change = change_of_key(key, treatment::give_up);
+    if (!has_row) change.request.action = entry_action::remove;
+    change.is_erased = has_row && is_erased;
+    return emit(std::move(change));
+  }
+
+  static bool is_present(const last_change& last) {
+    return last.state == chain_row::presence::present;
+  }
+
+  /// False also if the account cannot see all values.
+  bool is_equal(const last_change& last, const logged_change& store) const {
+    const auto* ours = store.request.arguments.as<value_map>();
+    if (!is_present(last) || ours == nullptr) return false;
+    const auto theirs = typed_row(declared_, last.row);
+    return theirs && comparable(binding_, binding_.project(*theirs)) == *ours;
+  }
+
+  // --- Rows with a new key (R6.3)
+  //
+  // Such a row can take the key that another one has left. These moves form paths and cycles. A
+  // path is sent from its end, so that each row finds its key free, wherever the transaction is
+  // cut into parts. The chain closes a cycle only within one operation. So in a long one, a row
+  // is deleted and inserted again.
+
+  result<void> move_rows() {
+    for (const bool is_cycle : {false, true}) {
+      const auto follow_all = [&](const held_rows& page) -> result<void> {
+        for (const auto& [key, row] : page)
+          if (!moved_.contains(row.number)) TALLYMESH_CHECK(follow_moves(key, row, is_cycle));
+        return {};
+      };
+      TALLYMESH_CHECK(each_held_page(is_cycle ? "is_moved" : "is_end_of_moves", follow_all));
+    }
+    return {};
+  }
+
+  static row_key origin_of(const row_key& key, const held_row& row) {
+    return row.version() == nullptr || row.version()->origin == key ? row_key()
+                                                                    : row.version()->origin;
+  }
+
+  /// One that is missing has left its key.
+  result<held_row> held_row_at(const row_key& key) {
+    TALLYMESH_TRY(const auto found, job_.held.look_up({key}));
+    return found.empty() ? held_row{.has_left = true} : found.begin()->second;
+  }
+
+  /// Whether it fits well into one operation.
+  result<bool> is_short_cycle(const row_key& first, const held_row& first_row) {
+    const auto& limits = job_.sender.limits();
+    held_rows current{{first, first_row}};
+    for (std::size_t moves = 1, size_bytes = 0; moves <= limits.max_changes / 2; ++moves) {
+      const auto origin = origin_of(current.begin()->first, current.begin()->second);
+      TALLYMESH_TRY(const auto local, read_local(current));
+      if (origin.empty() || local.empty()) break;
+      size_bytes += as_rekey(binding_, local.begin()->second, origin).size_bytes;
+      if (size_bytes > limits.max_bytes) break;
+      if (origin == first) return true;
+      TALLYMESH_TRY(auto next, held_row_at(origin));
+      current = {{origin, std::move(next)}};
+    }
+    return false;
+  }
+
+  result<void> follow_moves(const row_key& first, const held_row& first_row, bool is_cycle) {
+    TALLYMESH_TRY(const bool is_short, is_cycle ? is_short_cycle(first, first_row) : false);
+    auto theirs = occupant::present;
+    bool awaits_first = false; // its row waits on the chain until the last move frees its key
+    held_rows current{{first, first_row}};
+    for (auto key = first; !key.empty();) {
+      const auto& row = current.at(key);
+      moved_.insert(row.number);
+      const auto origin = origin_of(key, row);
+      TALLYMESH_TRY(auto origin_row, origin.empty() ? held_row() : held_row_at(origin));
+      const bool is_last = origin.empty() || moved_.contains(origin_row.number);
+      TALLYMESH_TRY(auto local, read_local(current));
+      auto* now = local.contains(key) ? &local.at(key) : nullptr;
+      if (origin.empty() || now == nullptr || row.version() == nullptr
+          || row.decision == decision::discard) {
+        TALLYMESH_CHECK(repair_in_place(key, row, now, theirs));
+        theirs = row.decision == decision::discard ? occupant::stays : occupant::present;
+      } else {
+        const bool may_wait = is_short && key == first;
+        now->is_attached = awaits_first;
+        TALLYMESH_TRY(theirs, move_row(key, row, std::move(*now), theirs == occupant::gone,
+                                       !is_last || awaits_first, may_wait));
+        awaits_first = awaits_first || (may_wait && theirs == occupant::gone);
+      }
+      key = is_last ? row_key() : origin;
+      current = {{key, std::move(origin_row)}};
+      TALLYMESH_CHECK(job_.report(binding_, ++rows_));
+    }
+    if (!awaits_first || theirs == occupant::gone) return {};
+    auto removal = removal_of(first, first_row);
+    removal.is_attached = true;
+    return emit(std::move(removal));
+  }
+
+  /// Returns what has become of the row at its origin. The chain is asked, because an earlier
+  /// repair can have made some of the moves before it was interrupted.
+  result<occupant> move_row(const row_key& key, const held_row& row, logged_change store,
+                            bool is_free, bool has_origin, bool may_wait) {
+    const auto& origin = row.version()->origin;
+    auto& node = job_.chain.node;
+    on_chain_.erase(key.hex);
+    TALLYMESH_TRY(const auto here,
+                  is_free ? last_change() : last_change_of(node, declared_, key));
+    if (is_equal(here, store)) {
+      TALLYMESH_CHECK(emit(std::move(store)));
+      return occupant::present;
+    }
+    TALLYMESH_TRY(const auto there, last_change_of(node, declared_, origin));
+    const bool moves = has_origin && is_present(there);
+    if (is_present(here) && !(moves && may_wait)) TALLYMESH_CHECK(emit(removal_of(key, row)));
+    if (moves) {
+      TALLYMESH_CHECK(emit(as_rekey(binding_, std::move(store), origin)));
+      return occupant::gone;
+    }
+    TALLYMESH_TRY(const auto* erased, job_.erasures_of(table_));
+    store.is_erased = !is_present(there) && erased->contains(origin.hex)
+                      && row.decision != decision::overwrite; // L7
+    TALLYMESH_CHECK(emit(as_new(std::move(store))));
+    return is_present(there) ? occupant::present : occupant::gone;
+  }
+
+  // --- The whole table
+
+  /// Where others may write too, only this account's rows are deleted.
+  bool is_ours(const std::string& author) const {
+    return author == job_.chain.self.account
+           || (binding_.settings.on_conflict != conflict_rule::local
+               && binding_.own_values.empty());
+  }
+
+  result<void> read_chain() {
+    auto& node = job_.chain.node;
+    TALLYMESH_CHECK(job_.held.each_page(table_, std::nullopt, {}, [&](const held_rows& page) {
+      for (const auto& [key, row] : page)
+        (row.group != 0 || row.is_erased()             ? held_keys_
+         : row.version() != nullptr || key.hex.empty() ? discarded_rows_
+                                                       : discarded_deletes_)
+            .insert(key.hex);
+      return result<void>();
+    }));
+    std::uint64_t rows = 0;
+    const auto note_page = [&](const table_page& page) -> result<void> {
+      for (const auto& [key, encoded] : page.rows) {
+        TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+        auto hex = to_hex(key);
+        if (!binding_.has_constants(row, false)
+            || !(held_keys_.contains(hex) || binding_.is_logged({table_, hex}))) // L9
+          continue;
+        if (binding_.rules.is_keyless)
+          counts_.add(row);
+        else
+          on_chain_[std::move(hex)] = {digest_of(comparable(binding_, binding_.project(row))),
+                                       is_ours(find(row, changed_by_field)->to_text())};
+      }
+      return job_.report(binding_, rows += page.rows.size());
+    };
+    TALLYMESH_CHECK(read_snapshot(node, table_, job_.height, note_page, true));
+    TALLYMESH_TRY(floor_, may_retire(declared_) ? floor_at(node, declared_, job_.height)
+                                                : std::string());
+    // L7
+    TALLYMESH_TRY(const auto* orders, job_.erasures_of(table_));
+    TALLYMESH_TRY(anonymised_,
+                  orders->empty() ? std::set<std::string>() : anonymised_keys(node, table_));
+    for (const auto& [hex, height] : *orders) {
+      if (hex.empty() || on_chain_.contains(hex)) continue;
+      TALLYMESH_TRY(const auto last, last_change_of(node, declared_, {table_, hex}));
+      if (!is_present(last) && last.height <= height) erased_.insert(hex);
+    }
+    return {};
+  }
+
+  result<void> each_local_row(const std::function<result<void>(row_image)>& visit) {
+    rows_ = 0;
+    const auto visit_page = [&](std::vector<row_image> page) -> result<void> {
+      for (auto& row : page) {
+        TALLYMESH_CHECK(visit(std::move(row)));
+      }
+      return job_.report(binding_, rows_ += page.size());
+    };
+    return job_.log.read_table(binding_, truncated_at_ != 0, visit_page);
+  }
+
+  /// A row that a person has given up is left out as long as it cannot be sent.
+  result<void> store_row(row_image row, bool is_new) {
+    auto change = store_of(binding_, std::move(row), is_new);
+    const auto& hex = change.key.hex;
+    if (change.problem
+        && (discarded_rows_.contains(hex)
+            || (hex.empty() && unkeyed_.decision == decision::discard)))
+      return {};
+    change.is_erased = !hex.empty() && erased_.contains(hex);
+    if (!is_new && anonymised_.contains(hex)) change.treatment = treatment::anonymised;
+    return emit(std::move(change));
+  }
+
+  result<void> compare_row(row_image row) {
+    if (!row.key.empty() && (held_keys_.contains(row.key.hex) || !binding_.is_logged(row.key)))
+      return {};
+    const auto theirs = on_chain_.extract(row.key.hex);
+    if (theirs && row.problem.empty() && row.opaque.empty()
+        && theirs.mapped().content == digest_of(row.values))
+      return {};
+    if (!theirs && !floor_.empty() && !row.key.empty()
+        && is_below_floor(declared_, *from_hex(row.key.hex), floor_))
+      return {}; // R1.6
+    // Only a row that the chain has can be erased meanwhile, so the others need no condition.
+    return store_row(std::move(row), !theirs);
+  }
+
+  result<void> compare() {
+    TALLYMESH_CHECK(each_local_row(std::bind_front(&table_repairer::compare_row, this)));
+    std::set<std::string> gone;
+    for (const auto& [hex, row] : on_chain_)
+      if (row.is_ours && !held_keys_.contains(hex) && !discarded_deletes_.contains(hex))
+        gone.insert(hex);
+    for (const auto& hex : gone) {
+      TALLYMESH_CHECK(job_.sender.add(removal_of({table_, hex}, {})));
+    }
+    // Also those of a load are one transaction, so that the brake judges them together.
+    if (group_ == 0 && !gone.empty()) TALLYMESH_CHECK(job_.commit({.time_ms = job_.time_ms}));
+    return unkeyed_.decision == decision::discard ? give_up({table_, ""}) : result<void>();
+  }
+
+  /// R7.5. A row that the chain lacks can also be one that was updated here, or erased there.
+  result<void> compare_without_key() {
+    const auto is_missing = [&](const row_image& row) {
+      return !row.problem.empty() || !counts_.take(row.values);
+    };
+    const bool is_discarded = unkeyed_.decision == decision::discard;
+    std::uint64_t missing = 1;
+    if (unkeyed_.decision != decision::overwrite && (counts_.size() > 0 || !erased_.empty())) {
+      auto all = counts_;
+      missing = 0;
+      TALLYMESH_CHECK(each_local_row([&](const row_image& row) {
+        missing += is_missing(row) ? 1 : 0;
+        return result<void>();
+      }));
+      const bool has_others = std::exchange(counts_, std::move(all)).size() > 0;
+      if (missing > 0 && (has_others || !erased_.empty())) {
+        if (is_discarded) return give_up({table_, ""});
+        auto refusal = change_of_key({table_, ""}, treatment::send);
+        refusal.problem =
+            error{errc::refused,
+                  "the chain lacks " + grouped(missing)
+                      + " rows of this table, which has no key. They can be rows "
+                        "that were updated here or erased there; if they are new, "
+                        "send them with `retry --overwrite`",
+                  "no_key"};
+        return emit(std::move(refusal));
+      }
+    }
+    if (missing > 0)
+      TALLYMESH_CHECK(each_local_row([&](row_image row) {
+        return is_missing(row) ? store_row(std::move(row), true) : result<void>();
+      }));
+    return is_discarded ? give_up({table_, ""}) : result<void>();
+  }
+
+  repair_job& job_;
+  const table_binding& binding_;
+  const contracts::table& declared_;
+  const std::string& table_;
+  const std::uint64_t group_;
+  bool is_whole_, has_given_up_ = false;
+  std::uint64_t truncated_at_ = 0, rows_ = 0;
+  held_row unkeyed_; ///< it stands for the rows without a key
+  number_set moved_;
+
+  // Of the whole table, by row_key::hex:
+  std::unordered_map<std::string, row_on_chain> on_chain_; ///< without those that are matched
+  row_counts counts_;
+  std::set<std::string> held_keys_, discarded_rows_, discarded_deletes_, anonymised_;
+  std::set<std::string> erased_; ///< absent rows whose last change is an erasure
+  std::string floor_;
+};
+
+result<std::vector<std::uint64_t>> due_groups(local_database& local, std::uint64_t first,
+                                              std::uint64_t last, std::uint64_t count) {
+  TALLYMESH_TRY(
+      const auto rows,
+      local.ours().select("due_groups", {{"first", first}, {"last", last}, {"count", count}}));
+  std::vector<std::uint64_t> groups;
+  for (const auto& row : rows)
+    groups.push_back(row.number("group_id"));
+  return groups;
+}
+
+/// The comparison of a whole table cannot tell whose differences it finds. So if one is due, it
+/// takes along all groups that have rows of that table.
+result<void> merge_groups_of_whole_tables(repair_job& job) {
+  auto& ours = job.local.ours();
+  for (std::size_t merges = 1; std::exchange(merges, 0) > 0;)
+    for (const auto& binding : job.planned.tables) {
+      const auto& table = binding.settings.chain;
+      TALLYMESH_TRY(const auto known,
+                    job.held.look_up({streaming::all_rows_of(table), {table, ""}}));
+      for (const auto& [key, row] : known) {
+        TALLYMESH_TRY(const auto due, due_groups(job.local, row.group, row.group, 1));
+        if (due.empty()) continue;
+        TALLYMESH_TRY(const auto others,
+                      ours.select("groups_of_table", key_range_of(ours.sql(), table)));
+        for (const auto& other : others)
+          if (other.number("group_id") != row.group) {
+            ++merges;
+            TALLYMESH_CHECK(
+                ours.execute("merge_groups",
+                             {{"group", row.group},
+                              {"groups", number_list(std::array{other.number("group_id")})}}));
+          }
+        break;
+      }
+    }
+  return {};
+}
+
+/// The rows of tables that are no longer shared end with it.
+result<void> repair_group(repair_job& job, std::uint64_t group) {
+  TALLYMESH_TRY(const auto names,
+                job.local.ours().select("tables_of_group", {{"group", group}}));
+  std::vector<const table_binding*> bindings;
+  for (const auto& name : names)
+    if (const auto* binding = job.planned.sender_of(name["chain_table"]))
+      bindings.push_back(binding);
+  std::deque<table_repairer> tables;
+  for (const auto* binding : parents_first(bindings)) {
+    TALLYMESH_CHECK(tables.emplace_back(job, *binding, group).open());
+  }
+  for (auto table = tables.rbegin(); table != tables.rend(); ++table) {
+    TALLYMESH_CHECK(table->remove_rows());
+  }
+  for (; !tables.empty(); tables.pop_front()) {
+    TALLYMESH_CHECK(tables.front().write_rows());
+  }
+  streaming::transaction end{.time_ms = job.time_ms, .released_group = group};
+  TALLYMESH_CHECK(
+      job.held.each_page(streaming::open_table, group, {}, [&](const held_rows& page) {
+        for (const auto& [key, row] : page)
+          end.open_ids.insert(key.hex);
+        return result<void>();
+      }));
+  return job.commit(std::move(end));
+}
+
+} // namespace
+
+result<bool> has_due_groups(local_database& local) {
+  TALLYMESH_TRY(const auto groups, due_groups(local, 1, INT64_MAX, 1));
+  return !groups.empty();
+}
+
+result<void> repair_rows(const plan& planned, local_database& local, chain_view& chain,
+                         held_store& held, change_source& log, stream_sender& sender,
+                         const change_source::repair_point& point,
+                         const load_progress& progress) {
+  repair_job job{planned, local, chain, held, log, sender, progress, point.time_ms};
+  TALLYMESH_CHECK(sender.look_at_held_rows());
+  TALLYMESH_TRY(job.height, head_height(chain.node, true));
+  TALLYMESH_CHECK(merge_groups_of_whole_tables(job));
+  TALLYMESH_TRY(const auto before, held.read_header());
+  if (!point.reached.empty()) TALLYMESH_CHECK(job.commit({.reached = point.reached}));
+  std::uint64_t last_group = 0;
+  for (;;) {
+    TALLYMESH_TRY(const auto groups,
+                  due_groups(local, last_group + 1, before.last_number, 1000));
+    if (groups.empty()) break;
+    for (const auto group : groups) {
+      TALLYMESH_CHECK(repair_group(job, last_group = group));
+    }
+  }
+  TALLYMESH_CHECK(job.drain());
+  TALLYMESH_TRY(const auto after, held.read_header());
+  // All have gone, so the chain may now have what older refusals lacked.
+  if (last_group > 0 && after.last_number == before.last_number)
+    TALLYMESH_CHECK(local.ours().execute("retry_rows_that_need_others"));
+
+  for (const auto* binding : parents_first(point.tables_to_load)) {
+    table_repairer load(job, *binding, 0);
+    TALLYMESH_CHECK(load.write_rows());
+    TALLYMESH_CHECK(job.drain());
+    TALLYMESH_CHECK(local.change_table(binding->settings.local, table_events::load_finished{}));
+    progress.on_loaded(binding->settings.local, load.rows_read());
+  }
+  return {};
+}
+
+} // namespace tallymesh::tally::sync

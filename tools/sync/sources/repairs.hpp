@@ -1,0 +1,21 @@
+// L5: makes the chain equal to the rows that a source shows. Each group of held rows that is
+// due becomes one transaction, and each row of an initial load one of its own. They go to the
+// streamer like those of the log, so they can pause or be refused again. Errors are those of
+// the source, the state and the gateway. One thread.
+#pragma once
+
+#include "tools/sync/sources/stream_sender.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// Whether a group waits for nothing but a repair.
+result<bool> has_due_groups(local_database& local);
+
+/// `sender` must be drained, and is so afterwards. Errors: also overloaded, if it is to be
+/// repeated at another point.
+result<void> repair_rows(const plan& planned, local_database& local, chain_view& chain,
+                         held_store& held, change_source& log, stream_sender& sender,
+                         const change_source::repair_point& point,
+                         const load_progress& progress);
+
+} // namespace tallymesh::tally::sync

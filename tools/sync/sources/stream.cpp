@@ -1,0 +1,160 @@
+#include "tools/sync/sources/stream.hpp"
+
+#include "tools/sync/sources/repairs.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+class stream final : public source {
+public:
+  stream(const plan& planned, local_database& local, chain_view& chain,
+         source_factory make_source, stream_options options,
+         std::function<result<void>()> maintain)
+      : plan_(planned), local_(local), chain_(chain), make_source_(std::move(make_source)),
+        options_(std::move(options)), maintain_(std::move(maintain)), held_(planned, local) {}
+
+  /// If something is in the way, `send` goes on with it.
+  result<void> load(const load_progress& progress) override {
+    progress_ = progress;
+    const auto done = when_open([&]() -> result<void> {
+      const auto total = log_->changes_to_load();
+      for (;;) {
+        TALLYMESH_TRY(const auto end, round());
+        const auto rest = log_->changes_to_load();
+        if (rest == 0 || !end.delay.empty()) return {};
+        if (!progress.report("", total - std::min(total, rest), total))
+          return make_error(errc::expired, "the load was stopped");
+        if (!end.has_progress) log_->wait({});
+      }
+    });
+    return done || done.error().code == errc::overloaded ? result<void>() : done;
+  }
+
+  result<sending::end_round> send() override {
+    return when_open([&] { return round(); });
+  }
+  void wait(std::chrono::milliseconds pause) override {
+    sender_ ? log_->wait(pause) : source::wait(pause);
+  }
+  backlog unsent() const override {
+    return sender_ ? log_->unsent(sender_->queued_changes()) : backlog();
+  }
+  result<std::uint64_t> end_position() override {
+    return when_open([&] { return log_->end_position(); });
+  }
+  result<bool> has_unsent(std::uint64_t position) override {
+    return when_open([&]() -> result<bool> {
+      TALLYMESH_TRY(const bool has_more, log_->has_unsent(position, sender_->is_drained()));
+      if (has_more) return true;
+      TALLYMESH_CHECK(look_for_repairs());
+      return needs_repair();
+    });
+  }
+  result<void> maintain() override {
+    if (maintain_) TALLYMESH_CHECK(maintain_());
+    return when_open([&]() -> result<void> {
+      TALLYMESH_CHECK(log_->maintain());
+      return look_for_repairs();
+    });
+  }
+
+private:
+  using steady = std::chrono::steady_clock;
+
+  /// A server can end a stream that is not read, as during a long load. That is tried again
+  /// only once, so that a lasting error is reported.
+  template <class Work>
+  std::invoke_result_t<Work> when_open(const Work& work) {
+    if (!plan_.can_send) return {};
+    const bool was_open = sender_.has_value();
+    const auto opened = was_open ? result<void>() : open();
+    auto done = opened ? work() : std::invoke_result_t<Work>(opened.error());
+    if (done) return done;
+    sender_.reset();
+    const bool has_timed_out = std::exchange(log_, nullptr)->has_timed_out();
+    if (!was_open || !has_timed_out || std::exchange(has_reopened_, true)) return done;
+    return when_open(work);
+  }
+
+  result<void> open() {
+    log_ = make_source_();
+    point_.reset();
+    last_operation_ = steady::now();
+    sender_.emplace(plan_, local_, chain_, held_, *log_, options_, progress_);
+    TALLYMESH_CHECK(sender_->open());
+    return look_for_repairs();
+  }
+
+  /// Also reads what people and comparisons have asked for.
+  result<void> look_for_repairs() {
+    TALLYMESH_CHECK(sender_->look_at_held_rows());
+    TALLYMESH_TRY(has_due_groups_, has_due_groups(local_));
+    return {};
+  }
+  bool needs_repair() const { return has_due_groups_ || point_ || log_->needs_repair(); }
+
+  result<void> prepare_repair() {
+    if (point_ || !needs_repair()) return {};
+    TALLYMESH_TRY(point_, log_->prepare_repair());
+    return {};
+  }
+
+  result<sending::end_round> round() {
+    TALLYMESH_CHECK(prepare_repair());
+    TALLYMESH_TRY(auto end, log_->read(*sender_));
+    end.is_reading = true;
+    TALLYMESH_TRY(auto delay, log_->obstacle());
+    TALLYMESH_TRY(const bool is_sending, delay.empty() ? sender_->begin_round() : false);
+    if (is_sending) {
+      TALLYMESH_CHECK(log_->read(*sender_));
+      end = {true, {}, true};
+    }
+    TALLYMESH_TRY(const auto refusal, sender_->end_round());
+    if (delay.empty()) delay = refusal;
+    if (delay.empty()) last_operation_ = steady::now();
+    // A snapshot holds up the maintenance of the database.
+    if (needs_repair() && steady::now() > last_operation_ + std::chrono::seconds(60))
+      return make_error(errc::unavailable, delay);
+    if (!delay.empty()) end.delay = delay;
+    if (sender_->take_wish_for_repair()) TALLYMESH_CHECK(look_for_repairs());
+
+    TALLYMESH_CHECK(prepare_repair());
+    if (!point_ || !sender_->is_drained()) return end;
+    TALLYMESH_CHECK(local_.while_idle([&] {
+      return repair_rows(plan_, local_, chain_, held_, *log_, *sender_, *point_, progress_);
+    }));
+    point_.reset();
+    has_due_groups_ = false;
+    TALLYMESH_CHECK(log_->end_repair());
+    return sending::end_round{true, {}, true};
+  }
+
+  const plan& plan_;
+  local_database& local_;
+  chain_view& chain_;
+  const source_factory make_source_;
+  const stream_options options_;
+  const std::function<result<void>()> maintain_;
+  held_store held_;
+  load_progress progress_;
+
+  // Until the next error:
+  std::unique_ptr<change_source> log_;
+  std::optional<stream_sender> sender_;
+  std::optional<change_source::repair_point> point_;
+  bool has_due_groups_ = false, has_reopened_ = false;
+  steady::time_point last_operation_;
+};
+
+} // namespace
+
+std::unique_ptr<source> open_stream(const plan& planned, local_database& local,
+                                    chain_view& chain, source_factory make_source,
+                                    stream_options options,
+                                    std::function<result<void>()> maintain) {
+  return std::make_unique<stream>(planned, local, chain, std::move(make_source),
+                                  std::move(options), std::move(maintain));
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,344 @@
+#include "tools/sync/sources/stream_sender.hpp"
+
+#include "tools/sync/operation_text.hpp"
+#include "tools/sync/sources/changes.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using streaming::logged_change;
+
+/// `from`: empty if there is none yet.
+step position_step(const std::string& stream, const std::string& from, const std::string& to) {
+  value_map arguments{{"stream", stream}, {"to", to}};
+  if (!from.empty()) put(arguments, "from", from);
+  return {entry_action::call, "distribution.move_position", std::move(arguments)};
+}
+
+bool is_done(const sending::receipt& receipt) {
+  return receipt.result == sending::receipt::outcome::done;
+}
+
+} // namespace
+
+stream_sender::stream_sender(const plan& planned, local_database& local, chain_view& chain,
+                             held_store& held, change_source& log,
+                             const stream_options& options, const load_progress& progress)
+    : plan_(planned), local_(local), chain_(chain), held_(held), log_(log), options_(options),
+      progress_(progress), links_(links_in(planned)) {}
+
+result<void> stream_sender::open() {
+  constexpr std::size_t move_bytes = 300;
+  TALLYMESH_TRY(node_, options_.connect());
+  TALLYMESH_TRY(const auto height, head_height(chain_.node, true));
+  TALLYMESH_TRY(const auto position, position_on_chain(chain_, plan_.log.slot, height));
+  TALLYMESH_TRY(on_chain_, positions_on_chain(chain_, height));
+  position_ = position.value_or(stream_position{.held_digest = nothing_held});
+  TALLYMESH_TRY(const auto stored, held_.read_header());
+  const auto& digest = position_.held_digest;
+  if (stored.digest != digest && stored.staged_digest == digest)
+    TALLYMESH_CHECK(held_.keep_staged());
+  // A repair that was interrupted ends its own transaction.
+  TALLYMESH_TRY(const auto repairs,
+                held_.look_up({{streaming::open_table, position_.open_id}}));
+  const auto open_id = repairs.empty() ? position_.open_id : "";
+
+  change_source::start from{on_chain_, !open_id.empty(),
+                            stored.digest != digest && stored.staged_digest != digest};
+  if (position) from.on_chain[streaming::main_stream] = position_.of_source;
+  if (from.has_lost_rows) from.is_in_transaction = !position_.open_id.empty();
+  TALLYMESH_TRY(const auto streams, log_.open(from));
+  if (from.has_lost_rows) TALLYMESH_CHECK(held_.start_over(digest));
+  if (stored.digest == digest && !stored.staged_digest.empty())
+    TALLYMESH_CHECK(drop_staged_rows_for_good());
+
+  auto limits = options_.limits;
+  limits.max_changes -= streams - 1;
+  limits.max_bytes -= move_bytes * (streams - 1);
+  TALLYMESH_TRY(const auto state, local_.state());
+  machine_.emplace(limits, from.is_in_transaction ? position_.open_id : "", state.sender_brake);
+  return look_at_held_rows();
+}
+
+/// The operation of an earlier process can still be on its way, and would need these rows. So
+/// an empty one takes its place first.
+result<void> stream_sender::drop_staged_rows_for_good() {
+  if (position_.operations > 0) {
+    write_round({{.open_id = position_.open_id}}, {});
+    submit();
+    TALLYMESH_TRY(const auto responses, responses_.get());
+    if (const auto receipt = receipt_in(responses.at(0)); !is_done(receipt))
+      return make_error(errc::expired,
+                        "the position in the log is in doubt: " + receipt.detail);
+    position_ = targets_.front().first;
+    lines_.clear();
+  }
+  return held_.drop_staged();
+}
+
+result<void> stream_sender::look_at_held_rows() {
+  if (has_staged_) return {};
+  TALLYMESH_TRY(has_held_rows_, held_.has_rows());
+  return held_.apply_erasures(chain_);
+}
+
+// --- Transactions come in
+
+result<void> stream_sender::add(logged_change change) {
+  const auto& limits = options_.limits;
+  change.number = incoming_count_++;
+  incoming_bytes_ += change.size_bytes;
+  const bool is_segment = incoming_.size() >= limits.max_operations * limits.max_changes / 2
+                          || incoming_bytes_ >= limits.max_operations * limits.max_bytes / 2;
+  if (is_segment && !change.is_attached && !incoming_.empty()) TALLYMESH_CHECK(spill());
+  incoming_.push_back(std::move(change));
+  return {};
+}
+
+result<void> stream_sender::spill() {
+  if (!growing_) {
+    TALLYMESH_TRY(auto file, spool::create(options_.spool_folder));
+    growing_ = large_transaction{std::move(file)};
+  }
+  for (const auto& change : incoming_)
+    growing_->all.add(change);
+  growing_->count = incoming_count_;
+  incoming_bytes_ = 0;
+  return growing_->changes.append(std::exchange(incoming_, {}));
+}
+
+result<void> stream_sender::commit(streaming::transaction end) {
+  TALLYMESH_INVARIANT(!large_);
+  if (growing_) {
+    TALLYMESH_CHECK(spill());
+    large_ = std::exchange(growing_, std::nullopt);
+    large_->end = std::move(end);
+  } else {
+    end.changes = std::exchange(incoming_, {});
+    machine_->add(std::move(end));
+  }
+  incoming_bytes_ = incoming_count_ = 0;
+  return {};
+}
+
+std::uint64_t stream_sender::queued_changes() const {
+  return incoming_count_ + machine_->queued_changes() + (large_ ? large_->count : 0);
+}
+
+// --- What is held
+
+result<streaming::holder> stream_sender::holder_for(const std::set<row_key>& keys,
+                                                    bool is_repair) {
+  TALLYMESH_TRY(auto known, held_.look_up(keys, is_repair));
+  TALLYMESH_TRY(const auto stored, held_.read_header());
+  return streaming::holder(std::move(known), stored.last_number, links_);
+}
+
+result<streaming::holder> stream_sender::holder_for(std::span<const logged_change> changes,
+                                                    bool is_repair) {
+  std::set<row_key> keys;
+  for (const auto& change : changes)
+    streaming::add_keys_of(change, links_, keys);
+  return holder_for(keys, is_repair);
+}
+
+result<std::set<std::string>> stream_sender::empty_among(const std::set<std::string>& tables) {
+  std::set<std::string> found;
+  for (const auto& table : tables) {
+    TALLYMESH_TRY(const bool is_empty, log_.is_empty(*plan_.sender_of(table)));
+    if (is_empty) found.insert(table);
+  }
+  return found;
+}
+
+/// For the last of so many operations. Returns its digest.
+result<std::string> stream_sender::stage(const streaming::holder& held,
+                                         std::size_t operations) {
+  const auto update = held.update();
+  // A busy row could cause one repair after the other, so later ones wait for the maintenance.
+  wishes_repair_ = wishes_repair_ || (update.released.empty() && !has_held_rows_);
+  TALLYMESH_TRY(const auto height, head_height(chain_.node, false));
+  has_staged_ = true;
+  return held_.stage(update, position_.operations + operations, height);
+}
+
+// --- A large transaction is read from its file up to three times: to find out whether it must
+// wait, to send it, and to hold it.
+
+result<bool> stream_sender::must_wait(large_transaction& large) {
+  const bool is_repair = large.end.is_repair();
+  bool waits = large.all.has_cause || large.all.may_double_keys;
+  TALLYMESH_CHECK(large.changes.rewind());
+  while (!waits && has_held_rows_ && !is_repair && large.changes.has_more()) {
+    TALLYMESH_TRY(const auto segment, large.changes.next_segment());
+    TALLYMESH_TRY(const auto held, holder_for(segment, false));
+    waits = held.blocks(segment);
+  }
+  if ((waits && !is_repair) || !machine_->open_id().empty()) return waits;
+  TALLYMESH_TRY(const auto empty_tables, empty_among(large.all.tables_that_may_be_empty()));
+  large.paused_tables = machine_->tables_to_pause(large.all, large.end.time_ms, empty_tables);
+  return waits || !large.paused_tables.empty();
+}
+
+result<void> stream_sender::advance(large_transaction& large) {
+  using enum large_transaction::phase;
+  using extent = streaming::transaction::extent;
+  if (large.state == unjudged) {
+    if (!machine_->is_drained()) return {};
+    TALLYMESH_TRY(const bool waits, must_wait(large));
+    large.state = waits ? holding : sending;
+    TALLYMESH_CHECK(large.changes.rewind());
+  }
+  if (large.state == holding) return hold(large);
+  while (large.changes.has_more() && !machine_->has_enough(1)) {
+    auto segment = large.end;
+    TALLYMESH_TRY(segment.changes, large.changes.next_segment());
+    segment.size = large.changes.has_more() ? extent::segment : extent::last_segment;
+    if (large.changes.has_more()) segment.reached.clear();
+    large.count -= segment.changes.size();
+    machine_->add_segment(std::move(segment), large.all);
+  }
+  return {};
+}
+
+result<void> stream_sender::hold(large_transaction& large) {
+  const auto& end = large.end;
+  streaming::holder::context context{end.is_repair(), large.paused_tables,
+                                     large.refused ? large.refused->sent : 0};
+  streaming::operation passing;
+  std::string digest;
+  TALLYMESH_CHECK(large.changes.rewind());
+  while (large.changes.has_more()) {
+    TALLYMESH_TRY(auto segment, large.changes.next_segment());
+    for (auto& change : segment) {
+      if (large.refused && change.number == large.refused->cause.number)
+        change = large.refused->cause;
+      if (change.number >= context.sent) streaming::advance(passing.reached, change.reached);
+    }
+    TALLYMESH_TRY(auto held, holder_for(segment, end.is_repair()));
+    held.hold(context, segment);
+    if (!large.changes.has_more()) held.end(context, end, machine_->open_id());
+    TALLYMESH_TRY(digest, stage(held, 1));
+    if (progress_.report && !progress_.report({}, segment.back().number, 0))
+      return make_error(errc::expired, "stopped by a signal");
+  }
+  streaming::advance(passing.reached, end.reached);
+  write_round({passing}, digest);
+  return {};
+}
+
+// --- Rounds
+
+result<void> stream_sender::plan_round() {
+  if (large_) TALLYMESH_CHECK(advance(*large_));
+  if (!lines_.empty() || machine_->is_drained()) return {};
+  TALLYMESH_TRY(auto held, holder_for(has_held_rows_ ? machine_->keys_to_look_up(links_)
+                                                     : std::set<row_key>(),
+                                      false));
+  TALLYMESH_TRY(const auto empty_tables, empty_among(machine_->tables_that_may_be_empty()));
+  const auto round = machine_->next_round(held, empty_tables, client::new_operation_id());
+  TALLYMESH_TRY(const auto digest,
+                held.has_update() ? stage(held, round.size()) : std::string());
+  write_round(round, digest);
+  return {};
+}
+
+/// L1. `digest`: of the held rows after the last operation; empty if they stay.
+void stream_sender::write_round(const std::vector<streaming::operation>& round,
+                                const std::string& digest) {
+  auto position = position_;
+  auto streams = on_chain_;
+  targets_.clear();
+  for (const auto& operation : round) {
+    const auto from = position.operations > 0 ? position.to_text() : "";
+    ++position.operations;
+    position.open_id = operation.open_id;
+    if (&operation == &round.back() && !digest.empty()) position.held_digest = digest;
+    std::vector<step> calls;
+    for (const auto& [stream, to] : operation.reached)
+      if (stream == streaming::main_stream)
+        position.of_source = to;
+      else
+        calls.push_back(position_step(stream, std::exchange(streams[stream], to), to));
+    for (const auto& id : operation.ends)
+      calls.push_back(
+          {entry_action::call, "distribution.end_transaction", value_map{{"id", id}}});
+    const auto move = position_step(plan_.log.slot, from, position.to_text());
+    auto transactions = operation.transactions;
+    if (transactions.empty()) transactions.emplace_back();
+    transactions.front().insert(transactions.front().begin(), &move);
+    for (const auto& call : calls)
+      transactions.back().push_back(&call);
+    lines_ += ordered_text(client::new_operation_id(), transactions, operation.part_of);
+    targets_.emplace_back(position, operation.reached);
+  }
+}
+
+void stream_sender::submit() {
+  responses_ = std::async(options_.launch, [this] {
+    return submit_lines(*node_, lines_, targets_.size(),
+                        {{"wait", "finalized"}, {"timeout_ms", 5000}});
+  });
+}
+
+result<bool> stream_sender::begin_round() {
+  if (lines_.empty()) TALLYMESH_CHECK(plan_round());
+  if (!lines_.empty()) submit();
+  return !lines_.empty();
+}
+
+result<std::string> stream_sender::end_round() {
+  using phase = large_transaction::phase;
+  if (!is_sending()) {
+    TALLYMESH_CHECK(log_.confirm({}));
+    return std::string();
+  }
+  TALLYMESH_TRY(const auto responses, responses_.get());
+  std::vector<sending::receipt> receipts;
+  for (const auto& response : responses)
+    receipts.push_back(receipt_in(response));
+  const auto failed = std::ranges::find_if_not(receipts, is_done);
+  if (failed != receipts.end() && failed->result == sending::receipt::outcome::unknown) {
+    TALLYMESH_CHECK(log_.confirm({}));
+    return failed->detail;
+  }
+  lines_.clear();
+
+  const auto deletes = machine_->deletes();
+  streaming::streamer::round_outcome outcome{.done = 1};
+  if (!large_ || large_->state != phase::holding) {
+    TALLYMESH_TRY(outcome, machine_->finish_round(receipts));
+  } else if (failed != receipts.end()) {
+    return make_error(errc::expired,
+                      "the position in the log has not moved: " + failed->detail);
+  } else {
+    machine_->forget_open_id();
+    large_.reset();
+  }
+  if (outcome.refused) {
+    large_->state = phase::holding;
+    large_->refused = std::move(outcome.refused);
+  } else if (large_ && large_->state == phase::sending && !large_->changes.has_more()
+             && machine_->is_drained()) {
+    large_.reset();
+  }
+
+  streaming::positions moved;
+  for (const auto& [position, reached] : std::span(targets_).first(outcome.done)) {
+    position_ = position;
+    streaming::advance(moved, reached);
+  }
+  streaming::advance(on_chain_, moved);
+  if (std::exchange(has_staged_, false)) {
+    TALLYMESH_CHECK(failed == receipts.end() ? held_.keep_staged() : held_.drop_staged());
+    TALLYMESH_TRY(has_held_rows_, held_.has_rows());
+  }
+  if (machine_->deletes() != deletes)
+    TALLYMESH_CHECK(
+        local_.set_state({{state_key::sender_brake, machine_->deletes().to_text()}}));
+  TALLYMESH_CHECK(log_.confirm(moved));
+  return outcome.delay;
+}
+
+} // namespace tallymesh::tally::sync

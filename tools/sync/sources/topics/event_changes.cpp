@@ -1,0 +1,84 @@
+#include "tools/sync/sources/topics/event_changes.hpp"
+
+#include "tools/sync/kafka/topic_catalog.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using streaming::logged_change;
+
+/// Empty if the producer has sent all shared values.
+std::string unavailable_column(const table_binding& binding, const value_map& columns) {
+  for (const auto& shared : binding.fields)
+    if (const auto* content = kafka::value_for(shared, columns);
+        content != nullptr && *content == streaming::unavailable_value)
+      return shared.column.name;
+  return {};
+}
+
+error missing_value(const std::string& what) {
+  return {errc::malformed,
+          what + "; take a snapshot of this row, or run `verify --repair-from local`",
+          "unavailable_value"};
+}
+
+void refuse_if_incomplete(const table_binding& binding, logged_change& change) {
+  const auto column = unavailable_column(binding, change.columns);
+  if (column.empty() || change.problem) return;
+  change.problem = missing_value("the producer has left out the large value of " + column
+                                 + ", and the chain lacks it");
+}
+
+/// An empty key would stand for the whole table, which Kafka cannot show.
+logged_change with_some_key(logged_change change) {
+  if (change.key.hex.empty()) change.key.hex = unreadable_key;
+  return change;
+}
+
+} // namespace
+
+logged_change store_of_event(const table_binding& binding, value_map columns, bool is_insert,
+                             const value_map& old_key, const std::string& row_id) {
+  auto change = store_of(binding, kafka::image_of(binding, columns),
+                         is_insert || binding.rules.is_keyless);
+  change.columns = std::move(columns);
+  const auto origin = old_key.empty() ? row_key() : kafka::image_of(binding, old_key).key;
+  if (!origin.empty() && origin != change.key)
+    return with_some_key(as_rekey(binding, std::move(change), origin));
+  if (binding.rules.is_keyless) { // a repeat must get the same key, also in the state file
+    put(*change.request.arguments.as<value_map>(), row_id_field, row_id);
+    change.key = row_key_of(*binding.declared, {{row_id_field, row_id}}).value();
+  }
+  if (change.is_insert)
+    refuse_if_incomplete(binding, change);
+  else if (unavailable_column(binding, change.columns).empty())
+    change.request.expect = "not_erased"; // also if it is from before a new column
+  return with_some_key(std::move(change));
+}
+
+logged_change delete_of_event(const table_binding& binding, const value_map& key) {
+  const auto row = kafka::image_of(binding, key);
+  auto change = delete_of(binding, {binding.rules.chain, row.key.hex}, row.values);
+  if (row.key.empty()) change.problem = make_error(errc::malformed, row.problem);
+  return with_some_key(std::move(change));
+}
+
+std::optional<logged_change> store_of_held(const table_binding& binding, const row_key& key,
+                                           const streaming::held_row& row) {
+  const auto* version = row.version();
+  const auto values = key_values(*binding.declared, key);
+  if (version == nullptr || !values) return std::nullopt;
+  if (version->columns.empty())
+    return logged_change{.table = &binding.rules,
+                         .key = key,
+                         .problem = missing_value("its values were erased")};
+  auto change =
+      store_of_event(binding, version->columns, false, {},
+                     binding.rules.is_keyless ? values->front().second.to_text() : "");
+  change.key = key;
+  if (version->is_inserted) refuse_if_incomplete(binding, change);
+  return change;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,23 @@
+// Turns the columns of Kafka's events into changes for the streamer. They keep these columns,
+// because Kafka cannot be asked for a row again (K7). Pure; any thread.
+#pragma once
+
+#include "tools/sync/sources/changes.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// As row_key::hex.
+inline const std::string unreadable_key = "?";
+
+/// `columns`, `old_key`: as in debezium::event. Only an insert can take the key of an erased
+/// row. `row_id`: for a table without a key.
+streaming::logged_change store_of_event(const table_binding& binding, value_map columns,
+                                        bool is_insert, const value_map& old_key,
+                                        const std::string& row_id);
+streaming::logged_change delete_of_event(const table_binding& binding, const value_map& key);
+
+/// As change_source::read_held wants it. Nothing if the row is gone.
+std::optional<streaming::logged_change>
+store_of_held(const table_binding& binding, const row_key& key, const streaming::held_row& row);
+
+} // namespace tallymesh::tally::sync

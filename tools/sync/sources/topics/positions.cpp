@@ -1,0 +1,116 @@
+#include "tools/sync/sources/topics/positions.hpp"
+
+#include "messages/base/clock.hpp"
+#include "tools/sync/sources/stream_position.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// Where the chain would go on, among the records that Kafka has.
+struct unsent_range {
+  std::vector<std::int64_t> first, ends;
+};
+
+result<unsent_range> unsent_range_of(const plan& planned, kafka::cluster& brokers,
+                                     chain_view& chain, const kafka::partition_list& partitions,
+                                     std::uint64_t height) {
+  unsent_range range;
+  TALLYMESH_TRY(auto texts, positions_on_chain(chain, height));
+  TALLYMESH_TRY(const auto progress, progress_in(std::move(texts), planned, partitions));
+  TALLYMESH_TRY(range.first, brokers.first_offsets(partitions));
+  TALLYMESH_TRY(range.ends, brokers.end_offsets(partitions));
+  for (std::size_t i = 0; i < partitions.size(); ++i)
+    if (progress[i] && progress[i]->next_offset <= range.ends[i])
+      range.first[i] = std::max(range.first[i], progress[i]->next_offset);
+  return range;
+}
+
+} // namespace
+
+std::string stream_of(const plan& planned, const kafka::partition_name& partition) {
+  return planned.log.slot + "/" + derived_name(partition.topic).substr(6) + "/"
+         + std::to_string(partition.number);
+}
+
+result<std::vector<std::optional<debezium::partition_progress>>>
+progress_in(streaming::positions texts, const plan& planned,
+            const kafka::partition_list& partitions) {
+  std::vector<std::optional<debezium::partition_progress>> all;
+  for (const auto& partition : partitions) {
+    const auto& text = texts[stream_of(planned, partition)];
+    if (!all.emplace_back(debezium::partition_progress::from_text(text)) && !text.empty())
+      return make_error(
+          errc::bad_config,
+          "another program has written the position of " + partition.to_text()
+              + "; run `tally sync remove --force` for this file, and give it another name");
+  }
+  return all;
+}
+
+result<source::backlog> read_topic_backlog(const plan& planned, local_database& local,
+                                           chain_view& chain) {
+  auto& catalog = local.topics();
+  kafka::partition_list partitions;
+  for (const auto& binding : planned.tables)
+    append(partitions, catalog.partitions_of(catalog.kafka().topic_of(binding.settings.local)));
+  TALLYMESH_TRY(const auto height, head_height(chain.node, true));
+  TALLYMESH_TRY(auto range,
+                unsent_range_of(planned, catalog.brokers(), chain, partitions, height));
+  source::backlog found;
+  for (std::size_t i = 0; i < partitions.size(); ++i) {
+    found.changes += std::max<std::int64_t>(range.ends[i] - range.first[i], 0);
+    range.ends[i] = std::min(range.ends[i], range.first[i] + 1);
+  }
+  const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
+  const auto note_age = [&](std::size_t, const kafka::record& oldest) {
+    found.oldest_ms = std::max(found.oldest_ms, now_ms - std::min(now_ms, oldest.written_ms));
+    return result<void>();
+  };
+  TALLYMESH_CHECK(catalog.brokers().read_range(partitions, range.first, range.ends, note_age));
+  return found;
+}
+
+/// Nothing says when the producer has all that was committed before now. So it waits for a
+/// later commit in the topic, or for silence.
+result<void> each_unsent_row(const table_binding& binding, const plan& planned,
+                             local_database& local, chain_view& chain, std::uint64_t height,
+                             const std::function<bool(const row_image&)>& visit) {
+  constexpr std::int64_t silence_ms = 2000, max_wait_ms = 60'000;
+  constexpr std::chrono::milliseconds poll_interval(200);
+  auto& catalog = local.topics();
+  TALLYMESH_CHECK(catalog.refresh());
+  const auto partitions =
+      catalog.partitions_of(catalog.kafka().topic_of(binding.settings.local));
+  TALLYMESH_TRY(auto range,
+                unsent_range_of(planned, catalog.brokers(), chain, partitions, height));
+  const auto began_ms = wall_clock_ms();
+  auto last_record_ms = began_ms;
+  bool is_done = false;
+  debezium::decoder decoder;
+  const auto visit_event = [&](std::size_t, const kafka::record& received) -> result<void> {
+    const auto change = decoder.decode(received);
+    if (change.type == debezium::event::kind::truncate)
+      return make_error(errc::conflict,
+                        binding.settings.local
+                            + " was truncated, and `tally sync run` has not followed yet");
+    for (const auto* columns :
+         {change.after.empty() ? &change.key : &change.after, &change.old_key})
+      if (!columns->empty() && !visit(kafka::image_of(binding, *columns))) is_done = true;
+    is_done = is_done || std::cmp_greater(change.position.time_ms, began_ms + silence_ms);
+    last_record_ms = wall_clock_ms();
+    return {};
+  };
+  for (;;) {
+    TALLYMESH_CHECK(
+        catalog.brokers().read_range(partitions, range.first, range.ends, visit_event));
+    if (is_done
+        || wall_clock_ms() > std::min(last_record_ms + silence_ms, began_ms + max_wait_ms))
+      return {};
+    std::this_thread::sleep_for(poll_interval);
+    range.first = range.ends;
+    TALLYMESH_TRY(range.ends, catalog.brokers().end_offsets(partitions));
+  }
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,135 @@
+-- What is done with tally_held, the rows of the transactions that wait in a log (L4). machines/held_rows.hpp explains the
+-- columns. An operation changes the table in two steps: before it is sent, rows get the stage 'added' or 'removed'; once it
+-- is done, they are 'kept' or gone.
+
+-- name: held_state
+select name, value from {tally_state} where name in ('held_digest', 'staged_digest', 'held_number')
+
+-- name: is_in_effect
+-- A discarded row holds up nothing. An erased one must still be kept from the chain.
+(group_id > 0 or is_erased = 1)
+
+-- name: has_held_rows
+select 1 from {tally_held} where stage <> 'removed' and {is_in_effect} limit 1
+
+-- name: held_rows_with_keys
+-- A staged row comes after the one that it replaces.
+select * from {tally_held} where row_key in {keys} and {condition} order by stage desc
+-- name: is_staged
+stage || '' = 'added'
+
+-- name: delete_staged_rows
+delete from {tally_held} where row_key in {keys} and {is_staged}
+
+-- name: merge_groups
+update {tally_held} set group_id = {group} where group_id in {groups}
+
+-- name: stage_removal_of_groups
+update {tally_held} set stage = 'removed' where group_id in {groups} and stage <> 'added'
+
+-- name: keep_staged_rows
+delete from {tally_held} where stage = 'removed';
+delete from {tally_held} where row_key in (select row_key from {tally_held} where stage = 'added') and stage <> 'added';
+update {tally_held} set stage = 'kept' where stage = 'added';
+
+-- name: drop_staged_rows
+delete from {tally_held} where stage = 'added';
+update {tally_held} set stage = 'kept' where stage = 'removed';
+
+-- name: drop_doubtful_rows
+delete from {tally_held} where is_erased = 0
+
+-- Repairs (L5)
+
+-- name: groups_with_causes
+select group_id from {tally_held} where status in ('refused', 'paused')
+
+-- name: due_groups
+-- The comparison of a whole table finds the causes again.
+select group_id from {tally_held} where status = 'waiting' and group_id between {first} and {last}
+  and (group_id not in ({groups_with_causes}) or row_key = chain_table || ':*')
+group by group_id order by group_id limit {count}
+
+-- name: groups_of_table
+select distinct group_id from {tally_held} where {is_of_table} and group_id > 0
+
+-- name: tables_of_group
+select distinct chain_table from {tally_held} where group_id = {group} and chain_table is not null
+
+-- name: is_of_table
+row_key >= {first_key} and row_key < {end_key}
+-- name: is_moved
+origin_key <> row_key
+-- name: is_left_by_move
+exists (select 1 from {tally_held} moved where moved.origin_key = held.row_key and moved.row_key <> held.row_key)
+
+-- name: is_end_of_moves
+{is_moved} and not {is_left_by_move}
+-- name: is_removed_in_place
+written is null and not {is_left_by_move}
+-- name: is_written_in_place
+written is not null and not coalesce({is_moved}, false) and not {is_left_by_move}
+
+-- name: page_of_held_rows
+select * from {tally_held} held where {group_condition} and {is_of_table} and {condition} order by row_key limit {count}
+-- name: is_in_group
+group_id = {group} and stage <> 'added'
+
+-- name: retry_rows_that_need_others
+update {tally_held} set status = 'waiting' where status = 'refused'
+  and reason in ('missing_reference', 'referenced', 'not_unique')
+
+-- Erasures (L7)
+
+-- name: held_rows_from_keys
+select * from {tally_held} where (row_key in {keys} or origin_key in {keys}) and written is not null and is_erased = 0
+
+-- name: delete_held_rows
+delete from {tally_held} where row_key in {keys}
+
+-- name: forget_old_pages
+
+-- Decisions of people, and the status
+
+-- name: count_held_rows
+select status, case when group_id in ({groups_with_causes}) then 0 else 1 end as is_due, count(*) as row_count,
+  max({age_ms}) as age_ms
+from {tally_held} where chain_table is not null and stage = 'kept' group by 1, 2
+
+-- name: first_refused_rows
+select number, last_change, reason, detail, chain_table, request, row_key, {created_ms} as created_ms
+from {tally_held} where status = 'refused' and stage = 'kept' order by number limit 20
+
+-- name: paused_rows_by_table
+select chain_table, count(*) as deletes, 0 as referenced, max(number) as newest, sum(number) as checksum
+from {tally_held} where status = 'paused' and stage = 'kept' group by chain_table order by chain_table
+
+-- name: has_unsent_held_rows
+select 1 from {tally_held} where group_id > 0 limit 1
+
+-- name: is_refused_row
+status = 'refused' and {condition}
+-- name: is_paused_row
+status = 'paused'
+-- name: has_version
+number = {number} and last_change = {version}
+
+-- name: has_held_causes
+{groups_with_causes} limit 1
+
+-- name: count_held_causes
+select count(*) from {tally_held} where stage = 'kept' and ({condition})
+
+-- name: count_deletes_in_groups
+-- Those that a decision lets go on.
+select count(*) from {tally_held} held
+where stage = 'kept' and written is null and has_left = 1 and decision is null and not {is_left_by_move} and not ({discarded})
+  and group_id in (select group_id from {tally_held} where {condition})
+  and group_id not in (select group_id from {tally_held} where status in ('refused', 'paused') and not ({condition}))
+
+-- name: decide_held_rows
+update {tally_held}
+set decision = case when status = 'paused' and {decision} <> 'discard' then 'confirm' else {decision} end, status = 'waiting',
+  is_inserted = case when {decision} = 'overwrite' and written is not null then 1 else is_inserted end,
+  is_erased = case when {decision} = 'overwrite' then 0 else is_erased end
+where {condition}
