@@ -24,18 +24,13 @@ class Administrator:
 
     def settle(self, may_decide):
         """Promises 2 and 3: returns when the copies are equal, and `status` exits with 0 at all sites."""
-        scenario = self.scenario
-        self.tries.clear()
-        has_decided = True
-        while has_decided:
-            has_decided = False
+        def advance():
+            if may_decide and self.decide():
+                return 'decided'
+            return 'settled' if not self.difference() and not self.complaining_sites() else None
 
-            def is_over():
-                nonlocal has_decided
-                has_decided = may_decide and self.decide()
-                return has_decided or not self.difference() and not self.complaining_sites()
-
-            if scenario.wait_until(is_over) and not has_decided:
+        while outcome := self.scenario.wait_until(advance):
+            if outcome == 'settled':
                 return
         difference, complaining = self.difference(), ', '.join(self.complaining_sites())
         if not complaining:

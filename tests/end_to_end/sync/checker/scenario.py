@@ -28,6 +28,7 @@ class Scenario:
         self.mesh, self.connector = Mesh(options.programs, directory), None
         self.sites, self.applications = [], []
         self.objectionable_rows = set()  # these cause a wait, so a person may give them up by name
+        self.may_need_person = False  # although no trouble has to wait for one
         self.backup = directory / 'backup'  # of the source's host, after the initial load
         self.cleanup = ExitStack()
         # Until the copies are equal again, a site can keep discarded values. Work on these has no outcome that is promised.
@@ -66,7 +67,7 @@ class Scenario:
         self.note('the faults end')
         for end in filter(None, self.random.sample(endings, len(endings))):
             end()
-        administrator.settle(may_decide=awaits_person)
+        administrator.settle(may_decide=awaits_person or self.may_need_person)
         self.note('the copies are equal')
         self._is_deciding = False
         self.work()
@@ -85,15 +86,16 @@ class Scenario:
             self.check_background()
 
     def wait_until(self, condition, limit_s=None, max_pause_s=1):
-        """Returns whether it has come true in time. A violation that a reader finds meanwhile ends the wait."""
+        """Returns its first true value, or False after the limit. A violation that a reader finds meanwhile ends the wait."""
         began_s = time.monotonic()
-        while not condition():
+        while True:
             self.check_background()
+            if outcome := condition():
+                return outcome
             waited_s = time.monotonic() - began_s
             if waited_s > (limit_s or self.options.patience):
                 return False
             time.sleep(min(0.02 + waited_s / 4, max_pause_s))
-        return True
 
     def lacking(self, transaction):
         return [site.name for site in self.sites if not site.reader.shows(transaction)]

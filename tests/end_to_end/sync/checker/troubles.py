@@ -311,6 +311,7 @@ def old_state_file(scenario):
     for path in scenario.backup.glob('*.state*') if scenario.random.random() < 0.7 else []:
         shutil.copy(path, site.host.directory)
     site.start()
+    scenario.may_need_person = scenario.plan.source == 'kafka'  # it has no snapshot for a repair, so it asks for `verify`
     scenario.check_progress(has_lost_boundaries=True)
 
 
@@ -328,7 +329,7 @@ def restored_target(scenario):
     site.start()
 
 
-@trouble(applies=lambda plan: plan.source_product != 'sqlite', weight=0.5)
+@trouble(applies=lambda plan: plan.source_product != 'sqlite', weight=0.3)
 def standby(scenario):
     """A standby on another host takes over from the source's process, and later the first host does so again."""
     for _ in range(2):
