@@ -74,11 +74,12 @@ add_library(tallymesh_sync STATIC
   operation_text.cpp
   outbox/anonymising.cpp
   outbox/decisions.cpp
-  outbox/end_marks.cpp
+  outbox/dependents.cpp
   outbox/entries.cpp
   outbox/maintenance.cpp
   outbox/outbox_source.cpp
   outbox/sender_driver.cpp
+  outbox/split_transactions.cpp
   outbox/truncate_watch.cpp
   statement_watch.cpp
   survey.cpp

@@ -213,4 +213,25 @@ result<std::map<std::string, std::string>> idle_writers(const plan& planned,
   return found;
 }
 
+result<std::vector<expired_transaction>> expired_transactions(const plan& planned,
+                                                              chain_view& chain) {
+  constexpr std::size_t max_found = 100;
+  std::vector<expired_transaction> found;
+  TALLYMESH_CHECK(
+      chain.node.each_row("distribution.open_transactions", {}, [&](const client::row& open) {
+        const auto account = open.text("account") + "@" + open.text("party");
+        const auto contracts = words_in(open.text("contracts"));
+        const auto* was_expired = member(open.fields, "was_expired");
+        const auto is_concerned = [&](const table_binding& binding) {
+          return (binding.receives || account == chain.self.account)
+                 && (contracts.contains(binding.contract->name) || contracts.contains("*"));
+        };
+        if (was_expired != nullptr && *was_expired == true
+            && std::ranges::any_of(planned.tables, is_concerned))
+          found.push_back({account, open.text("id")});
+        return found.size() < max_found;
+      }));
+  return found;
+}
+
 } // namespace tallymesh::tally::sync

@@ -51,4 +51,13 @@ void report_removal(const settings& file, client::connection node, std::string i
 /// By account, what is wrong with the writers of the tables that receive.
 result<std::map<std::string, std::string>> idle_writers(const plan& planned, chain_view& chain);
 
+/// R2.7: a transaction in parts that has missed its deadline, so receivers show only some of
+/// it.
+struct expired_transaction {
+  std::string account, id; ///< "erp@hq"
+};
+/// Those of this account, and those in contracts of which a table receives.
+result<std::vector<expired_transaction>> expired_transactions(const plan& planned,
+                                                              chain_view& chain);
+
 } // namespace tallymesh::tally::sync

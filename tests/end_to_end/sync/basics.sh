@@ -55,9 +55,9 @@ applications_write_to_the_outbox() {
     'conflict|conflict|1' 'waiting|earlier_entry|0' 'refused|wrong_type|0' 'refused|malformed|0' 'refused|malformed|0' 'refused|malformed|0'
   db_gives 'select id, amount from mirrored' 'o1|12.60'
   on 2 remove
-  on 0 discard --all
+  on 0 discard --all --yes
   once
-  chain_has orders 'length == 0'
+  chain_has orders 'map(.id) == ["o1"]' # its delete was discarded with the conflict
 }
 
 scenario a_table_is_captured
@@ -93,18 +93,18 @@ a_table_is_captured() {
   once 1
   out_satisfies '.refused == 2 and .waiting == 1' '.entries | map(.detail | test("too_much")) == [true]'
   chain_has orders 'map(.note)[:3] == [null, "y", "free"]'
-  on 0 discard "$(first_stuck)" --only
-  once 1 # the amount that was given up is a difference
-  chain_has orders 'map(.note)[:3] == ["lost", "y", "free"] and .[0].amount == "4.00"'
+  on 0 discard "$(first_stuck)" --yes
+  once 1 # what was given up is a difference
+  chain_has orders 'map(.note)[:3] == [null, "y", "free"] and .[0].amount == "1.00"'
 
   if is sqlite; then db "insert or replace into orders values ('3', 2, 'replaced', 0)"; else db "update orders set note = 'replaced' where id = '3'"; fi
   once 1
   on 1 verify -o json
-  out_satisfies '.[1].first | sort_by(.row) == [{kind: "different", row: "2"}, {kind: "only_local", row: "gone"}, {kind: "different", row: "other"}]'
+  out_satisfies '.[1].first | sort_by(.row) == [{kind: "different", row: "1"}, {kind: "different", row: "2"}, {kind: "only_local", row: "gone"}, {kind: "different", row: "other"}]'
   db "update orders set amount = 9 where id = '2'" # from 1000, which the chain never had
   once 1
   on 0 retry --all --overwrite
-  once
+  once 1
   on 1 verify --repair-from local --yes
   once
   on 0 verify

@@ -14,25 +14,21 @@ a_discarded_initial_load_keeps_its_rows() {
   db_gives 'select count(*), sum(internal) from orders' '30|465'
 }
 
-scenario a_discard_restores_fields_and_keeps_new_rows
-a_discard_restores_fields_and_keeps_new_rows() {
+scenario a_discard_restores_fields_and_removes_new_rows
+a_discard_restores_fields_and_removes_new_rows() {
   create_orders
   db "insert into orders values ('old', 1, 'first', 1)"
   init 0 --both-ways orders=trade.orders
   once
   db "begin; update orders set note = 'second', internal = 2; insert into orders values ('new', 1000, 'too much', 3); commit"
   once 1
-  on 0 discard --all
-  once 1
-  db_gives 'select id, note, internal from orders order by id' 'new|too much|3' 'old|first|2'
-  chain_gives 'select id, note from trade.orders' 'old|first'
-
-  # The chain creates the row that was kept, without a note.
-  put orders "$(new_order new 5)"
+  on 2 discard --all
+  on 0 discard --all --yes
   once
-  db_gives "select coalesce(note, 'none'), internal from orders where id = 'new' and amount = 5" 'none|3'
+  db_gives 'select id, note, internal from orders' 'old|first|2'
+  chain_gives 'select id, note from trade.orders' 'old|first'
   on 0 undo --all --yes
-  db_gives "select note from orders where id = 'new' and amount = 1000" 'too much'
+  db_gives "select note, internal from orders where id = 'new'" 'too much|3'
 }
 
 scenario only_changed_fields_are_written

@@ -341,27 +341,113 @@ a_new_number_in_an_identity_column_arrives() {
 
 # --- What holds up what
 
-scenario a_refused_transaction_does_not_hold_up_what_overwrites_its_fields
-a_refused_transaction_does_not_hold_up_what_overwrites_its_fields() {
+transfer() {
+  db "begin; update accounts set balance = balance - $3 where id = $1; update accounts set balance = balance + $3 where id = $2; ${4:-} commit"
+}
+
+# Five accounts with 100 each, and the tables orders and items.
+share_accounts() {
   create_orders
   create_items
-  fill_items 2
-  init 0 --both-ways orders=trade.orders --both-ways items=trade.items
+  db "create table accounts (id int primary key, balance int not null); insert into accounts $(series 5) select i, 100 from s"
+  init 0 --both-ways accounts=trade.accounts --both-ways orders=trade.orders --both-ways items=trade.items "$@"
   once
-  db "begin; insert into orders (id, amount) values ('large', 1000); update items set quantity = 2; commit"
+}
+
+scenario a_discard_takes_the_transactions_that_build_on_it
+a_discard_takes_the_transactions_that_build_on_it() {
+  share_accounts
+  transfer 1 2 30 "insert into orders (id, amount) values ('large', 1000);"
   once 1
-  db "begin; insert into orders (id, amount) values ('small', 1); update items set quantity = 3 where id = 1; commit"
-  db "update items set name = 'depends' where id = 2" # another field, so it needs the quantity first
+  transfer 1 3 5
   once 1
-  out_satisfies '.superseded == 1 and .waiting == 1'
-  chain_gives 'select id from trade.orders' small
-  chain_gives 'select name, quantity from trade.items order by id' 'item|3' 'item|1'
-  on 1 status
-  out_has 'superseded:'
-  on 0 discard "$(first_stuck)" --only
-  db "delete from orders where id = 'large'"
+  transfer 4 5 1
+  once 1
+  chain_gives 'select balance from trade.accounts order by id' 100 100 100 99 101
+  transfer 3 4 2 # the sender has not seen this one
+  on 2 discard "$(first_stuck)"
+  grep -q 'also discards 2 later transactions.*up to 1 row' "$scratch/err" || fail "$(cat "$scratch/err")"
+  on 0 discard "$(first_stuck)" --yes
+  out_has '7 changes, including those of 2 later transactions'
   once
-  both_give 'select name, quantity from items order by id' 'item|3' 'depends|2'
+  both_give 'select balance from accounts order by id' 100 100 100 99 101
+  both_give 'select count(*) from orders' 0
+  db_gives "select count(*) from tally_undo where action = 'delete'" 1
+}
+
+scenario the_chain_wins_only_over_whole_transactions postgresql mariadb
+the_chain_wins_only_over_whole_transactions() {
+  share_accounts --on-conflict chain
+  put accounts '{"id":2,"balance":100,"memo":"a"}' '{"id":1,"balance":90}' '{"id":5,"balance":110}'
+  transfer 1 2 30
+  db 'begin; update accounts set balance = 0 where id = 2; update accounts set balance = 230 where id = 3; commit'
+  once
+  both_give 'select balance from accounts order by id' 90 100 100 100 110
+
+  put accounts '{"id":1,"balance":80}' '{"id":5,"balance":120}'
+  transfer 1 2 30
+  transfer 2 3 1 "insert into orders (id, amount) values ('new', 1);" # only a person can have this row removed
+  once 1
+  out_satisfies '.conflicts == 2 and .waiting == 3'
+}
+
+scenario a_decision_can_select_rows
+a_decision_can_select_rows() {
+  share_accounts
+  transfer 1 2 30 "insert into orders (id, amount) values ('a', 1000);"
+  once 1
+  transfer 3 4 30 "insert into orders (id, amount) values ('b', 1000);"
+  once 1
+  on 0 discard --row trade.accounts=4 --yes
+  once 1
+  db_gives 'select id from orders' a
+  on 0 discard --row trade.orders --yes
+  once
+  both_give 'select count(*) from accounts where balance = 100' 5
+}
+
+scenario a_large_transaction_waits_and_pauses_whole
+a_large_transaction_waits_and_pauses_whole() {
+  local many
+  many="insert into items $(series 600) select i + 600 * k, 'item', 1, 1 from s, (select 0 k union select 1) t;"
+  share_accounts
+  transfer 1 2 30 "insert into orders (id, amount) values ('large', 1000);"
+  once 1
+  db "begin; $many update accounts set balance = 0 where id = 1; commit"
+  once 1
+  chain_gives 'select count(*) from trade.items' 0
+  on 0 discard --all --yes
+  once
+  both_give 'select count(*) from items' 0
+
+  limit_deletes 2
+  db "begin; $many delete from accounts where id > 2; commit"
+  once 1
+  chain_gives 'select count(*) from trade.items' 0
+  on 0 retry --deletes --from local --yes
+  once
+  both_give 'select count(*) from items' 1200
+  both_give 'select count(*) from accounts' 2
+}
+
+scenario replacing_rows_pauses_nothing
+replacing_rows_pauses_nothing() {
+  share_accounts
+  limit_deletes 2
+  db "begin; delete from accounts; insert into accounts $(series 5) select 10 + i, 100 from s; commit"
+  once
+  chain_gives 'select min(id), count(*) from trade.accounts' '11|5'
+}
+
+scenario tables_that_go_row_by_row_are_named
+tables_that_go_row_by_row_are_named() {
+  share_accounts
+  sed -i '/^\[database\]/a atomic = false' sync.toml
+  once
+  out_satisfies '.notes | any(test("accounts.*row by row"))'
+  transfer 1 2 30 "insert into orders (id, amount) values ('large', 1000);"
+  once 1
+  chain_gives 'select balance from trade.accounts where id = 1' 70
 }
 
 scenario a_long_text_can_be_edited
@@ -407,22 +493,4 @@ a_row_that_is_loaded_again_does_not_add_its_sum() {
   db 'truncate visits; insert into visits values (1, 5)'
   once
   both_give 'select n from visits' 5
-}
-
-scenario a_change_is_superseded_only_by_one_that_succeeds postgresql mariadb
-a_change_is_superseded_only_by_one_that_succeeds() {
-  create_orders
-  create_items
-  fill_items 1
-  init 0 --both-ways orders=trade.orders --both-ways items=trade.items
-  once
-  for quantity in 2 3; do
-    db "begin; insert into orders (id, amount) values ('large$quantity', 1000); update items set quantity = $quantity; commit"
-    once 1
-  done
-  out_satisfies '.superseded == 0'
-  on 0 discard "$(db "select max(number) from tally_outbox where local_table = 'orders'")" --yes
-  on 0 discard "$(first_stuck)" --only
-  once 1 # the orders are differences
-  both_give 'select quantity from items' 2
 }

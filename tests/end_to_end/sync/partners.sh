@@ -294,11 +294,43 @@ a_large_transaction_arrives_whole() {
   transact "$(store_step orders "$(new_order 5 7)")" "$(store_step orders "$(new_order behind 1)")"
   at_partner once 1
   at_partner db_gives 'select id from orders' other
-  on 0 discard "$(first_stuck)" --only
-  db "delete from orders where id = '2400'"
+  limit_deletes 5000
+  on 0 discard "$(first_stuck)" --yes
+  once 1 # another writer has changed a row that it would take back
+  on 0 discard "$(first_stuck)" --yes
   once
+  db_gives 'select id from orders order by id' 5 behind other
   at_partner once
-  at_partner db_gives 'select count(*) from orders' 2401
+  at_partner db_gives 'select id from orders order by id' 5 behind other
+}
+
+scenario an_expired_transaction_is_named_until_it_is_taken_back
+an_expired_transaction_is_named_until_it_is_taken_back() {
+  expect 0 "$tally" call distribution set_transaction_deadline seconds=1
+  send_half_a_transaction --mirror trade.orders=mirrored
+  soon state_is '.expired_transactions | length == 1'
+  at_partner once 1
+  out_satisfies '.expired_transactions[0].account == "erp@hq"'
+  limit_deletes 5000
+  on 0 discard "$(first_stuck)" --yes
+  once
+  both_give 'select id from orders' other
+  at_partner once_any
+  out_satisfies '.expired_transactions == []'
+}
+
+scenario an_account_has_few_open_transactions
+an_account_has_few_open_transactions() {
+  local n
+  for n in {1..17}; do
+    printf '{"part_of":"%032d","steps":[%s]}\n' "$n" "$(store_step items "{\"id\":$n}")"
+  done > parts.ndjson
+  expect 0 curl -sf -H "Authorization: Bearer $(< "$mesh/hq/erp.token")" -H 'Content-Type: application/x-ndjson' \
+    --data-binary @parts.ndjson "$(url_of hq)/v1/operations?wait=finalized"
+  out_has too_many_open_transactions
+  chain_gives 'select count(*) from trade.items' 16
+  expect 0 "$tally" call distribution end_transaction account=erp "id=$(printf %032d 1)"
+  chain_gives 'select count(*) from distribution.open_transactions' 15
 }
 
 scenario a_person_can_apply_a_transaction_that_never_ends

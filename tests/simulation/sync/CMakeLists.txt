@@ -1,5 +1,5 @@
 # The model is compiled once. Each test links it with its own machines.
-add_library(tallymesh_sync_model STATIC checks.cpp drivers.cpp model.cpp parts.cpp simulation.cpp)
+add_library(tallymesh_sync_model STATIC checks.cpp drivers.cpp model.cpp outbox.cpp parts.cpp simulation.cpp)
 tallymesh_target(tallymesh_sync_model)
 target_compile_options(tallymesh_sync_model PRIVATE -O1)
 target_link_libraries(tallymesh_sync_model PUBLIC tallymesh_messages)

@@ -32,6 +32,7 @@ void world::check_sent(database& db, const unit& entries) {
     note(db.name,
          is_load(entries) ? "merges a load from entry" : "merges transactions from entry",
          first.number);
+  check_whole(db, entries);
   for (const auto* change : entries)
     check_order(db, db.data.outbox.at(change->number).stored);
   for (const auto* change : entries)
@@ -73,26 +74,115 @@ void world::check_sent(database& db, const unit& entries) {
     }
 }
 
+static row_id any_key(const local_write& write) { return std::max(write.from, write.to); }
+
+static bool share_row(const outbox_row& left, const outbox_row& right) {
+  return (right.write.from != 0 && left.touches(right.write.from))
+         || (right.write.to != 0 && left.touches(right.write.to));
+}
+
+/// An operation has all of its transactions. None of them, and no first part, goes without an
+/// earlier transaction that has changed one of its rows.
+void world::check_whole(database& db, const unit& entries) {
+  const auto& operation = entries.front()->operation;
+  if (!db.options.is_atomic || is_load(entries) || chain_.receipts.contains(operation)) return;
+  std::map<int, std::vector<const outbox_row*>> transactions; // in the order of their commits
+  for (const auto& [number, row] : db.data.outbox)
+    if (row.stored.action != entry_action::load) transactions[row.committed].push_back(&row);
+  const auto is_sent = [&](const outbox_row* row) {
+    return row->stored.operation == operation;
+  };
+  const auto only_adds = [&](const outbox_row* row) { return row->write.only_adds(db.listed); };
+  for (const auto& [committed, own] : transactions) {
+    if (std::ranges::none_of(own, is_sent)) continue;
+    for (const auto* row : own)
+      require(is_sent(row) || row->stored.is_split
+                  || (row->status >= entry_status::done && !row->given_up_at),
+              "whole", db, any_key(row->write),
+              "is missing in the operation of its transaction");
+    for (const auto& [earlier_commit, earlier] : transactions) {
+      if (earlier_commit >= committed || entries.front()->is_reversal) break;
+      // What was given up before this transaction has committed, it does not build on.
+      const auto is_missing = [&, now = committed](const outbox_row* other) {
+        if (other->given_up_at) return other->given_up_at > now && !other->stored.is_reversal;
+        // A known limit; see README.md.
+        if (db.has_full_window && merged_ids_.contains(other->stored.operation)) return false;
+        return other->status < entry_status::done && !is_sent(other);
+      };
+      if (std::ranges::none_of(earlier, is_missing)) continue;
+      // R7.1: transactions that only add can be in flight together.
+      if (std::ranges::all_of(own, only_adds) && std::ranges::all_of(earlier, only_adds)
+          && (earlier.back()->status == entry_status::pending || sent_ids_.contains(operation)))
+        continue;
+      for (const auto* other : earlier)
+        for (const auto* row : own)
+          require(row->status >= entry_status::done || !share_row(*other, *row)
+                      || !(is_missing(other) || other->has_taken_effect),
+                  "order", db, any_key(row->write), "is sent without an earlier transaction");
+    }
+  }
+  sent_ids_.insert(operation);
+}
+
+/// At the end, the chain has each transaction, or has nothing of it. Only an erasure, or a
+/// decision against a reversal, leaves a part.
+void world::check_nothing_half(database& db) {
+  if (!db.options.is_atomic) return;
+  std::set<int> given_up;
+  std::map<std::pair<int, std::set<row_id>>, int> remaining;
+  for (const auto& [number, row] : db.data.outbox) {
+    if (row.stored.action == entry_action::load) continue;
+    if (row.given_up_at && row.status == entry_status::discarded && !row.stored.is_reversal)
+      given_up.insert(row.committed);
+    remaining[{row.committed, {row.write.from, row.write.to}}] +=
+        row.stored.is_reversal ? -1 : row.has_taken_effect;
+  }
+  for (const auto& [changes, count] : remaining)
+    require(count <= 0 || !given_up.contains(changes.first), "whole", db,
+            *changes.second.rbegin(), "keeps a change of a discarded transaction");
+}
+
+/// R4.3: a delete that nobody has confirmed has taken effect.
+void world::check_brake(database& db, const outbox_row& deleting) {
+  std::array<std::int64_t, 2> lost{}; // by its transaction
+  std::int64_t recently_lost = 0;
+  for (const auto& [number, row] : db.data.outbox) {
+    const auto& change = row.stored;
+    const int added = change.action == entry_action::insert;
+    const int removed = change.is_delete() && !confirmed_.contains(row.write.serial);
+    if (row.committed == deleting.committed)
+      lost[table_of(any_key(row.write))] += removed - added;
+    const bool is_recent =
+        change.created_ms + 290'000 >= now_ms_ && executed_.contains(row.write.serial);
+    recently_lost += (is_recent ? removed : 0) - added;
+  }
+  const auto row = deleting.write.from;
+  require(deleting.stored.action != entry_action::truncate || lost[table_of(row)] <= 0, "R4.3",
+          db, row, "is truncated without confirmation");
+  require(std::max({lost[0], lost[1], recently_lost})
+              <= static_cast<std::int64_t>(db.options.max_deletes),
+          "R4.3", db, row, "is one of too many unconfirmed deletes");
+}
+
 /// An entry waits for the earlier ones of its row, and for the insert of its parent.
 void world::check_order(database& db, const entry& change) {
-  const auto& write = db.data.outbox.at(change.number).write;
-  const auto row = std::max(write.from, write.to);
+  const auto& sent = db.data.outbox.at(change.number);
+  const auto& write = sent.write;
+  const auto row = any_key(write);
   for (const auto& [number, earlier] : db.data.outbox) {
     if (number >= change.number) break;
-    if (earlier.status == entry_status::done || earlier.stored.operation == change.operation)
+    if (earlier.status == entry_status::done || earlier.stored.operation == change.operation
+        || (change.is_reversal && earlier.committed != sent.committed))
       continue;
     // A known limit; see README.md.
     if (db.has_full_window && merged_ids_.contains(earlier.stored.operation)) continue;
-    if (earlier.status == entry_status::discarded) {
-      require(number != write.parent_entry || change.number > earlier.last_dependent
-                  || confirmed_.contains(write.serial),
-              "R7.2", db, row, "is sent although its parent was discarded");
+    if (earlier.status == entry_status::discarded || earlier.given_up_at) {
+      require(number != write.parent_entry || earlier.given_up_at < sent.committed, "R7.2", db,
+              row, "is sent although its parent was discarded");
       continue;
     }
     require(number != write.parent_entry, "R7.2", db, row, "is sent before its parent");
-    if (!earlier.touches(write.from ? write.from : row)
-        && !earlier.touches(write.to ? write.to : row))
-      continue;
+    if (!share_row(earlier, sent)) continue;
     require(write.only_adds(db.listed) && earlier.write.only_adds(db.listed), "order", db, row,
             "has a change that is sent before an earlier one has its outcome");
     note(db.name, "sends additions together", row);
@@ -190,9 +280,7 @@ void world::check_executed(database& db, const unit& entries, const records& bef
     path = {path.second == from ? path.first : from, to};
     if (from != to && row.stored.action != entry_action::load) created.insert(to);
     if (now || confirmed_.contains(serial) || !before.contains(from)) continue;
-    require(row.stored.action != entry_action::truncate, "R4.3", db, from,
-            "is truncated without confirmation");
-    count_delete(db, db.data.sent_deletes_ms);
+    check_brake(db, row);
   }
   for (const auto& [serial, path] : paths) {
     const auto [from, to] = path;
@@ -229,6 +317,9 @@ void world::check_given_up(database& db, const outbox_row& row) {
       if (from != to || before->cells[field] != after->cells[field]) facts.given_up.set(field);
     facts.is_excused = facts.is_excused || !db.receives(key);
   }
+  if (after && from != to && row.stored.action != entry_action::load
+      && discarded_.contains(serial))
+    db.data.facts[to].is_withdrawn = db.data.facts[to].may_delete = true;
 }
 
 /// A local row has gone. That is wrong if its only news is a new key, and it is there now.
@@ -294,14 +385,15 @@ void world::check_row(database& db, row_id row, const record& old) {
     require(
         (!now || is_rekeyed)
             && (is_deleted || now
+                || (facts.is_withdrawn && (is_gone || last == nullptr || db.rights_version > 1))
                 || (is_gone
                     && (facts.is_repaired || (facts.may_catch_up && chain_had(db.listed))))),
         "R1.2", db, row, "has vanished without a delete on the chain");
     require(db.unsent(row, height) == applying::local_row::outbox::none, "E3", db, row,
             "is deleted with an unsent change");
-    require(now || facts.is_repaired || old.serial != facts.inserted_serial
-                || chain_had(db.listed) || (facts.is_excused && !db.sees(row))
-                || is_news([&](auto& change) {
+    require(now || facts.is_repaired || facts.is_withdrawn
+                || old.serial != facts.inserted_serial || chain_had(db.listed)
+                || (facts.is_excused && !db.sees(row)) || is_news([&](auto& change) {
                      return !change.after && change.height > facts.inserted_at;
                    }),
             "R1.4", db, row, "is deleted for a delete that is older than the row");
@@ -432,6 +524,7 @@ void world::check_applied(database& db, const records& before, const std::set<ro
       continue;
     }
     facts.given_up.reset();
+    facts.is_withdrawn = false;
     facts.is_repaired = facts.may_catch_up = facts.may_delete = facts.may_cascade = false;
     if (data.rights_version == db.rights_version && db.sees(row)) facts.settled = data.cursor;
   }

@@ -63,7 +63,7 @@ bool world::start(database& db) {
                                 && !db.has_noticed_restore;
   db.has_noticed_restore = true;
   db.release_waiting();
-  db.sender.emplace(db.options, db.data.sent_deletes);
+  db.sender.emplace(db.options);
   db.applier.emplace(db.options.max_deletes, db.data.applied_deletes);
   return true;
 }
@@ -86,7 +86,13 @@ void world::step_sender(database& db) {
   };
   if (db.sender_effects.empty()) {
     purge_erased(db);
+    finish_splits(db);
+    db.is_round_outdated = false;
     answer(round_started{});
+  } else if (db.is_round_outdated
+             && std::holds_alternative<sending::persist>(db.sender_effects.front())) {
+    note(db.name, "round is outdated");
+    return db.sender_effects.clear();
   } else if (fails()) {
     note(db.name, "round fails");
     return db.sender_effects.clear();
@@ -102,6 +108,7 @@ void world::step_sender(database& db) {
 void world::purge_erased(database& db) {
   for (const auto erased : std::exchange(db.data.to_purge, {}))
     for (auto& [number, row] : db.data.outbox) {
+      if (row.touches(erased)) row.has_taken_effect = false; // it loses its values
       if (!row.touches(erased) || !row.is_stuck()) continue;
       note(db.name, "purges entry", number);
       row.status = entry_status::discarded;
@@ -120,42 +127,35 @@ static row_image image_of(const database& db, row_id row, const record& content)
   return image;
 }
 
+entry database::decode(const outbox_row& row) const {
+  auto change = row.stored;
+  const auto& [serial, from, to, before, after, parent_entry] = row.write;
+  change.table = &tables[table_of(std::max(from, to))];
+  if (before) change.before = image_of(*this, from, *before);
+  if (after) change.after = image_of(*this, to, *after);
+  if (const std::int64_t added = row.write.added()) change.differences = {{"stock", added}};
+  if (change.operation.empty()) change.steps.clear();
+  change.derive_keys();
+  return change;
+}
+
 sending::window_read world::read(database& db, const sending::read_window& request) {
   db.round_height = chain_.height;
-  sending::window_read window{.now_ms = now_ms_};
+  sending::window_read window{.brake = db.data.sender_brake};
+  choose_split(db, request, window);
+  for (const int table : {0, 1})
+    if (size_of(db.data.rows, table) == 0) window.empty_tables.insert(table_names[table]);
   for (const auto& [number, row] : db.data.outbox) {
-    if (row.status == entry_status::paused && row.stored.is_delete()) {
-      window.paused_tables.insert(row.stored.key.table);
-      window.has_paused_parts = window.has_paused_parts || row.stored.is_split;
-    }
-    if (row.is_stuck())
-      each_key(row.stored, [&, first = number](const row_key& key) {
-        window.earlier.keys.try_emplace(key, first);
-      });
-    for (const auto& link : row.stored.provides) {
-      if (row.is_stuck()) window.earlier.links.try_emplace(link, number);
-      auto& last = window.earlier.discarded[link];
-      last = std::max(last, row.last_dependent);
-    }
-    if (row.status != request.status) continue;
-    if (window.entries.size() == request.max_entries) {
-      const auto& later = row.stored;
-      window.unfinished.insert(later.operation.empty() ? later.transaction : later.operation);
-      if (later.is_delete() && later.operation.empty() && later.decision == decision::none)
-        ++window.deletes_behind[key_of(row.write.from).table];
+    const auto& change = row.stored;
+    if (db.is_held(row) && !window.split) window.held.push_back({number, footprint_of(change)});
+    if (row.status != request.status
+        || (window.split ? change.transaction != db.round_split : change.is_split))
       continue;
-    }
-    auto& change = window.entries.emplace_back(row.stored);
-    const auto& [serial, from, to, before, after, parent_entry] = row.write;
-    const auto table = table_of(std::max(from, to));
-    change.table = &db.tables[table];
-    if (before) change.before = image_of(db, from, *before);
-    if (after) change.after = image_of(db, to, *after);
-    if (const std::int64_t added = row.write.added()) change.differences = {{"stock", added}};
-    if (change.operation.empty()) change.steps.clear();
-    change.derive_keys();
-    if (change.is_delete() && size_of(db.data.rows, table) == 0)
-      window.empty_tables.insert(change.table);
+    if (window.entries.size() < request.max_entries)
+      window.entries.push_back(db.decode(row));
+    else
+      window.unfinished.insert(change.operation.empty() ? change.transaction
+                                                        : change.operation);
   }
   window.unfinished.erase("");
   window.is_cut = window.entries.size() == request.max_entries;
@@ -213,19 +213,26 @@ void world::persist(database& db, const sending::persist& request) {
     row.stored = *update.changed;
     row.stored.before = row.stored.after = std::nullopt;
     row.stored.height = update.height;
+    row.stored.is_judged = true;
     row.status = update.status;
+    row.has_taken_effect = update.status == entry_status::done && update.reason != "no_change"
+                           && executed_.contains(row.write.serial);
+    row.has_chain_row = update.on_chain.has_value();
     row.is_outcome_unknown = update.reason == "outcome_unknown";
     note(db.name, names_of(row.status)[static_cast<std::size_t>(row.status)], "entry",
          row.stored.number, update.reason, update.detail, "at", update.height);
-    if (row.stored.is_split) note(db.name, "splits transaction");
-    if (update.reason == "parent_discarded") note(db.name, "refuses orphan");
-    if (row.status == entry_status::discarded) row.last_dependent = db.data.last_number;
     check_outcome(db, row, update);
   }
   for (const auto& change : request.inbox)
     db.append(change);
   if (request.releases_waiting) db.release_waiting();
-  if (request.deletes) db.data.sent_deletes = *request.deletes;
+  if (request.brake) db.data.sender_brake = *request.brake;
+  for (const auto* first : request.splits)
+    split(db, *first);
+  if (request.stage) db.data.splits.at(db.round_split).stage = *request.stage;
+  for (const auto& update : request.updates)
+    if (db.data.outbox.at(update.changed->number).status == entry_status::conflict)
+      discard(db, update.changed->number, decision::yield);
 }
 
 bool world::may_repeat(const database& db, const unit& entries) {
@@ -365,7 +372,7 @@ static row_change change_of(const database& db, const version& event, bool is_er
     if (!event.after) change.new_key = key_of(event.other_key);
   }
   change.is_own = std::ranges::any_of(db.data.outbox, [&](auto& row) {
-    return row.second.stored.operation == event.operation;
+    return row.second.stored.operation == event.operation && !row.second.stored.is_reversal;
   });
   const auto image = [&](const std::optional<record>& content) {
     auto fields = fields_of(event.row, content.value_or(record()), db.shared);
@@ -382,7 +389,7 @@ static row_change change_of(const database& db, const version& event, bool is_er
   change.is_new |= std::ranges::any_of(db.data.outbox, [&](auto& row) {
     const auto& own = row.second.stored;
     return own.operation == event.operation && own.action == entry_action::insert
-           && own.key == change.key;
+           && own.key == change.key && !own.is_reversal;
   });
   return change;
 }

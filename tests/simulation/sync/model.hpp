@@ -139,9 +139,9 @@ struct outbox_row {
   entry stored; ///< without images
   local_write write;
   entry_status status = entry_status::pending;
-  std::uint64_t last_dependent = 0; ///< if the sender has discarded it
-  std::uint64_t captured_at = 0;    ///< the height of the chain
-  bool is_outcome_unknown = false;
+  std::uint64_t captured_at = 0; ///< the height of the chain
+  bool is_outcome_unknown = false, has_taken_effect = false, has_chain_row = false;
+  int committed = 0, given_up_at = 0; ///< for the checks: serials, which order these moments
   bool is_stuck() const {
     return status >= entry_status::paused && status <= entry_status::conflict;
   }
@@ -153,9 +153,10 @@ struct row_facts {
   std::uint64_t settled = 0; ///< changes of the chain up to here justify no more writes
   column_set given_up;       ///< by a person, or by on_conflict = "chain"
   bool is_repaired = false, may_catch_up = false, may_delete = false, may_cascade = false;
-  bool is_excused = false;              ///< a person or an uncaptured write has made it differ
-  int inserted_serial = 0;              ///< of the last row that an application has put here
-  std::uint64_t inserted_at = 0;        ///< the cursor at that time
+  bool is_withdrawn = false;     ///< a person has discarded the change that has put a row here
+  bool is_excused = false;       ///< a person or an uncaptured write has made it differ
+  int inserted_serial = 0;       ///< of the last row that an application has put here
+  std::uint64_t inserted_at = 0; ///< the cursor at that time
   std::uint64_t inserted_at_height = 0; ///< of the chain; 0 if it had another key before
   bool has_erasure_event = false;       ///< since then, or still in the inbox
 };
@@ -165,19 +166,25 @@ struct storage {
   records rows;
   std::set<row_id> notes; ///< parents with a row in a table that is not shared
   std::map<std::uint64_t, outbox_row> outbox;
+  struct end_mark {
+    std::uint64_t last_part = 0;
+    sending::split_stage stage = sending::split_stage::queued;
+  };
+  std::map<std::string, end_mark> splits; ///< by transaction
+  brake sender_brake;
   std::map<std::uint64_t, row_change> inbox;
   std::multimap<row_id, record> undo;
   std::set<row_id> to_purge;
   std::uint64_t last_number = 0, cursor = 0, rights_version = 0;
   std::optional<std::uint64_t> rights_changed_at;
-  delete_meter sent_deletes, applied_deletes;
+  delete_meter applied_deletes;
   std::array<bool, 2> is_unverified{};
   column_fields columns;
   database_identity identity;
 
   // For the checks:
   std::map<row_id, row_facts> facts;
-  std::vector<std::uint64_t> sent_deletes_ms, applied_deletes_ms;
+  std::vector<std::uint64_t> applied_deletes_ms;
 };
 
 /// Uncommitted. It has a lock on each row of `rows`.
@@ -221,7 +228,9 @@ struct database : settings {
   std::deque<sending::effect> sender_effects;
   std::deque<applying::effect> applier_effects;
   std::uint64_t round_height = 0;
-  bool has_full_window = false; ///< of the largest size
+  std::string round_split;        ///< the transaction whose parts are in the window
+  bool is_round_outdated = false; ///< a person has decided since it began
+  bool has_full_window = false;   ///< of the largest size
   batch_info batch;
   transaction applying;
   std::optional<std::deque<ordered_request>> log; ///< instead of outbox, sender and applier
@@ -233,6 +242,8 @@ struct database : settings {
   }
   bool is_locked(row_id row, const transaction& asking) const;
   bool has_in_inbox(row_id row) const;
+  bool is_held(const outbox_row& row) const;
+  entry decode(const outbox_row& row) const;
   applying::local_row::outbox unsent(row_id row, std::uint64_t height) const;
   void append(row_change change);
   void release_waiting();
@@ -291,12 +302,22 @@ private:
   applying::rows_written write(database& db, const applying::write_rows& request);
   void commit(database& db, const applying::commit& request);
 
+  // outbox.cpp
+  void choose_split(database& db, const sending::read_window& request,
+                    sending::window_read& window);
+  void split(database& db, const entry& first);
+  void finish_splits(database& db);
+  void discard(database& db, std::uint64_t first, decision choice);
+
   // parts.cpp
   void append_to_log(database& db, const transaction& ended);
   void send_part(database& db);
 
   // checks.cpp
   void check_sent(database& db, const unit& entries);
+  void check_whole(database& db, const unit& entries);
+  void check_brake(database& db, const outbox_row& deleting);
+  void check_nothing_half(database& db);
   void check_order(database& db, const entry& change);
   void check_executed(database& db, const unit& entries, const records& before);
   void check_counters(database& db, const unit& entries, const records& before);
@@ -339,7 +360,7 @@ private:
   std::set<int> executed_, overwriting_, confirmed_, discarded_;
   std::set<int> received_; ///< in an operation that has succeeded
 
-  std::set<std::string> merged_ids_;
+  std::set<std::string> merged_ids_, sent_ids_;
 
   std::map<std::string, std::uint64_t> prepared_at_; ///< by operation, the height of its round
   std::map<row_id, int> totals_;                     ///< of a ledger: the sum of all additions

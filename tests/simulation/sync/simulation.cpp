@@ -36,6 +36,8 @@ void world::run() {
     if (!db.is_copy && !db.log) check_level(db);
   for (auto& db : databases_)
     if (!db.is_copy) check_totals(db);
+  for (auto& db : databases_)
+    if (!db.is_copy) check_nothing_half(db);
 }
 
 void world::create_database(int number) {
@@ -92,6 +94,9 @@ void world::step_once() {
   if (dice < 150) return step_applier(db);
   if (dice < 164) {
     const auto row = any_row();
+    if (chance(2)) // too large for one operation
+      for (int i = 0; i < 2 * max_id; ++i)
+        application_writes(db, session, any_row(), true);
     const int burst = chance(is_ledger_ ? 15 : 4) ? 3 + pick(3) : 0; // makes the row hot
     for (int i = 0; i <= burst; ++i) {
       application_writes(db, session, i > 0 && chance(15) ? any_row() : row,
@@ -175,7 +180,8 @@ void world::settle() {
   const auto is_busy = [&](const database& db) {
     if (db.log) return !db.log->empty();
     return !db.is_copy
-           && (db.data.cursor < chain_.height || db.data.rights_version != db.rights_version
+           && (!db.data.splits.empty() || db.data.cursor < chain_.height
+               || db.data.rights_version != db.rights_version
                || std::ranges::any_of(
                    db.data.outbox,
                    [](auto& row) { return row.second.status < entry_status::done; })
@@ -345,9 +351,11 @@ void world::application_commits(database& db, transaction& session) {
     return;
   commit_rows(ended, db.data.rows, db.data.notes);
   if (db.log) return append_to_log(db, ended);
+  const auto committed = ++serial_;
   for (const auto& row : ended.entries) {
     const auto& [serial, from, to, before, after, parent_entry] = row.write;
     (db.data.outbox[row.stored.number] = row).captured_at = chain_.height;
+    db.data.outbox[row.stored.number].committed = committed;
     note(db.name, "application commits", name_of(row.stored.action), "entry", row.stored.number,
          "of", row.stored.transaction + ":", from, before, "->", to, after);
     if (!after || from == to) continue;
@@ -375,7 +383,8 @@ void world::bypass_capture(database& db) {
 // --- People
 
 void world::decide_entries(database& db, bool discards_all) {
-  std::map<std::string, decision> choices; // by operation; "" for all paused deletes
+  std::map<std::string, decision>
+      choices; // by operation or split transaction; "" for all paused deletes
   for (auto& [number, row] : db.data.outbox) {
     const bool is_paused = row.status == entry_status::paused;
     if (!is_paused && row.status != entry_status::refused
@@ -388,16 +397,26 @@ void world::decide_entries(database& db, bool discards_all) {
                            : std::array{decision::none, decision::retry, decision::overwrite,
                                         decision::discard}[pick(4)];
     auto& change = row.stored;
-    const auto choice = choices.try_emplace(change.operation, drawn).first->second;
+    const auto choice =
+        choices
+            .try_emplace(change.is_split && !is_paused ? change.transaction : change.operation,
+                         drawn)
+            .first->second;
     if (choice == decision::none) continue;
+    db.is_round_outdated = true;
+    if (choice == decision::discard || change.is_given_up()) {
+      note(db.name, "person discards", "entry", number);
+      discard(db, number, decision::discard);
+      continue;
+    }
     if (is_paused && !change.is_delete()) { // it has only waited with its transaction
       row.status = entry_status::pending;
       continue;
     }
     constexpr std::array situations{"", "person retries", "person overwrites",
-                                    "person confirms", "person discards"};
+                                    "person confirms"};
     note(db.name, situations[static_cast<std::size_t>(choice)], "entry", number);
-    (choice == decision::discard ? discarded_ : confirmed_).insert(row.write.serial);
+    confirmed_.insert(row.write.serial);
     // E6: it may take effect again if a person asks for it who was told of the restore.
     if (row.is_outcome_unknown) {
       change.is_in_doubt = false;
@@ -409,7 +428,7 @@ void world::decide_entries(database& db, bool discards_all) {
     change.attempts += change.operation.empty() ? 0 : 1;
     change.operation.clear();
     change.decision = choice;
-    if (choice != decision::discard) change.height = 0;
+    change.height = 0;
     db.release_waiting();
   }
 }

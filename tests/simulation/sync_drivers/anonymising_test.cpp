@@ -127,8 +127,7 @@ private:
   int pick(int count) { return static_cast<int>(random_() % static_cast<unsigned>(count)); }
 
   static std::uint64_t overwrite_conflicts(organisation& actor) {
-    return decide(actor.administrator(), {.all = true}, decision::overwrite, std::nullopt)
-        .value();
+    return actor.decide({.all = true}, decision::overwrite).value();
   }
 
   void step() {

@@ -197,6 +197,21 @@ local_database& organisation::administrator() {
   return *administrator_;
 }
 
+result<std::uint64_t> organisation::decide(const selection& entries, decision choice) {
+  chain_view chain(chain_.connect(name));
+  if (!administrator_plan_ && choice == decision::discard) {
+    TALLYMESH_TRY(administrator_plan_, survey_and_plan(file_, administrator(), chain));
+  }
+  const auto decoder = administrator_plan_
+                           ? std::optional(entry_decoder{*administrator_plan_, chain})
+                           : std::nullopt;
+  TALLYMESH_TRY(const auto done,
+                tally::sync::decide(administrator(), decoder ? &*decoder : nullptr, entries,
+                                    choice, std::nullopt));
+  if (done.removed.dependents > 0) ++discards_with_dependents;
+  return done.changes;
+}
+
 std::size_t organisation::count_differences() {
   std::size_t count = 0;
   for (const auto& binding : process_->planned.tables) {

@@ -4,6 +4,7 @@
 
 #include "tests/simulation/sync_drivers/mesh.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
+#include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/source.hpp"
 
 struct sqlite3;
@@ -49,6 +50,9 @@ public:
   bool restore();
   /// A session without faults.
   local_database& administrator();
+  /// Returns the number of changes; see sync::decide.
+  result<std::uint64_t> decide(const selection& entries, decision choice);
+  std::uint64_t discards_with_dependents = 0;
   /// Of all tables with the chain.
   std::size_t count_differences();
 
@@ -72,6 +76,7 @@ private:
   connection keeper_, backup_;
   std::unique_ptr<process> process_;
   std::optional<local_database> administrator_;
+  std::optional<plan> administrator_plan_;
   int open_transactions_ = 0, steps_ = 0;
   bool is_sending_ = false, is_applying_ = false, is_starting_ = false, has_failed_ = false;
 };

@@ -38,6 +38,7 @@ enum class story {
   erasures,        ///< one writer, and a member who erases items
   several_writers, ///< with conflicts
   restores,        ///< additions, refusals and decisions
+  discards,        ///< one writer, whose transfers are also refused
 };
 
 using situations = std::map<std::string, std::uint64_t>;
@@ -45,7 +46,8 @@ using situations = std::map<std::string, std::uint64_t>;
 class run {
 public:
   run(std::uint64_t seed, situations& reached)
-      : random_(seed), reached_(reached), story_(static_cast<story>(seed % 4)) {}
+      : random_(seed), reached_(reached),
+        story_(seed % 10 == 9 ? story::discards : static_cast<story>(seed % 4)) {}
 
   void play() {
     set_up();
@@ -69,6 +71,9 @@ private:
   organisation& partner() { return all_[1]; }
   organisation& mirror() { return all_[2]; }
   bool has_one_writer() const { return story_ <= story::erasures; }
+  organisation& any_writer() {
+    return has_one_writer() || story_ == story::discards ? writer() : all_[pick(2)];
+  }
 
   void set_up() {
     for (const auto& account : {"guest-writer", "guest-partner", "guest-mirror"}) {
@@ -106,7 +111,7 @@ private:
     ++depth_;
     const auto dice = pick(100);
     if (dice < 30) {
-      (has_one_writer() ? writer() : all_[pick(2)]).send();
+      any_writer().send();
     } else if (dice < 52) {
       actor.apply();
     } else if (dice < 57) {
@@ -116,7 +121,7 @@ private:
     } else if (dice < 62) {
       chain_.make_block();
     } else if (dice < 90) {
-      write(has_one_writer() ? writer() : all_[pick(2)]);
+      write(any_writer());
     } else if (&actor != &mirror()) {
       intervene(actor);
     }
@@ -157,6 +162,7 @@ private:
   void write(organisation& application) {
     if (application.is_locked()) return;
     if (story_ == story::restores) return add(application);
+    if (story_ == story::discards) return risk_transfer(application);
     std::vector<int> ids, free_ids;
     for (int id = 1; id <= max_id; ++id) {
       const auto name =
@@ -186,6 +192,18 @@ private:
       sql = transfer({ids.begin(), ids.begin() + (is_large ? 3 : 2)}, is_large);
     }
     if (!sql.empty() && application.commit(sql)) note("commits", application.name + " " + sql);
+  }
+
+  /// The chain refuses its last change, if that sets a grade above 9.
+  void risk_transfer(organisation& application) {
+    std::vector ids{1, 2, 3, 4};
+    std::ranges::shuffle(ids, random_);
+    const bool is_large = has_large_transactions_ && chance(20);
+    auto sql = transfer({ids.begin(), ids.begin() + (is_large ? 3 : 2)}, is_large);
+    if (chance(20)) sql += insert(100 + ++serial_);
+    if (chance(is_large ? 70 : 20))
+      sql += "update totals set grade = " + std::to_string(10 + ++serial_) + " where id = 2;";
+    if (application.commit(sql)) note("commits", application.name + " " + sql);
   }
 
   /// Each addition has two bits of its own in the total. The chain refuses a grade of 10.
@@ -262,16 +280,13 @@ private:
       const auto choice = discards_all || is_in_doubt || chance(50)        ? decision::discard
                           : story_ == story::several_writers && chance(50) ? decision::overwrite
                                                                            : decision::retry;
-      const selection entries{.numbers = {number_in(line)},
-                              .only = !discards_all && !is_in_doubt && chance(60)};
-      if (decide(actor.administrator(), entries, choice, std::nullopt))
+      if (actor.decide({.numbers = {number_in(line)}}, choice))
         note(is_in_doubt ? "doubts" : "decides",
-             actor.name + " " + line + " " + name_of(choice) + (entries.only ? " only" : ""));
+             actor.name + " " + line + " " + name_of(choice));
     }
-    BOOST_TEST_REQUIRE(decide(actor.administrator(),
-                              {.local_deletes = true, .chain_deletes = true}, decision::retry,
-                              std::nullopt)
-                           .has_value());
+    BOOST_TEST_REQUIRE(
+        actor.decide({.local_deletes = true, .chain_deletes = true}, decision::retry)
+            .has_value());
   }
 
   void settle() {
@@ -304,7 +319,7 @@ private:
   void check_reader(organisation& reader) {
     if (!reader.query("select 1 from tally_inbox where status = 'incomplete'").empty())
       note("waits for an end mark", reader.name);
-    if (story_ == story::one_writer)
+    if (story_ == story::one_writer || story_ == story::discards)
       BOOST_TEST_REQUIRE(reader.query("select sum(amount) from items").front() == "0",
                          reader.name << " sees a part of a transaction");
     if (!has_one_writer() || &reader != &partner()) return;
@@ -349,7 +364,10 @@ private:
         actor.query("select 1 from tally_inbox where status in ('waiting', 'incomplete')")
             .empty(),
         actor.name << " still waits");
-    if (has_one_writer())
+    if (actor.discards_with_dependents > 0) note("discards dependents");
+    if (!actor.query("select 1 from tally_outbox where is_reversal = 1").empty())
+      note("takes back");
+    if (has_one_writer() || story_ == story::discards)
       BOOST_TEST_REQUIRE((is_level && held.empty()),
                          actor.name << " is not level: " << join(held, std::identity()));
     note(is_level ? "ends level" : "ends with a report", actor.name);
@@ -385,8 +403,8 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
   for (const auto& [situation, count] : reached)
     BOOST_TEST_MESSAGE(situation << ": " << count);
   if (seeds < 50) return;
-  for (const auto* situation :
-       {"doubts", "erases under earlier keys", "is restored", "waits for an end mark"})
+  for (const auto* situation : {"discards dependents", "doubts", "erases under earlier keys",
+                                "is restored", "takes back", "waits for an end mark"})
     BOOST_TEST(reached[situation] > 0u, situation << " was never reached");
 }
 

@@ -28,8 +28,8 @@ std::vector<entry> entries_of(const std::vector<std::string>& texts) {
   return all;
 }
 
-/// For each unit its numbers, and whether it goes (+), is merged (*), comes later (.), waits
-/// (!) or is orphaned (?).
+/// For each unit its numbers, and whether it goes (+), is merged (*), comes later (.) or waits
+/// (!).
 std::string scheduled(std::vector<entry> all, obstacles earlier = {}) {
   auto units = transactions_of(all);
   sort_by_commit(units);
@@ -38,13 +38,13 @@ std::string scheduled(std::vector<entry> all, obstacles earlier = {}) {
     if (!text.empty()) text += ' ';
     for (const auto* change : entries)
       text += std::to_string(change->number);
-    text += "+*.!?"[static_cast<int>(when)];
+    text += "+*.!"[static_cast<int>(when)];
   }
   return text;
 }
 
 obstacles blocked_at(const char* key, std::uint64_t number) {
-  return {{{row_key{"t", key}, number}}};
+  return {{held_change{number, {.rows = {row_key{"t", key}}}}}};
 }
 
 BOOST_AUTO_TEST_CASE(a_transaction_that_began_first_can_have_committed_last) {
@@ -87,7 +87,7 @@ BOOST_AUTO_TEST_CASE(nothing_overtakes_a_merged_operation_that_has_no_outcome) {
   all[0].steps.emplace_back();
   all[1].before = all[1].after = row_image{all[1].key, {{"n", "old"}}};
   all[1].after->values = {{"n", "new"}};
-  sending::sender sender({"000000"}, {});
+  sending::sender sender(sending::options{"000000"});
   const auto first_effect = [&](sending::window_read window) {
     sender.handle(sending::round_started{});
     return sender.handle(std::move(window)).front();
@@ -110,7 +110,7 @@ BOOST_AUTO_TEST_CASE(a_load_is_halved_if_too_large_and_goes_row_by_row_if_refuse
     change.table = &table;
     change.after = row_image{change.key, {}};
   }
-  sender machine({"000000"}, {});
+  sender machine(sending::options{"000000"});
   const auto operations_of_round = [&](receipt::outcome result) {
     machine.handle(round_started{});
     machine.handle(window_read{all});
@@ -134,12 +134,20 @@ BOOST_AUTO_TEST_CASE(a_number_that_is_used_again_after_a_restore_gives_another_m
   BOOST_TEST(merged_id_of(merged, "000000") != before_restore);
 }
 
-BOOST_AUTO_TEST_CASE(an_unchanged_row_does_not_let_an_addition_be_merged) {
-  auto all = entries_of({"Ax", "Bx", "Cx", "Dx", "Dy"});
-  all[3].is_addition = true;
+BOOST_AUTO_TEST_CASE(an_addition_does_not_pass_a_transaction_that_has_a_condition) {
+  auto all = entries_of({"Ax", "Ay", "Bx"});
+  all[0].is_addition = all[2].is_addition = true;
+  BOOST_TEST(scheduled(all) == "12+ 3.");
+  all[1].before = all[1].after = row_image(); // it changes nothing
+  BOOST_TEST(scheduled(all) == "12+ 3+");
+}
+
+BOOST_AUTO_TEST_CASE(an_addition_is_merged_only_if_it_would_have_to_wait) {
+  auto all = entries_of({"Ax", "Bx", "Cx", "Dx", "Ex"});
+  all[4].is_addition = true;
   BOOST_TEST(scheduled(all) == "12345*");
-  all[4].before = all[4].after = row_image();
-  BOOST_TEST(scheduled(all) == "123* 45.");
+  all[0].is_addition = true;
+  BOOST_TEST(scheduled(all) == "1+ 2. 3. 4. 5.");
 }
 
 BOOST_AUTO_TEST_CASE(additions_wait_only_for_other_kinds_of_changes) {
@@ -155,13 +163,12 @@ BOOST_AUTO_TEST_CASE(a_child_waits_for_the_outcome_of_its_parent) {
   all[1].provides = all[2].needs = {"child"};
   BOOST_TEST(scheduled(all) == "1+ 2. 3. 4+");
   all.erase(all.begin());
-  BOOST_TEST(scheduled(all, {.links = {{"parent", 1}}}) == "2! 3! 4+");
-  BOOST_TEST(scheduled(all, {.discarded = {{"parent", 2}}}) == "2? 3! 4+");
-  BOOST_TEST(scheduled(all, {.discarded = {{"parent", 1}}}) == "2+ 3. 4+");
+  BOOST_TEST(scheduled(all, {{held_change{1, {.provides = {"parent"}}}}}) == "2! 3! 4+");
 }
 
 BOOST_AUTO_TEST_CASE(in_sqlite_a_new_connection_begins_a_new_transaction) {
   BOOST_TEST(scheduled(entries_of({"~0a", "~2b", "~2c", "~10d", "~0e"})) == "12+ 34+ 5+");
+  BOOST_TEST(scheduled(entries_of({"~1a", "#2b", "~7c"})) == "1+ 2+ 3+");
 }
 
 } // namespace sync_schedule_tests

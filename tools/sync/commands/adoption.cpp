@@ -134,7 +134,7 @@ struct first_options : file_options {
   consents allowed;
   name_option tables;
   schema_choices choices;
-  bool allows_unlimited_log = false;
+  bool allows_unlimited_log = false, goes_row_by_row = false;
   std::string capture;        ///< empty: the log where it can be read
   std::string why_triggers{}; ///< what a first attempt with the log has found
 
@@ -146,6 +146,9 @@ struct first_options : file_options {
     allowed.declare(to);
     to.option("--capture", capture,
               "log or triggers (default: the log of PostgreSQL, if it can be read)");
+    to.flag(
+        "--row-by-row", goes_row_by_row,
+        "Use triggers, and send each row alone, so partners can see parts of a transaction");
     to.flag("--allow-unlimited-log", allows_unlimited_log,
             "Go on although the server has no max_slot_wal_keep_size");
   }
@@ -216,6 +219,12 @@ result<void> write_contract(const std::string& path, const std::string& source,
 result<void> choose_capture(first_options& options, std::string why_not, bool is_new,
                             bool receives, examined& both, findings& found) {
   auto& file = options.file;
+  if (options.goes_row_by_row) {
+    if (file.reads_log() || options.capture == name_of(capture_method::log))
+      return make_error(errc::bad_config, "--row-by-row needs triggers");
+    options.capture = name_of(capture_method::triggers);
+    file.is_atomic = false;
+  }
   if (file.reads_log() && options.capture.empty())
     options.capture = name_of(capture_method::log);
   TALLYMESH_TRY(const auto chosen, options.capture.empty() ? capture_method::log

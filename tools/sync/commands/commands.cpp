@@ -21,6 +21,11 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
+std::string dependents_text(std::uint64_t count) {
+  return counted(count, "later transaction that builds", "later transactions that build")
+         + " on it";
+}
+
 result<void> confirm_deletes(const removals& rows, std::uint64_t dependents, bool is_confirmed,
                              const invocation& args) {
   std::vector<std::string> parts;
@@ -34,9 +39,19 @@ result<void> confirm_deletes(const removals& rows, std::uint64_t dependents, boo
                                  + counted(dependents, "row that depends", "rows that depend")
                                  + " on them"
                            : ""));
-  return parts.empty()
+  if (rows.added_rows > 0)
+    parts.push_back("up to " + counted(rows.added_rows, "row", "rows")
+                    + " that the discarded changes have added to this database");
+  std::vector<std::string> effects;
+  if (rows.dependents > 0)
+    effects.push_back("also discards " + dependents_text(rows.dependents));
+  if (rows.sent_parts > 0)
+    effects.push_back("takes back " + counted(rows.sent_parts, "change", "changes")
+                      + " that the chain already has");
+  if (!parts.empty()) effects.push_back("deletes " + join(parts, std::identity(), ", and "));
+  return effects.empty()
              ? result<void>()
-             : require_confirmation("this deletes " + join(parts, std::identity(), ", and "),
+             : require_confirmation("this " + join(effects, std::identity(), ", and "),
                                     is_confirmed, args);
 }
 
@@ -254,6 +269,7 @@ result<status> examine_database(const settings& file, examined& both,
   if (!problem.empty()) process = {process_state::failing, problem, process.head};
   if (process.head) {
     TALLYMESH_TRY(now.idle_writers, idle_writers(planned, chain));
+    TALLYMESH_TRY(now.expired, expired_transactions(planned, chain));
   }
 
   if (process.head && file.has_state_file()) {
@@ -337,21 +353,42 @@ void add_status(command& parent) {
 }
 
 struct decision_options {
-  std::vector<std::string> numbers;
+  std::vector<std::string> numbers, rows;
   std::string side;
-  bool all = false, only = false, deletes = false, incomplete = false, overwrites = false,
+  bool all = false, deletes = false, incomplete = false, overwrites = false,
        keeps_local = false, lost = false, is_confirmed = false;
 };
 
+/// "CONTRACT.TABLE", or with "=KEY" as `status` shows keys.
+result<row_key> row_named(const std::string& text, chain_view& chain) {
+  const auto [table, key] = split_at_equals(text);
+  TALLYMESH_TRY(const auto* declared, chain.table(table));
+  if (declared == nullptr)
+    return make_error(errc::not_found, "the chain has no table " + table);
+  if (table == text) return row_key{table, ""};
+  json::array parts;
+  std::string_view rest = key;
+  for (std::size_t i = 1; i <= declared->key.size(); ++i) { // the last value can have commas
+    const auto part = i < declared->key.size() ? rest.substr(0, rest.find(',')) : rest;
+    parts.emplace_back(json::string(part));
+    rest.remove_prefix(std::min(part.size() + 1, rest.size()));
+  }
+  TALLYMESH_TRY(const auto values, typed_key(*declared, parts));
+  return row_key_of(*declared, values);
+}
+
 result<selection> selection_of(const decision_options& options) {
-  if (options.all == !options.numbers.empty()
-      && (options.all || !(options.deletes || options.incomplete)))
+  const int ways = options.all + !options.numbers.empty() + !options.rows.empty();
+  if (ways > 1 || (ways == 0 && !(options.deletes || options.incomplete)))
     return make_error(
         errc::bad_config,
-        "name entries, or use --all or --deletes; `tally sync status` lists them");
+        "name entries, or use --row, --all or --deletes; `tally sync status` lists them");
+  if (!options.rows.empty() && options.deletes)
+    return make_error(errc::bad_config,
+                      "--row also selects paused deletes; leave --deletes out");
   TALLYMESH_TRY(auto numbers, numbers_in(options.numbers));
-  selection entries{std::move(numbers), options.all,     options.only,
-                    options.deletes,    options.deletes, options.incomplete};
+  selection entries{std::move(numbers), options.all, options.deletes, options.deletes,
+                    options.incomplete};
   if (options.side.empty()) return entries;
   TALLYMESH_TRY(const auto source, choice_in<side>("--from", options.side));
   (source == side::chain ? entries.local_deletes : entries.chain_deletes) = false;
@@ -361,7 +398,7 @@ result<selection> selection_of(const decision_options& options) {
 /// R4.5
 outcome discard_lost(const settings& file, const decision_options& options,
                      const invocation& args) {
-  if (options.all || options.deletes || !options.numbers.empty())
+  if (options.all || options.deletes || !options.numbers.empty() || !options.rows.empty())
     return make_error(errc::bad_config, "use --lost by itself");
   if (file.files) return discard_lost_files(file, options.is_confirmed, args);
   if (file.writes_kafka()) return discard_lost_events(file, options.is_confirmed, args);
@@ -393,7 +430,7 @@ outcome discard_lost(const settings& file, const decision_options& options,
 /// R4.6: the values of the chain that `status` shows become the condition.
 result<std::uint64_t> keep_local_values(local_database& local, const decision_options& options,
                                         const selection& entries) {
-  if (options.overwrites || options.all || options.deletes || options.incomplete)
+  if (options.overwrites || options.numbers.empty() || options.deletes || options.incomplete)
     return make_error(errc::bad_config, "use --keep-local only with the numbers of entries");
   TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
   std::vector<const status::stuck_entry*> conflicts;
@@ -438,22 +475,38 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
   if (options.lost) return discard_lost(file, options, args);
   TALLYMESH_TRY(auto entries, selection_of(options));
   TALLYMESH_TRY(auto local, local_database::open(file));
+  // The other decisions also work while the node cannot be reached.
+  const bool needs_plan = choice == decision::discard && !file.reads_log();
+  std::optional<examined> both;
+  if (needs_plan || !options.rows.empty()) {
+    TALLYMESH_TRY(both, examined::open(file));
+  }
+  for (const auto& text : options.rows) {
+    TALLYMESH_TRY(entries.rows.emplace_back(), row_named(text, both->chain));
+  }
   TALLYMESH_TRY(const auto held,
                 decide_held_rows(local.ours(), entries, options, choice, args));
-  TALLYMESH_TRY(const auto removed, removals_by(local.ours(), entries, choice));
-  std::uint64_t dependents = 0;
-  if (removed.referenced > 0 && !options.is_confirmed) {
-    TALLYMESH_TRY(auto both, examined::open(file));
-    TALLYMESH_TRY(dependents, count_dependents(both.local, both.planned));
+  const auto outbox =
+      needs_plan ? std::optional(entry_decoder{both->planned, both->chain}) : std::nullopt;
+  const auto* decoder = outbox ? &*outbox : nullptr;
+  std::optional<removals> confirmed;
+  if (!options.is_confirmed) {
+    TALLYMESH_TRY(confirmed, removals_by(local.ours(), decoder, entries, choice));
+    std::uint64_t dependents = 0;
+    if (confirmed->referenced > 0) {
+      TALLYMESH_TRY(auto present, examined::open(file));
+      TALLYMESH_TRY(dependents, count_dependents(present.local, present.planned));
+    }
+    TALLYMESH_CHECK(confirm_deletes(*confirmed, dependents, false, args));
   }
-  TALLYMESH_CHECK(confirm_deletes(removed, dependents, options.is_confirmed, args));
-  TALLYMESH_TRY(auto count,
-                options.keeps_local
-                    ? keep_local_values(local, options, entries)
-                    : decide(local.ours(), entries,
-                             options.overwrites ? decision::overwrite : choice,
-                             options.is_confirmed ? std::nullopt : std::optional(removed)));
-  count += held;
+  decided done;
+  if (options.keeps_local) {
+    TALLYMESH_TRY(done.changes, keep_local_values(local, options, entries));
+  } else {
+    TALLYMESH_TRY(done, decide(local.ours(), decoder, entries,
+                               options.overwrites ? decision::overwrite : choice, confirmed));
+  }
+  const auto count = done.changes + held, later = done.removed.dependents;
   if (count == 0 && entries.chain_deletes && !entries.all) {
     TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
     for (const auto& stuck : now.stuck_rows)
@@ -463,10 +516,11 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
                                              + "; see `tally sync status " + file.path + "`");
   }
   if (args.json())
-    print_json(json::object{{"entries", count}});
+    print_json(json::object{{"entries", count}, {"dependents", later}});
   else
     std::cout << "`tally sync run` will " << name_of(choice) << ' '
-              << counted(count, "change", "changes") << '\n';
+              << counted(count, "change", "changes")
+              << (later > 0 ? ", including those of " + dependents_text(later) : "") << '\n';
   return exit_code::ok;
 }
 
@@ -484,8 +538,8 @@ void add_decision(command& parent, decision choice, std::string description,
   added.flag("--deletes", options->deletes, "The deletes that wait for a person");
   added.option("--from", options->side,
                "With --deletes: only those of one side, local or chain");
-  added.flag("--only", options->only,
-             "Only the named entries; the rest of their transactions is sent again as it is");
+  added.option("--row", options->rows,
+               "CONTRACT.TABLE[=KEY]: what has failed or is paused, and changes these rows");
   if (choice == decision::discard)
     added.flag(
         "--lost", options->lost,
@@ -498,7 +552,8 @@ void add_decision(command& parent, decision choice, std::string description,
     added.flag("--incomplete", options->incomplete,
                "Apply the parts of large transactions whose end has not come");
   }
-  added.flag("--yes", options->is_confirmed, "Do not ask before rows are deleted");
+  added.flag("--yes", options->is_confirmed,
+             "Do not ask before rows or later changes are lost");
 }
 
 struct undo_options {

@@ -11,6 +11,18 @@ namespace {
 /// The version of a conflict that can be overwritten ends with this, and with the height of the
 /// last change of its row.
 constexpr std::string_view height_mark = "_at";
+/// Before that, it has this and the number of later transactions that a discard would take, if
+/// there are any. So a decision takes no more than the console has shown.
+constexpr std::string_view dependents_mark = "_with";
+
+std::string bare_version(const std::string& version) {
+  return version.substr(0, version.find('_'));
+}
+
+std::uint64_t number_after(std::string_view mark, const std::string& version) {
+  const auto at = version.find(mark);
+  return at == version.npos ? 0 : number_in(bare_version(version.substr(at + mark.size())));
+}
 
 bool names_deletes(const api::sync_choice& request) { return request.version.starts_with('d'); }
 
@@ -138,7 +150,7 @@ result<void> add_step(api::sync_entry& entry, const status::stuck_entry& stuck,
 }
 
 result<bool> decide_deletes(const api::sync_choice& request, decision choice, const status& now,
-                            local_database& local) {
+                            local_database& local, const entry_decoder& decoder) {
   const bool are_local = request.number > 0;
   if (choice == decision::overwrite)
     return make_error(errc::refused, "only a conflict can be overwritten");
@@ -146,13 +158,14 @@ result<bool> decide_deletes(const api::sync_choice& request, decision choice, co
   if (!are_local && choice != decision::discard && now.chain_deletes.has_referenced)
     return make_error(errc::refused, "other rows depend on these rows; use `tally sync retry "
                                      "FILE --deletes --from chain`");
-  const auto count = decide(local,
+  const auto count = decide(local, &decoder,
                             {.local_deletes = are_local,
                              .chain_deletes = !are_local,
-                             .deletes_version = request.version},
+                             .deletes_version = bare_version(request.version),
+                             .max_dependents = number_after(dependents_mark, request.version)},
                             choice, std::nullopt);
   if (!count && count.error().code != errc::conflict) return count.error();
-  return count && *count > 0;
+  return count && count->changes > 0;
 }
 
 result<bool> decide_held_request(const api::sync_choice& request, decision choice,
@@ -189,7 +202,34 @@ result<std::optional<value_map>> row_seen_at(std::uint64_t height, const row_key
 
 } // namespace
 
-std::vector<api::sync_entry> console_entries::describe(const status& now, chain_view& chain,
+/// It reads all unfinished entries, so it may take only a twentieth of the time.
+result<void> console_entries::count_dependents(const status& now, local_database& local,
+                                               const entry_decoder& decoder) {
+  const auto began = std::chrono::steady_clock::now();
+  if (!now.holds_local_changes() || decoder.planned.reads_log() || began < next_count_)
+    return {};
+  std::vector<std::uint64_t> numbers{0};
+  for (const auto& stuck : now.stuck)
+    numbers.push_back(stuck.number);
+  const auto& sql = local.sql();
+  TALLYMESH_TRY(const auto open, unfinished_transactions::read(
+                                     local, decoder,
+                                     sql.fill("is_paused") + " or "
+                                         + sql.fill("is_failed_with_numbers",
+                                                    {{"numbers", number_list(numbers)}})));
+  dependents_.clear();
+  auto paused = open.selected();
+  for (const auto& [number, id] : open.failed()) {
+    dependents_[number] = open.with_dependents({id}).size() - 1;
+    paused.erase(id);
+  }
+  dependents_[0] = open.with_dependents(paused).size() - paused.size();
+  next_count_ = began + 20 * (std::chrono::steady_clock::now() - began);
+  return {};
+}
+
+std::vector<api::sync_entry> console_entries::describe(const status& now, local_database& local,
+                                                       const entry_decoder& decoder,
                                                        std::uint64_t head) {
   constexpr std::size_t max_entries = 20;
   auto known = std::exchange(described_, {});
@@ -210,31 +250,39 @@ std::vector<api::sync_entry> console_entries::describe(const status& now, chain_
                        .table = stuck.target,
                        .version = stuck.version,
                        .time_ms = static_cast<std::int64_t>(stuck.created_ms)});
-    if (add_step(entries.back(), stuck, chain)) described_[id] = entries.back();
+    if (add_step(entries.back(), stuck, decoder.chain)) described_[id] = entries.back();
   }
+  std::ignore = count_dependents(now, local, decoder); // with too low a number, a discard fails
+  for (auto& entry : entries)
+    if (const auto count =
+            dependents_.find(entry.rows ? 0 : static_cast<std::uint64_t>(entry.number));
+        entry.number > 0 && count != dependents_.end() && count->second > 0)
+      entry.version.insert(bare_version(entry.version).size(),
+                           std::string(dependents_mark) + std::to_string(count->second));
   return entries;
 }
 
 result<bool> take_decision(const api::sync_choice& request, const status& now,
-                           local_database& local, chain_view& chain) {
+                           local_database& local, const entry_decoder& decoder) {
   const auto choice = enum_named<decision>(request.action).value_or(decision::none);
   if (choice != decision::retry && choice != decision::overwrite && choice != decision::discard)
     return make_error(errc::refused, "this release does not know that action");
   TALLYMESH_TRY(const bool is_held, request.number > 0 ? has_held_causes(local) : false);
   if (is_held) return decide_held_request(request, choice, local);
-  if (names_deletes(request)) return decide_deletes(request, choice, now, local);
+  if (names_deletes(request)) return decide_deletes(request, choice, now, local, decoder);
   const auto number = static_cast<std::uint64_t>(request.number);
-  const auto mark = request.version.find(height_mark);
-  const auto version = request.version.substr(0, mark);
+  const auto version = bare_version(request.version);
   if (request.number <= 0) return false;
-  if (choice != decision::overwrite) return decide_version(local, number, version, choice);
+  if (choice != decision::overwrite)
+    return decide_version(local, &decoder, number, version, choice,
+                          number_after(dependents_mark, request.version));
   const auto stuck = std::ranges::find(now.stuck, number, &status::stuck_entry::number);
   if (stuck == now.stuck.end()) return false;
-  if (mark == std::string::npos)
+  if (request.version.find(height_mark) == std::string::npos)
     return make_error(errc::refused, "the console cannot show what this would replace; use "
                                      "`tally sync retry FILE NUMBER --overwrite`");
-  const auto height = number_in(request.version.substr(mark + height_mark.size()));
-  TALLYMESH_TRY(const auto seen, row_seen_at(height, stuck->key, chain));
+  const auto height = number_after(height_mark, request.version);
+  TALLYMESH_TRY(const auto seen, row_seen_at(height, stuck->key, decoder.chain));
   if (!seen) return false;
   return replace_version(local, number, version, json_text(*seen));
 }

@@ -143,6 +143,7 @@ public:
       return make_error(errc::expired, "tables are to be repaired");
     TALLYMESH_TRY(auto now, read_status(local_, &newest_plan_, true));
     TALLYMESH_TRY(now.idle_writers, idle_writers(plan_, chain_));
+    TALLYMESH_TRY(now.expired, expired_transactions(plan_, chain_));
     return now;
   }
 
@@ -160,7 +161,8 @@ public:
     const auto head = head_height(chain_.node, false);
     auto report = report_of(last_status_, state, problem, head ? *head : 0);
     if (state != process_state::stopped) // their rows could be erased later
-      report.entries = entries_.describe(last_status_, chain_, head ? *head : 0);
+      report.entries =
+          entries_.describe(last_status_, local_.ours(), {plan_, chain_}, head ? *head : 0);
     report.decisions = outcomes_;
     if (now) origin_->add_identity(report); // otherwise a standby may take over at once
     const auto response = heartbeat_.send(chain_.node, report);
@@ -482,7 +484,7 @@ private:
     constexpr std::size_t max_outcomes = 20;
     for (const auto& request : std::exchange(requests_, {}).decisions) {
       if (outcomes_.size() >= max_outcomes) break;
-      const auto taken = take_decision(request, last_status_, local_.ours(), chain_);
+      const auto taken = take_decision(request, last_status_, local_.ours(), {plan_, chain_});
       if (!taken && taken.error().code == errc::overloaded) return taken.error();
       log_line(request.author + " asks to " + std::string(request.action) + " "
                + subject_of(request) + ": "

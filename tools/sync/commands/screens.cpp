@@ -114,7 +114,6 @@ json::object status_json(const settings& file, const status& now,
   out["pending"] = now.pending();
   if (!evidence.sending_lag_ms) out["pending"] = out["oldest_pending_ms"] = nullptr;
   out["in_parts"] = now.split;
-  out["superseded"] = now.superseded;
   out["held"] = now.count(inbox_status::waiting);
   out["paused_from_chain"] = now.count(inbox_status::paused);
   out["referenced"] = now.count(inbox_status::referenced);
@@ -144,6 +143,9 @@ json::object status_json(const settings& file, const status& now,
   auto& writers = out["idle_writers"].emplace_object();
   for (const auto& [account, problem] : now.idle_writers)
     writers[account] = problem;
+  auto& expired = out["expired_transactions"].emplace_array();
+  for (const auto& [account, id] : now.expired)
+    expired.push_back(json::object{{"account", account}, {"id", id}});
   out["statements"] = json_list(now.missing_columns);
   out["notes"] = json_list(now.notes);
   return out;
@@ -194,10 +196,6 @@ void print_summary(const settings& file, const status& now, const health_evidenc
   if (now.split > 0)
     std::cout << "sent in parts:  " << grouped(now.split)
               << " changes of large transactions; partners apply each as a whole\n";
-  if (now.superseded > 0 && now.is_stuck())
-    std::cout << "superseded:     " << counted(now.superseded, "change", "changes")
-              << " of transactions that wait; later ones have overwritten these fields, and "
-                 "gone on\n";
   if (now.copies > 0)
     std::cout << "can be undone:  "
               << counted(now.copies, "deleted or overwritten row",
@@ -364,6 +362,13 @@ void print_status(const settings& file, const status& now, const health_evidence
                        + " still on the chain:",
                    {{"retry", " --deletes --from local", "delete them for all organisations"},
                     {"discard", " --deletes --from local", "keep them on the chain"}});
+  std::vector<std::string> expired;
+  for (const auto& [account, id] : now.expired)
+    expired.push_back(id + " of " + account);
+  print_lines(
+      "these large transactions have missed their deadline, so partners show only a part "
+      "of each, until its writer completes it or takes it back:",
+      expired);
   print_chain_deletes(file, now);
   if (now.count(inbox_status::incomplete) > 0)
     print_commands(file,

@@ -18,6 +18,7 @@ std::vector<named_wait> status::waits() const {
       {"refused", "changes that were refused", count(entry_status::refused)},
       {"conflict", "changes in conflict", count(entry_status::conflict)},
       {"paused", "paused deletes of this database", count(entry_status::paused)},
+      {"expired", "transactions that have missed their deadline", expired.size()},
 
       {"rejected", "rows that the database rejects", count(inbox_status::rejected)},
       {"paused_from_chain", "paused deletes of the chain", count(inbox_status::paused)},
@@ -75,7 +76,6 @@ static result<void> read_outbox(local_database& local, bool with_finished, statu
       now.outbox[entry_status::waiting] += row.number("entries") - row.number("deletes");
     }
     now.split += row.number("split");
-    now.superseded += row.number("superseded");
   }
   const auto next =
       now.count(entry_status::loading) > 0 ? entry_status::loading : entry_status::pending;
@@ -139,6 +139,7 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   if (planned != nullptr) {
     now.schema_changes = planned->schema_changes;
     now.missing_columns = planned->missing_columns;
+    if (!planned->without_transactions.empty()) now.notes = {planned->without_transactions};
   }
   TALLYMESH_CHECK(read_outbox(local.ours(), with_finished, now));
   TALLYMESH_CHECK(read_held_status(local.ours(), now));

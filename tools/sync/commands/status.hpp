@@ -2,6 +2,7 @@
 // Errors are those of the database. One thread.
 #pragma once
 
+#include "tools/sync/chain_reports.hpp"
 #include "tools/sync/machines/health.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/source.hpp"
@@ -31,8 +32,7 @@ struct status {
   std::optional<std::uint64_t> height; ///< none if no table receives
   std::map<entry_status, std::uint64_t> outbox;
   std::map<inbox_status, std::uint64_t> inbox;
-  std::uint64_t oldest_pending_ms = 0, oldest_incomplete_ms = 0, split = 0, superseded = 0,
-                copies = 0;
+  std::uint64_t oldest_pending_ms = 0, oldest_incomplete_ms = 0, split = 0, copies = 0;
   /// Among the referenced rows of the inbox; see count_referenced_rows in inbox.sql.
   struct {
     std::uint64_t erased = 0, emptied = 0, beyond_retry = 0;
@@ -45,6 +45,7 @@ struct status {
   statements missing_columns;
   bool keeps_lost_rows = false;                    ///< see sync_state
   std::map<std::string, std::string> idle_writers; ///< of other organisations
+  std::vector<expired_transaction> expired;
   bool is_loaded = true;                           ///< otherwise all tables are unverified
   std::vector<std::string> notes;                  ///< guarantees that it cannot give
   std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read

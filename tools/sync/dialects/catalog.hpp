@@ -190,6 +190,7 @@ struct session_rights {
   std::string replica_grant{};       ///< empty if no statement can allow it
   std::string failed_precondition{}; ///< why it cannot write to the application's tables safely
   std::string hidden_constraints{};  ///< why it can neither capture nor write safely
+  std::string transactions_grant{};  ///< without it, triggers know only the ends of statements
   std::string limitation{};          ///< what it cannot see, and how to allow it
 };
 

@@ -203,6 +203,8 @@ public:
       found.hidden_constraints =
           "the server hides what its foreign keys do; an administrator can run: "
           + grant("references, lock tables", identifier(hidden.front()) + ".*");
+    if (!is_mariadb_ && is_forbidden("performance_schema.events_transactions_current"))
+      found.transactions_grant = fill("grant_for_mysql_transactions");
     if (is_forbidden(innodb_ + "foreign"))
       found.limitation = "foreign keys from other databases can be invisible; to check deletes "
                          "against them, run: grant process on *.* to "

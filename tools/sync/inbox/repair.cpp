@@ -93,12 +93,17 @@ result<void> start_repair(const table_binding& binding, const repair& repairs,
                           const plan& planned, local_database& local) {
   if (repairs.rows() == 0) return {};
   auto& ours = local.ours();
+  auto entries = repairs.outbox; // they are one transaction, so partners see no half of it
+  const auto name = text_or_null("repair " + client::new_operation_id());
+  for (auto& cells : entries)
+    cells.push_back(name);
   return ours.transaction([&]() -> result<void> {
     TALLYMESH_CHECK(ours.append_to_inbox(repairs.inbox));
-    TALLYMESH_CHECK(ours.sql().insert(ours.session(),
-                                      ours.sql().table("tally_outbox")
-                                          + " (target, action, arguments, expect, row_key)",
-                                      repairs.outbox));
+    TALLYMESH_CHECK(
+        ours.sql().insert(ours.session(),
+                          ours.sql().table("tally_outbox")
+                              + " (target, action, arguments, expect, row_key, transaction_id)",
+                          entries));
     TALLYMESH_CHECK(held_store(planned, local).add_compared(repairs.logged));
     return local.suspect(binding.settings.local, "it is being repaired");
   });

@@ -68,8 +68,9 @@ bool is_cleared(const row_change& change, inbox_status status) {
 change_action with_request(change_action earlier, change_action request) {
   using enum change_action;
   if (earlier == upsert) return upsert;
-  if (request == keep) return keep; // R1.4: the row that the chain has deleted was another one
-  if (earlier == remove || earlier == erase) return earlier;
+  // R1.4: the row that the chain has deleted was another one.
+  if (request == keep || request == withdraw) return request;
+  if (earlier == remove || earlier == erase || earlier == withdraw) return earlier;
   return earlier == keep && request != repair ? keep : std::max(earlier, request);
 }
 
@@ -181,8 +182,8 @@ void applier::fold(row_change later) {
                       : later.action == remove && was_erased ? erase
                                                              : later.action;
   // After an insert of the application, the local row is no longer the erased one.
-  change.was_erased =
-      was_erased && action != erase && action != keep && !(later.is_own && later.is_new);
+  change.was_erased = was_erased && action != erase && action != keep && action != withdraw
+                      && !(later.is_own && later.is_new);
   change.is_new = change.is_new || (later.is_new && !later.is_own);
   if (later.action == upsert) {
     change.values = std::move(later.values);
@@ -203,7 +204,8 @@ void applier::follow_move(task& row, const row_change& later) {
   }
   // The application has put another row here, or has removed this one.
   const bool is_replaced = later.is_own && (later.is_new || later.is_delete());
-  if (is_replaced || later.action == change_action::keep)
+  if (is_replaced || later.action == change_action::keep
+      || later.action == change_action::withdraw)
     change.has_left = change.was_deleted = false;
   if (is_replaced) change.origin = {};
   if (is_replaced) change.anonymised.clear();
@@ -427,12 +429,18 @@ void applier::plan_missing(task& row, const local_row& local) {
   const auto state = row.fetched.state;
   const bool catches_up = row.change.action == change_action::catch_up;
   const bool repairs = row.change.action == change_action::repair;
+  const bool withdraws = row.change.action == change_action::withdraw;
+  if (withdraws) {
+    row.change.confirmed = std::max(row.change.confirmed, consent::many);
+    row.change.origin = {}; // no row arrives here, so the one that has left needs its copy
+  }
   if (row.change.was_erased
       || (((catches_up && !row.is_inserted_again) || repairs)
           && state == chain_row::presence::erased))
     row.change.action = change_action::erase;
-  else if (state == chain_row::presence::deleted
-           && (repairs || (catches_up && chain_had(row.fetched, local.values))))
+  else if (withdraws
+           || (state == chain_row::presence::deleted
+               && (repairs || (catches_up && chain_had(row.fetched, local.values)))))
     row.change.action = change_action::remove;
   else
     row.differs = true;

@@ -214,8 +214,7 @@ public:
     std::set<row_key> final_keys;
     for (const auto& path : paths_)
       if (path.current != nullptr && !final_keys.insert(path.current->key).second)
-        return refusal_of(*path.last, "two rows would get one key, because a part of its "
-                                      "transaction was discarded; discard the rest");
+        return refusal_of(*path.last, "two rows would get one key");
     for (const auto& path : paths_)
       if (is_on_chain(path)) path.current != nullptr ? add_move(path) : add_delete(path);
     for (const auto& path : paths_)
@@ -334,6 +333,35 @@ void entry::derive_keys() {
   add_new_links(needs, old.identities, now.identities, unreferenced);
 }
 
+footprint footprint_of(const entry& change) {
+  footprint changes{.needs = change.needs, .provides = change.provides};
+  each_key(change, [&](const row_key& key) { changes.rows.insert(key); });
+  return changes;
+}
+
+std::vector<std::pair<std::uint64_t, std::uint64_t>>
+replaced_rows(std::span<const entry> entries) {
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> found;
+  const auto has_counters = [](const entry& change) {
+    return change.table != nullptr && !change.table->counters.empty();
+  };
+  const auto is_untouched = [](const entry& change) { // E1: what may have been sent stays
+    return !unreadable_part(change) && change.operation.empty() && !change.is_reversal
+           && change.decision == decision::none;
+  };
+  if (std::ranges::none_of(entries, has_counters)) return found;
+  std::map<std::string_view, const entry*> last_of_transaction;
+  for (const auto& change : entries) {
+    const auto* earlier = std::exchange(last_of_transaction[change.transaction], &change);
+    if (earlier != nullptr && !change.transaction.empty() && has_counters(change)
+        && earlier->action == entry_action::remove && change.action == entry_action::insert
+        && earlier->table == change.table && earlier->key == change.key
+        && is_untouched(*earlier) && is_untouched(change))
+      found.emplace_back(earlier->number, change.number);
+  }
+  return found;
+}
+
 std::string operation_id_of(const entry& first, const std::string& instance) {
   return id_with(first, instance, attempt_name(first));
 }
@@ -346,7 +374,6 @@ std::string merged_id_of(const unit& entries, const std::string& instance) {
 }
 
 std::string whole_of(const entry& part, const std::string& instance) {
-  if (!part.is_split) return {};
   return hash(digest_kind::record, as_bytes(instance + part.transaction))
       .hex()
       .substr(0, id_digits);

@@ -1,7 +1,9 @@
 // A row of tally_outbox, and the steps of an operation that it stands for. Pure; any thread.
 #pragma once
 
-#include "tools/sync/machines/rows.hpp"
+#include "tools/sync/machines/holds.hpp"
+
+#include <span>
 
 namespace tallymesh::tally::sync {
 
@@ -38,11 +40,12 @@ constexpr auto names_of(entry_action) {
                     "delete", "store",    "call",   "rekey"};
 }
 
-/// Of a person, but `pause` is of the set-up (R7.6). `replace` overwrites only what the person
-/// has seen (R4.6).
-enum class decision { none, retry, overwrite, confirm, discard, pause, replace };
+/// Of a person, but `pause` is of the set-up (R7.6), and `yield` is the discard of on_conflict
+/// = "chain". `replace` overwrites only what the person has seen (R4.6).
+enum class decision { none, retry, overwrite, confirm, discard, pause, replace, yield };
 constexpr auto names_of(decision) {
-  return std::array{"", "retry", "overwrite", "confirm", "discard", "pause", "replace"};
+  return std::array{"",        "retry", "overwrite", "confirm",
+                    "discard", "pause", "replace",   "yield"};
 }
 
 /// The shared columns of a local row, as fields.
@@ -82,8 +85,10 @@ struct entry {
   std::string operation{};   ///< its id, from the moment that it may have been sent
   std::vector<step> steps{}; ///< of a captured change: only with `operation`
   sync::decision decision = decision::none;
-  bool is_split = false; ///< its transaction does not fit into one operation
-                         /// E6: it was in the backup that the database was restored from.
+  bool is_split = false;    ///< its transaction does not fit into one operation
+  bool is_reversal = false; ///< it takes back a part of such a transaction
+  bool is_judged = false;   ///< the brake has seen it (R4.3)
+  /// E6: it was in the backup that the database was restored from.
   bool is_in_doubt = false;
   std::uint64_t attempts = 0; ///< operations that have ended without effect
   std::uint64_t height = 0;   ///< of the last outcome
@@ -106,6 +111,12 @@ struct entry {
   bool is_new_row() const {
     return action == entry_action::insert || action == entry_action::load;
   }
+  bool is_given_up() const {
+    return decision == decision::discard || decision == decision::yield;
+  }
+  /// Whether the local table has no row under `key` without this change. The rows of a load
+  /// were there before.
+  bool adds_row() const { return action == entry_action::insert || !old_key.empty(); }
   bool restores_row() const {
     return seen && seen->empty() && old_key.empty()
            && (action == entry_action::update || action == entry_action::load);
@@ -133,13 +144,21 @@ void each_key(const entry& change, const auto& visit) {
     if (!key->empty()) visit(*key);
 }
 
+/// For machines/holds.
+footprint footprint_of(const entry& change);
+
+/// R7.9: in tables with counters, the numbers of a delete and of the insert of the same key
+/// that follows it in its transaction, as with REPLACE. `entries` ascend.
+std::vector<std::pair<std::uint64_t, std::uint64_t>>
+replaced_rows(std::span<const entry> entries);
+
 /// The id of the operation that begins with this entry: its time, the six digits of `instance`,
 /// and a digest. A restored database derives the same id again, so sending is idempotent.
 std::string operation_id_of(const entry& first, const std::string& instance);
 /// The id of an operation that has several transactions (R7.3). It depends on all its entries.
 std::string merged_id_of(const unit& entries, const std::string& instance);
 
-/// R2.7: what the operations of a split transaction have in "part_of". Empty for other entries.
+/// R2.7: what the operations of a split transaction have in "part_of".
 std::string whole_of(const entry& part, const std::string& instance);
 
 /// The time in such an id. Nothing if it is not one of this instance.

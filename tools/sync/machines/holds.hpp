@@ -35,6 +35,13 @@ public:
   /// direction. Where only the newest values of rows can be read, these are released together.
   transaction_id group_of(transaction_id id) const;
 
+  /// Keeps only who follows whom. So an owner with many rows can enter them in several passes,
+  /// each with a share of the keys and links.
+  void forget_rows() {
+    last_writers_.clear();
+    providers_.clear();
+  }
+
   bool empty() const { return held_.empty(); }
 
 private:

@@ -12,11 +12,13 @@ enum class change_action {
   erase,
   refresh,  ///< an upsert whose values must be fetched
   keep,     ///< the same, after the insert of the local row was given up
+  withdraw, ///< the same, but the local row goes if the chain has none
   catch_up, ///< a refresh of a row whose changes may have been missed (R1.5)
   repair,   ///< a refresh that also follows a delete on the chain
 };
 constexpr auto names_of(change_action) {
-  return std::array{"upsert", "delete", "erase", "refresh", "keep", "catch_up", "repair"};
+  return std::array{"upsert", "delete",   "erase",    "refresh",
+                    "keep",   "withdraw", "catch_up", "repair"};
 }
 
 enum class inbox_status {

@@ -6,23 +6,25 @@
 namespace tallymesh::tally::sync {
 
 /// The counter grows within a connection. So where it does not, a transaction has ended.
-static void name_counted_groups(std::span<entry> entries) {
-  std::string group;
-  std::uint64_t last = 0;
-  for (auto& change : entries) {
-    if (!change.change_counter) continue;
-    if (group.empty() || *change.change_counter <= last)
-      group = "#" + std::to_string(change.number);
-    last = *change.change_counter;
-    change.transaction = group;
-  }
+void transaction_namer::name(entry& change) {
+  if (!change.is_captured) return;
+  if (!change.change_counter) return end_group();
+  if (group_.empty() || *change.change_counter <= counter_)
+    group_ = "#" + std::to_string(change.number);
+  counter_ = *change.change_counter;
+  change.transaction = group_;
 }
 
-std::vector<unit> transactions_of(std::span<entry> entries) {
-  name_counted_groups(entries);
+std::vector<unit> transactions_of(std::span<entry> entries, std::uint64_t boundary) {
+  transaction_namer namer;
   std::vector<unit> units;
   std::unordered_map<std::string, std::size_t> sent, captured, written;
   for (auto& change : entries) {
+    if (change.number > boundary) {
+      namer.end_group();
+      boundary = UINT64_MAX;
+    }
+    namer.name(change);
     auto place = units.size();
     if (!change.operation.empty())
       place = sent.try_emplace(change.operation, place).first->second;
@@ -59,6 +61,17 @@ void sort_by_commit(std::vector<unit>& units) {
 namespace {
 
 constexpr std::size_t max_merged_entries = 500, max_merged_bytes = 96 * 1024;
+
+/// R7.1: whether it changes nothing but counters, so that no condition can fail.
+bool only_adds(const unit& entries) {
+  const auto has_no_condition = [](const entry* change) {
+    return change->is_addition
+           || (change->before && change->after && change->old_key.empty()
+               && change->before->values == change->after->values);
+  };
+  return std::ranges::any_of(entries, &entry::is_addition)
+         && std::ranges::all_of(entries, has_no_condition);
+}
 
 /// Which units must have their outcome before which others are sent.
 class dependencies {
@@ -98,9 +111,9 @@ private:
 
   void add(std::size_t place) {
     nodes_[place].parent = place;
+    const bool commutes = only_adds(units_[place]);
     for (const auto* change : units_[place]) {
-      each_key(*change,
-               [&](const row_key& key) { use_row(place, rows_[key], change->is_addition); });
+      each_key(*change, [&](const row_key& key) { use_row(place, rows_[key], commutes); });
       for (const auto& link : change->needs)
         for (const auto provider : providers_[link])
           if (!is_same_load(*units_[provider].front(), *change)) follow(place, provider);
@@ -118,10 +131,9 @@ private:
            && left.table == right.table;
   }
 
-  /// R7.1: additions commute.
-  void use_row(std::size_t place, row_users& users, bool is_addition) {
+  void use_row(std::size_t place, row_users& users, bool commutes) {
     if (users.writer) follow(place, *users.writer);
-    if (is_addition) return users.adders.push_back(place);
+    if (commutes) return users.adders.push_back(place);
     for (const auto adder : std::exchange(users.adders, {}))
       follow(place, adder);
     users.writer = place;
@@ -152,7 +164,9 @@ private:
 class scheduler {
 public:
   scheduler(const std::vector<unit>& units, obstacles earlier)
-      : units_(units), earlier_(std::move(earlier)), graph_(units) {}
+      : units_(units), earlier_(std::move(earlier)), graph_(units) {
+    std::ranges::sort(earlier_.held, std::greater(), &held_change::number);
+  }
 
   std::vector<scheduled_unit> run() {
     for (std::size_t i = 0; i < units_.size(); ++i)
@@ -171,19 +185,23 @@ private:
 
   void decide(std::size_t place) {
     const auto& entries = units_[place];
-    if (const auto stuck = obstacle_of(entries)) {
-      block_followers(entries);
-      return put(entries, *stuck);
+    if (is_blocked(entries)) {
+      for (const auto* change : entries)
+        held_.hold(entries.front()->number, footprint_of(*change));
+      return put(entries, turn::blocked);
     }
     const bool is_frozen = std::ranges::any_of(entries, &entry::is_frozen),
                is_ordered = std::ranges::any_of(entries, &entry::is_ordered);
     // It could take a unique value before another row has given it up.
     const bool must_wait = is_frozen || (is_ordered && has_deferred_);
     auto& hot = groups_[graph_.component(place)];
-    if (!must_wait && graph_.is_hot(place) && may_merge(entries, hot)
-        && follows_only(place, hot.place))
+    const bool is_free = follows_only(place, std::nullopt);
+    // Additions have no condition, so only their own id makes them idempotent after a restore.
+    // In a merged operation, they depend on E6, which can need a person.
+    if (!must_wait && graph_.is_hot(place) && !(is_free && only_adds(entries))
+        && may_merge(entries, hot) && follows_only(place, hot.place))
       return merge(entries, hot);
-    if (!must_wait && follows_only(place, std::nullopt)) {
+    if (!must_wait && is_free) {
       hot.is_closed = hot.is_closed || (is_ordered && hot.place);
       return put(entries, turn::now);
     }
@@ -198,75 +216,39 @@ private:
     out_.push_back({entries, when});
   }
 
-  std::optional<turn> obstacle_of(const unit& entries) const {
-    if (!entries.front()->operation.empty()) return std::nullopt; // it needs its receipt
-    bool is_blocked = false, is_orphaned = false;
-    for (const auto* change : entries) {
-      const auto is_behind = [&](const auto& blockers, const auto& name) {
-        const auto stuck = blockers.find(name);
-        return stuck != blockers.end() && stuck->second < change->number;
-      };
-      each_key(*change, [&](const row_key& key) {
-        is_blocked = is_blocked || is_behind(earlier_.keys, key);
-      });
-      for (const auto& link : change->needs) { // R7.2
-        const auto discarded = earlier_.discarded.find(link);
-        is_blocked = is_blocked || is_behind(earlier_.links, link);
-        is_orphaned =
-            is_orphaned
-            || (discarded != earlier_.discarded.end() && change->number <= discarded->second
-                && !change->is_delete() && change->decision == decision::none);
-      }
-    }
-    return is_blocked    ? turn::blocked
-           : is_orphaned ? std::optional(turn::orphaned)
-                         : std::nullopt;
-  }
-
-  void block_followers(const unit& entries) {
-    for (const auto* change : entries) {
-      const auto block = [&](auto& blockers, const auto& name) {
-        auto& first = blockers.try_emplace(name, change->number).first->second;
-        first = std::min(first, change->number);
-      };
-      each_key(*change, [&](const row_key& key) { block(earlier_.keys, key); });
-      for (const auto& link : change->provides)
-        block(earlier_.links, link);
-    }
+  /// A held transaction that shares a row with this one has committed before it exactly if its
+  /// entry of that row comes before the last entry of this one; see sort_by_commit.
+  bool is_blocked(const unit& entries) {
+    if (!entries.front()->operation.empty()) return false; // it needs its receipt
+    for (auto& rest = earlier_.held;
+         !rest.empty() && rest.back().number < entries.back()->number; rest.pop_back())
+      held_.hold(rest.back().number, rest.back().changes);
+    return !held_.empty() && std::ranges::any_of(entries, [&](const entry* change) {
+      return !held_.blockers_of(footprint_of(*change)).empty();
+    });
   }
 
   /// Whether each unit that it depends on is in this operation, or will not be sent.
   bool follows_only(std::size_t place, std::optional<std::size_t> operation) const {
     return std::ranges::all_of(graph_.predecessors(place), [&](std::size_t earlier) {
-      return places_[earlier] == operation || out_[places_[earlier]].when >= turn::blocked;
+      return places_[earlier] == operation || out_[places_[earlier]].when == turn::blocked;
     });
   }
 
-  /// A restored database would merge otherwise, and so get other ids (E6). Conditions then keep
-  /// a transaction from taking effect again, even if the account cannot read the history.
+  /// A restored database would merge otherwise, and so get other ids. Then the history of the
+  /// rows keeps a transaction from taking effect again (E6), and else its conditions.
   bool may_merge(const unit& entries, const group& hot) const {
     const auto is_plain = [&](const entry* change) {
       const auto is_readable = [](const auto& image) {
         return !image || image->problem.empty();
       };
-      // R2.7: an operation is a part of one transaction at most.
-      const auto* first = hot.place ? out_[*hot.place].entries.front() : change;
       return change->is_captured && change->operation.empty() && !change->is_in_doubt
-             && change->is_split == first->is_split
-             && (!change->is_split || change->transaction == first->transaction)
              && change->decision == decision::none && change->action > entry_action::backfill
              && (change->old_key.empty() || change->is_split) && !change->overwrites()
              && !change->problem && is_readable(change->before) && is_readable(change->after)
              && !earlier_.unmerged.contains(change->number);
     };
-    const auto has_no_condition = [](const entry* change) {
-      return change->is_addition
-             || (change->before && change->after
-                 && change->before->values == change->after->values);
-    };
-    const bool only_adds = std::ranges::any_of(entries, &entry::is_addition)
-                           && std::ranges::all_of(entries, has_no_condition);
-    return !hot.is_closed && std::ranges::all_of(entries, is_plain) && !only_adds
+    return !hot.is_closed && std::ranges::all_of(entries, is_plain)
            && doubled_keys(entries).empty()
            && (hot.place ? out_[*hot.place].entries.size() : 0) + entries.size()
                   <= max_merged_entries
@@ -287,6 +269,7 @@ private:
 
   const std::vector<unit>& units_;
   obstacles earlier_;
+  holds held_;
   dependencies graph_;
   std::vector<scheduled_unit> out_;
   std::vector<std::size_t> places_;               ///< of each unit in `out_`

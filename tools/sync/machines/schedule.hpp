@@ -8,32 +8,45 @@
 
 namespace tallymesh::tally::sync {
 
-/// Groups entries, which must ascend, by transaction. Entries with a change counter get the
-/// name of their group as their transaction.
-std::vector<unit> transactions_of(std::span<entry> entries);
+/// SQLite has no transaction ids. This gives captured entries, which must come in ascending
+/// order, the name of their group as their transaction.
+class transaction_namer {
+public:
+  void name(entry& change);
+  /// The next entry is of another transaction.
+  void end_group() { group_.clear(); }
+
+private:
+  std::string group_;
+  std::uint64_t counter_ = 0;
+};
+
+/// Groups entries, which must ascend, by transaction, and names those of SQLite. `boundary`: a
+/// transaction that is not among them ends at this number.
+std::vector<unit> transactions_of(std::span<entry> entries,
+                                  std::uint64_t boundary = UINT64_MAX);
 /// In the order of their commits, as far as they share rows.
 void sort_by_commit(std::vector<unit>& units);
 
 std::size_t bytes_of(const unit& entries);
 
-/// Earlier entries that new ones must not pass.
+/// An entry of a transaction that waits for a person, or behind one that does.
+struct held_change {
+  std::uint64_t number = 0;
+  footprint changes;
+};
+
 struct obstacles {
-  /// For each key, the first entry that is paused, refused, in conflict or waiting.
-  std::map<row_key, std::uint64_t> keys{};
-  /// The same for each link that such an entry provides.
-  std::map<link_id, std::uint64_t> links{};
-  /// For each row whose insert was discarded, the last entry that can refer to it.
-  std::map<link_id, std::uint64_t> discarded{};
+  std::vector<held_change> held{};
   /// These entries have failed in a merged operation.
   std::set<std::uint64_t> unmerged{};
 };
 
 enum class turn {
   now,
-  merged,   ///< now, and it has several transactions
-  later,    ///< an earlier unit that it depends on has no outcome yet
-  blocked,  ///< such a unit waits for a person
-  orphaned, ///< it refers to a row whose insert was discarded
+  merged,  ///< now, and it has several transactions
+  later,   ///< an earlier unit that it depends on has no outcome yet
+  blocked, ///< such a unit waits for a person
 };
 
 struct scheduled_unit {

@@ -26,20 +26,27 @@ const entry* entry_of_step(const unit& entries, std::size_t step) {
   return nullptr;
 }
 
-bool is_unconfirmed_delete(const entry& change) {
-  return change.is_delete()
-         && (change.decision == decision::pause
-             || (change.decision == decision::none
-                 && !(change.table && change.table->is_cleaned)));
+/// A part or a row is a unit of its own, unless rows take each other's keys.
+std::vector<unit> row_by_row(std::vector<unit> units) {
+  std::vector<unit> rows;
+  for (auto& entries : units) {
+    if (!entries.front()->operation.empty() || has_overlapping_moves(entries))
+      rows.push_back(std::move(entries));
+    else
+      for (auto* change : entries)
+        rows.push_back({change});
+  }
+  return rows;
 }
 
-/// An initial load adds nothing to the chain for rows that it knows, and an overwrite does not
-/// bring an erased row back. A backfill skips retired rows (R1.6).
+/// An initial load adds nothing to the chain for rows that it knows, and neither an overwrite
+/// nor a reversal brings an erased row back. A backfill skips retired rows (R1.6).
 bool needs_dry_run(const entry& change) {
   return change.table != nullptr && change.after && change.after->problem.empty()
          && (change.action == entry_action::backfill
                  ? change.table->retires
-                 : change.action == entry_action::load || change.overwrites());
+                 : change.action == entry_action::load || change.overwrites()
+                       || (change.is_reversal && change.is_new_row()));
 }
 
 /// R1.6: whether the set-up has written the entry, and not an application.
@@ -123,6 +130,16 @@ bool needs_another_way(const unit& entries, const entry& change, const chain_row
 
 } // namespace
 
+void row_balance::add(const entry& change, std::uint64_t count) {
+  must_pause = must_pause || change.decision == decision::pause;
+  if (change.is_judged || change.key.empty() || (change.table && change.table->is_cleaned))
+    return;
+  if (change.action == entry_action::insert) tables[change.key.table].added += count;
+  if (!change.is_delete() || change.decision != decision::none) return;
+  tables[change.key.table].removed += count;
+  if (change.action == entry_action::truncate) truncated.insert(change.key.table);
+}
+
 std::vector<effect> sender::handle(event happened) {
   std::visit([this](auto& content) { on(std::move(content)); }, happened);
   return std::exchange(effects_, {});
@@ -139,18 +156,43 @@ void sender::on(window_read window) {
     selected_ = entry_status::pending;
     return on(round_started{});
   }
-  if (window.entries.empty()) return finish();
-  round_.now_ms = window.now_ms;
   round_.entries = std::move(window.entries);
-  const auto units = form_units(window);
-  if (pause_deletes(units, window)) {
+  auto transactions = transactions_of(round_.entries, window.barrier);
+  carry_out_discards(transactions);
+  auto units = whole_units(std::move(transactions), window);
+  if (units && units->empty() && round_.unsaved.updates.empty() && window.barrier != UINT64_MAX
+      && (!window.is_cut || round_.entries.back().number > window.barrier)) {
+    effects_.emplace_back(read_window{selected_, window_ = options_.max_window, true});
+    return;
+  }
+  if (round_.entries.empty()) return finish();
+  if (!units) {
+    round_.end.has_progress = true;
     window_ = options_.max_window;
     return finish();
   }
-  choose(units, std::move(window.earlier));
+  std::vector<unit> counted;
+  if (window.split)
+    judge_split(*units, window);
+  else
+    counted = apply_brake(*units, window);
+  if (window.split || !options_.is_atomic) units = row_by_row(std::move(*units));
+  sort_by_commit(*units);
+  // Units that depend on one of its transactions can be older than its last one.
+  std::stable_partition(units->begin(), units->end(), [&](const unit& entries) {
+    return is_merged(entries, options_.instance);
+  });
+  choose(*units, std::move(window.held));
 
   inspect_chain questions;
   auto taken = round_.unsaved.updates.size();
+  // The brake is stored together with the entries that it has counted, so it counts them once.
+  std::vector<entry_update> deferred;
+  for (const auto& entries : counted)
+    for (const auto* change : entries)
+      if (change->operation.empty()) deferred.push_back({change, selected_});
+  round_.unsaved.updates.insert(round_.unsaved.updates.begin(), deferred.begin(),
+                                deferred.end());
   for (const auto& [entries, is_resent] : round_.outgoing) {
     taken += entries.size();
     if (is_resent) continue;
@@ -175,125 +217,149 @@ void sender::on(window_read window) {
   effects_.emplace_back(std::move(questions));
 }
 
-/// R4.3
-std::set<std::string> sender::tables_to_pause(const window_read& window) const {
-  auto paused = window.paused_tables;
-  std::map<std::string, std::size_t> deletes;
-  auto counted = deletes_.recent(window.now_ms);
-  for (const auto& change : round_.entries) {
-    if (!is_unconfirmed_delete(change)) continue;
-    if (!change.operation.empty()) { // The meter gets it only with its outcome.
-      ++counted;
-      continue;
-    }
-    const bool empties_table = ++deletes[change.key.table] >= min_emptying_deletes
-                               && window.empty_tables.contains(change.table);
-    if (change.action == entry_action::truncate || empties_table
-        || change.decision == decision::pause)
-      paused.insert(change.key.table);
-  }
-  for (const auto& [table, count] : window.deletes_behind)
-    deletes[table] += count;
-  pause_largest(deletes, options_.max_deletes - std::min(options_.max_deletes, counted),
-                paused);
-  std::erase_if(paused, [&](const std::string& table) { return !deletes.contains(table); });
-  return paused;
+/// The decision has marked whole transactions, so each window can give up its share of them.
+void sender::carry_out_discards(std::vector<unit>& transactions) {
+  for (auto& entries : transactions)
+    std::erase_if(entries, [&](entry* change) {
+      if (!change->is_given_up() || !change->operation.empty()) return false;
+      record({{change},
+              entry_status::discarded,
+              change->decision == decision::yield ? "conflict" : "by_person",
+              {},
+              change->height});
+      return true;
+    });
+  std::erase_if(transactions, [](const unit& entries) { return entries.empty(); });
 }
 
-/// With the rest of their transactions. Returns whether it has paused any.
-bool sender::pause_deletes(const std::vector<unit>& units, const window_read& window) {
-  const auto tables = tables_to_pause(window);
-  // The other parts of a split transaction can be in any window.
-  const bool pauses_parts = window.has_paused_parts || !tables.empty();
-  const auto must_pause = [&](const entry* change) {
-    return is_unconfirmed_delete(*change) && change->operation.empty()
-           && (tables.contains(change->key.table) || (change->is_split && pauses_parts));
-  };
-  bool has_paused = false;
-  for (const auto& entries : units)
-    if (std::ranges::any_of(entries, must_pause)) {
-      record({entries, entry_status::paused});
-      has_paused = true;
-    }
-  return has_paused;
-}
-
-std::vector<unit> sender::form_units(const window_read& window) {
-  auto transactions = transactions_of(round_.entries);
+/// Those whose turn can come in this round, in the order of their commits. The unsent parts of
+/// a split transaction form one unit. Nothing if another window must be read first.
+std::optional<std::vector<unit>> sender::whole_units(std::vector<unit> transactions,
+                                                     const window_read& window) {
   const auto last_counted = std::ranges::find_if(
       round_.entries.rbegin(), round_.entries.rend(),
       [](const entry& change) { return change.is_captured && change.operation.empty(); });
   const auto is_whole = [&](const unit& entries) {
     const auto& first = *entries.front();
-    if (first.is_split || !window.is_cut) return true;
+    if (!window.is_cut) return true;
     if (!first.operation.empty()) return !window.unfinished.contains(first.operation);
-    return !window.unfinished.contains(first.transaction)
-           && (options_.knows_transactions || last_counted == round_.entries.rend()
-               || entries.back() != &*last_counted);
+    return first.is_split
+           || (!window.unfinished.contains(first.transaction)
+               && (options_.knows_transactions || last_counted == round_.entries.rend()
+                   || entries.back() != &*last_counted));
   };
-  const bool is_stalled =
-      window_ == options_.max_window && std::ranges::none_of(transactions, is_whole);
+  const auto unsent_bytes = [](const unit& entries) {
+    return entries.front()->operation.empty() ? bytes_of(entries) + entries.size() : 0;
+  };
+  // If the largest window has no whole transaction, the largest one must make room.
+  const bool is_stalled = window_ == options_.max_window && round_.unsaved.updates.empty()
+                          && !transactions.empty()
+                          && std::ranges::none_of(transactions, is_whole);
+  const auto* largest =
+      is_stalled ? &*std::ranges::max_element(transactions, {}, unsent_bytes) : nullptr;
   std::vector<unit> units;
+  unit parts;
   for (auto& entries : transactions) {
-    const bool is_sent = !entries.front()->operation.empty();
-    const bool is_too_large = !is_sent && (entries.size() > max_unit_steps || is_stalled);
+    const auto& first = *entries.front();
+    const bool is_sent = !first.operation.empty(), is_complete = is_whole(entries);
+    const bool is_too_large =
+        !is_sent && (entries.size() > max_unit_steps || &entries == largest);
     // R7.3: units that depend on it can be before the cut. The next window is larger.
-    if (!is_whole(entries) && is_merged(entries, options_.instance)
-        && window_ < options_.max_window)
-      return {};
-    if (!is_whole(entries) && !is_too_large) continue;
-    std::erase_if(entries, [&](entry* change) {
-      if (change->decision != decision::discard) return false;
-      record({{change}, entry_status::discarded, "by_person", {}, change->height});
-      return true;
-    });
-    if (entries.empty()) continue;
-    const bool splits =
-        is_too_large || (!is_sent && !options_.is_atomic && entries.front()->is_captured);
-    if (!splits || has_overlapping_moves(entries)) {
+    if (!is_complete && is_merged(entries, options_.instance) && window_ < options_.max_window)
+      return std::nullopt;
+    if (is_too_large && options_.is_atomic && !(is_complete && has_overlapping_moves(entries)))
+      round_.unsaved.splits.push_back(&first);
+    else if (!is_sent && first.is_split)
+      parts.push_back(entries.front());
+    else if ((is_complete || is_too_large)
+             && (is_sent || entries.back()->number < window.barrier))
       units.push_back(std::move(entries));
-      continue;
-    }
-    for (auto* change : entries) {
-      change->is_split = options_.is_atomic;
-      units.push_back({change});
-    }
   }
+  if (!round_.unsaved.splits.empty()) return std::nullopt;
+  if (!parts.empty()) units.push_back(std::move(parts));
   sort_by_commit(units);
-  // Units that depend on one of its transactions can be older than its last one.
-  std::stable_partition(units.begin(), units.end(), [&](const unit& entries) {
-    return is_merged(entries, options_.instance);
-  });
   return units;
 }
 
-void sender::hold(const unit& entries, turn when) {
-  if (when == turn::blocked)
-    return record({entries, entry_status::waiting, "earlier_entry",
-                   "an earlier change that it depends on waits for a person"});
-  for (auto* change : entries) // so that a decision concerns all of them
-    change->operation = operation_id_of(*entries.front(), options_.instance);
-  record({entries, entry_status::refused, "parent_discarded",
-          "it refers to a row whose insert was discarded, and the chain may have another row "
-          "with that key"});
+/// R4.3. The brake records a transaction that may go on, whatever its outcome will be. So it
+/// follows the local tables in the order of the commits, which the outcomes do not have.
+bool sender::must_pause(row_balance balance, std::uint64_t time_ms, window_read& window) {
+  const auto has_lost_rows = [&](const auto& name) {
+    return balance.tables.at(name).lost() > 0;
+  };
+  if (balance.must_pause || std::ranges::any_of(balance.truncated, has_lost_rows)
+      || !window.brake.tables_to_pause(balance.tables, options_.max_deletes, time_ms).empty())
+    return true;
+  if (!balance.tables.empty()) window.brake.record(balance.tables, time_ms);
+  return false;
 }
 
-void sender::choose(const std::vector<unit>& units, obstacles earlier) {
-  earlier.unmerged = unmerged_;
-  for (const auto& update : round_.unsaved.updates) // R7.2: discarded in this round
-    for (const auto& link : update.changed->provides)
-      earlier.discarded[link] = round_.entries.back().number;
+/// Takes the transactions that pause out of `units`. Returns those that the brake has counted.
+std::vector<unit> sender::apply_brake(std::vector<unit>& units, window_read& window) {
+  std::vector<row_balance> balances(units.size());
+  for (auto i = units.size(); i-- > 0;) {
+    for (const auto* change : units[i])
+      if (change->operation.empty()) balances[i].add(*change);
+    for (auto& [name, change] : balances[i].tables) // only the last one has left it so
+      change.leaves_empty = window.empty_tables.erase(name) > 0;
+  }
+  std::vector<unit> passing, counted;
+  for (std::size_t i = 0; i < units.size(); ++i) {
+    auto& entries = units[i];
+    const auto before = window.brake;
+    if (must_pause(std::move(balances[i]), entries.back()->created_ms, window)) {
+      record({entries, entry_status::paused});
+      for (const auto* change : entries)
+        window.held.push_back({change->number, footprint_of(*change)});
+      continue;
+    }
+    if (window.brake != before) counted.push_back(entries);
+    passing.push_back(std::move(entries));
+  }
+  if (!counted.empty()) round_.unsaved.brake = window.brake;
+  units = std::move(passing);
+  return counted;
+}
+
+/// Takes the unsent parts out of `units`, unless their whole transaction may go.
+void sender::judge_split(std::vector<unit>& units, window_read& window) {
+  auto& whole = *window.split;
+  const auto parts = std::ranges::find_if(
+      units, [](const unit& entries) { return entries.front()->operation.empty(); });
+  if (parts == units.end()) return;
+  for (auto& [name, change] : whole.balance.tables)
+    change.leaves_empty = window.empty_tables.contains(name);
+  if (whole.is_paused || must_pause(whole.balance, parts->back()->created_ms, window)) {
+    record({*parts, entry_status::paused});
+    units.erase(parts);
+    return;
+  }
+  if (whole.stage != split_stage::started) {
+    round_.unsaved.brake = window.brake;
+    round_.unsaved.stage = whole.is_blocked ? split_stage::judged : split_stage::started;
+  }
+  if (!whole.is_blocked) return;
+  hold(*parts);
+  units.erase(parts);
+}
+
+void sender::hold(const unit& entries) {
+  record({entries, entry_status::waiting, "earlier_entry",
+          "an earlier change that it depends on waits for a person"});
+}
+
+void sender::choose(const std::vector<unit>& units, std::vector<held_change> held) {
   std::size_t size = 0, count = 0;
-  for (const auto& [entries, when] : schedule(units, std::move(earlier))) {
+  for (const auto& [entries, when] : schedule(units, {std::move(held), unmerged_})) {
     if (count >= max_request_operations || size >= max_request_bytes) break;
     if (std::ranges::any_of(entries, &entry::is_frozen))
       round_.end.delay = "a contract is frozen";
     if (when == turn::later) continue;
-    if (when >= turn::blocked && !is_load(entries)) {
-      hold(entries, when);
+    if (when == turn::blocked && !is_load(entries)) {
+      hold(entries);
       continue;
     }
-    if (when >= turn::blocked) round_.held_loads[entries.front()] = when;
+    if (when == turn::blocked) round_.held_loads.insert(entries.front());
     const bool is_resent = !entries.front()->operation.empty();
     const auto id = when == turn::merged ? merged_id_of(entries, options_.instance)
                                          : operation_id_of(*entries.front(), options_.instance);
@@ -335,14 +401,14 @@ void sender::prepare(const chain_inspected& chain) {
                 refusal->why.context, 0, refusal->cause});
         continue;
       }
-      const auto held = round_.held_loads.find(entries.front());
+      const bool is_held = round_.held_loads.contains(entries.front());
       if (settles_by_dry_run(entries, own_effects, chain.height)) {
-        round_.unsaved.releases_waiting |= held != round_.held_loads.end();
+        round_.unsaved.releases_waiting |= is_held;
         continue;
       }
-      if (held != round_.held_loads.end()) {
+      if (is_held) {
         entries.front()->operation.clear();
-        hold(entries, held->second);
+        hold(entries);
         continue;
       }
       if (steps_in(entries) > max_unit_steps) {
@@ -413,7 +479,7 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
       record({entries, entry_status::done, "no_change", {}, height});
       return true;
     }
-    const bool creates_row = change->action == entry_action::insert || !change->old_key.empty();
+    const bool creates_row = change->adds_row() && !change->is_reversal;
     const char* why = nullptr;
     if ((result == unerased && !creates_row) || (loads && result == undeleted)) // R4.2
       why = "this row was deleted on the chain";
@@ -493,7 +559,8 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
     const auto found = on_chain.find(expected_key(*change));
     if (found == on_chain.end()) continue;
     const auto& row = found->second;
-    if (row.state == chain_row::presence::erased && change->action != entry_action::insert)
+    if (row.state == chain_row::presence::erased
+        && (change->action != entry_action::insert || change->is_reversal))
       round_.erased.insert(change); // R4.2
     if (change != failure.cause) continue;
     if (is_conflict && needs_another_way(failure.entries, *change, row))
@@ -509,22 +576,13 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
     send_again(failure.entries);
     return record({{change}, entry_status::done, "no_change", {}, failure.height});
   }
-  const auto yields = [](const entry* change) {
-    return change->table != nullptr && change->table->on_conflict == conflict_rule::chain;
-  };
-  // Where transactions are not known, the unit may hold changes that have nothing to do with
-  // it.
-  if (is_conflict && std::ranges::all_of(failure.entries, yields)
-      && (failure.entries.size() == 1 || options_.knows_transactions))
-    failure.status = entry_status::discarded;
   record(failure);
 }
 
 void sender::refuse_as_too_large(outcome refusal) {
   const auto& entries = refusal.entries;
   if (entries.size() > 1 && entries.front()->is_captured && !has_overlapping_moves(entries)) {
-    for (auto* change : entries)
-      change->is_split = true;
+    round_.unsaved.splits.push_back(entries.front());
     return send_again(entries);
   }
   if (refusal.reason.empty()) {
@@ -576,10 +634,6 @@ void sender::record(const outcome& decided) {
     if (update.is_erased && update.status != entry_status::done)
       update.status = entry_status::discarded;
     if (update.status == entry_status::discarded) give_up(*change);
-    if (update.status == entry_status::done && is_unconfirmed_delete(*change)) {
-      deletes_.add(round_.now_ms, 1);
-      unsaved.deletes = deletes_;
-    }
     // What has waited behind this entry is looked at again.
     if (update.status >= entry_status::done
         && (change->decision != decision::none || update.is_erased))
@@ -587,23 +641,27 @@ void sender::record(const outcome& decided) {
   }
 }
 
-/// R1.4: the fields that it has changed get the values of the chain. No row is deleted for it.
+/// R1.4: the fields that it has changed get the values of the chain, and a row that it has
+/// added goes, together with the rest of its transaction. Only a decision removes a row.
 void sender::give_up(const entry& change) {
   if (change.table == nullptr || !change.table->receives || change.table->is_keyless
       || (!change.before && !change.after))
     return;
   const auto fields = changed_fields(change);
+  const bool is_erased = round_.erased.contains(&change);
   each_key(change, [&](const row_key& key) {
-    const bool has_created = key == change.key
-                             && (!change.old_key.empty()
-                                 || (change.is_new_row() && !round_.erased.contains(&change)));
-    round_.unsaved.inbox.push_back(
-        {key, has_created ? change_action::keep : change_action::refresh, fields});
+    const bool has_created =
+        key == change.key && (!change.old_key.empty() || (change.is_new_row() && !is_erased));
+    const auto action = !has_created ? change_action::refresh
+                        : change.adds_row() && change.decision == decision::discard
+                            ? change_action::withdraw
+                            : change_action::keep;
+    round_.unsaved.inbox.push_back({key, action, fields});
   });
 }
 
 void sender::flush() {
-  if (round_.unsaved.updates.empty()) return;
+  if (round_.unsaved.updates.empty() && round_.unsaved.splits.empty()) return;
   round_.end.has_progress = true;
   effects_.emplace_back(std::exchange(round_.unsaved, {}));
 }

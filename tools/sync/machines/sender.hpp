@@ -1,8 +1,15 @@
 // Sends the outbox to the chain, in rounds: events in, effects out (RULES.md). Effects are
 // carried out in order. The last one either ends the round, or its answer is the next event.
 // After any failure the next event is round_started. Pure; one thread.
+//
+// A transaction is sent, held, paused and discarded as a whole. One that is too large for an
+// operation is *split*: the database marks all its entries, and later windows have either only
+// parts of one such transaction, or none. Its turn comes when all earlier transactions have an
+// outcome or are held. Then the driver sums it up, so that it is judged whole although it never
+// is in memory. Its parts go before all later transactions, until one of them fails.
 #pragma once
 
+#include "tools/sync/machines/brake.hpp"
 #include "tools/sync/machines/inbox.hpp"
 #include "tools/sync/machines/schedule.hpp"
 
@@ -36,23 +43,44 @@ struct receipt {
   std::size_t step = 0; ///< the one that was refused, from 1
 };
 
+/// What a transaction does to the number of rows, for the brake (R4.3).
+struct row_balance {
+  table_changes tables{};
+  std::set<std::string> truncated{};
+  bool must_pause = false; ///< see decision::pause
+
+  /// For so many entries like this one.
+  void add(const entry& change, std::uint64_t count = 1);
+};
+
+/// How far a split transaction has come.
+enum class split_stage { queued, judged, started };
+constexpr auto names_of(split_stage) { return std::array{"", "judged", "started"}; }
+
+/// About all entries of a split transaction.
+struct split_transaction {
+  split_stage stage = split_stage::queued;
+  bool is_paused = false;
+  bool is_blocked = false; ///< a part has failed, or it must wait behind a held transaction
+  row_balance balance{};   ///< only while it is queued
+};
+
 // --- Events
 
 struct round_started {};
 
 struct window_read {
   std::vector<entry> entries; ///< ascending
-  std::uint64_t now_ms = 0;
-  std::size_t size_bytes = 0;            ///< of what was read
-  std::set<std::string> paused_tables{}; ///< of the chain
-  bool has_paused_parts = false;         ///< of a split transaction
-  bool is_cut = false;                   ///< there can be more entries
+  std::size_t size_bytes = 0; ///< of what was read
+  bool is_cut = false;        ///< there can be more entries
   /// The operations and transactions of `entries` that have more entries behind the cut.
   std::set<std::string> unfinished{};
-  /// By table, the unsent and unconfirmed ones behind the cut that can pause.
-  std::map<std::string, std::size_t> deletes_behind{};
-  std::set<const captured_table*> empty_tables{}; ///< of those with deletes
-  obstacles earlier{};                            ///< at least those that concern `entries`
+  sync::brake brake{};                      ///< as it was last stored
+  std::set<std::string> empty_tables{};     ///< of the chain, among those with many deletes
+  std::vector<held_change> held{};          ///< at least those that concern `entries`
+  std::optional<split_transaction> split{}; ///< then `entries` are its parts
+  /// The last number of the next split transaction, if that waits for the earlier ones.
+  std::uint64_t barrier = UINT64_MAX;
 };
 
 struct chain_inspected {
@@ -73,6 +101,7 @@ using event = std::variant<round_started, window_read, chain_inspected, receipts
 struct read_window {
   entry_status status = entry_status::pending;
   std::size_t max_entries = 0;
+  bool passes_barrier = false; ///< nothing is left before it
 };
 
 /// Asks for the newest state of the chain.
@@ -82,8 +111,8 @@ struct inspect_chain {
   std::set<row_key> counted{}; ///< of `rows`: these need chain_row::counted
 };
 
-/// Stores a new status, with transaction, operation, steps, keys, links, is_split and attempts
-/// of the entry. A discarded one also gets the number of the newest entry.
+/// Stores a new status, with transaction, operation, steps, keys, links and attempts of the
+/// entry. A later update of the same entry replaces it.
 struct entry_update {
   const entry* changed = nullptr;
   entry_status status = entry_status::pending;
@@ -98,7 +127,9 @@ struct persist {
   std::vector<entry_update> updates;
   std::vector<row_change> inbox{}; ///< to be appended
   bool releases_waiting = false;   ///< makes all waiting entries pending
-  std::optional<delete_meter> deletes{};
+  std::optional<sync::brake> brake{};
+  std::vector<const entry*> splits{}; ///< the first entries of transactions to split
+  std::optional<split_stage> stage{}; ///< of the window's split transaction
 };
 
 struct submit {
@@ -127,8 +158,8 @@ struct options {
 
 class sender {
 public:
-  sender(options settings, delete_meter deletes)
-      : options_(std::move(settings)), deletes_(deletes), window_(options_.min_window) {}
+  explicit sender(options settings)
+      : options_(std::move(settings)), window_(options_.min_window) {}
 
   std::vector<effect> handle(event happened);
 
@@ -154,11 +185,14 @@ private:
   void on(chain_inspected chain);
   void on(receipts_received answer);
 
-  std::set<std::string> tables_to_pause(const window_read& window) const;
-  bool pause_deletes(const std::vector<unit>& units, const window_read& window);
-  std::vector<unit> form_units(const window_read& window);
-  void choose(const std::vector<unit>& units, obstacles earlier);
-  void hold(const unit& entries, turn when);
+  void carry_out_discards(std::vector<unit>& transactions);
+  std::optional<std::vector<unit>> whole_units(std::vector<unit> transactions,
+                                               const window_read& window);
+  bool must_pause(row_balance balance, std::uint64_t time_ms, window_read& window);
+  std::vector<unit> apply_brake(std::vector<unit>& units, window_read& window);
+  void judge_split(std::vector<unit>& units, window_read& window);
+  void choose(const std::vector<unit>& units, std::vector<held_change> held);
+  void hold(const unit& entries);
   void prepare(const chain_inspected& chain);
   void merge_loads(const std::vector<bool>& may_merge);
   bool settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
@@ -174,7 +208,6 @@ private:
   void finish();
 
   const options options_;
-  delete_meter deletes_;
   entry_status selected_ = entry_status::loading;
   std::size_t window_;
   std::size_t max_load_rows_ = max_unit_steps; ///< in one operation
@@ -184,13 +217,11 @@ private:
 
   struct round_state {
     phase now = phase::idle;
-    std::uint64_t now_ms = 0;
     std::vector<entry> entries{};
     std::vector<submit::operation> outgoing{};
     std::vector<outcome> failures{}; ///< they need the rows of the chain
     std::set<const entry*> erased{};
-    std::map<const entry*, turn>
-        held_loads{}; ///< they are held unless the chain has their rows
+    std::set<const entry*> held_loads{}; ///< they are held unless the chain has their rows
     persist unsaved{};
     end_round end{};
   } round_;

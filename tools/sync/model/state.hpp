@@ -78,6 +78,7 @@ enum class state_key {
   deletes_applied,
   topic_schemas,
   sender_brake,
+  last_decision, ///< only for the sender; see note_decision
 };
 constexpr auto names_of(state_key) {
   return std::array{"chain",           "instance",         "format",
@@ -88,7 +89,8 @@ constexpr auto names_of(state_key) {
                     "keeps_lost_rows", "erased_through",   "reused_keys",
                     "loaded_for",      "history_for",      "position",
                     "height",          "local_height",     "deletes_sent",
-                    "deletes_applied", "topic_schemas",    "sender_brake"};
+                    "deletes_applied", "topic_schemas",    "sender_brake",
+                    "last_decision"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

@@ -70,11 +70,10 @@ bool may_have_taken_effect(const stored_entry& row) {
   return is_unsent(row) ? !row.change.operation.empty() : row.reason == "outcome_unknown";
 }
 
-/// Not so if it has failed with its transaction, or if only a person can tell (E5, R7.2).
+/// Not so if it has failed with its transaction, or if only a person can tell (E5).
 bool has_failed_by_itself(const stored_entry& row) {
   return (row.status == entry_status::refused || row.status == entry_status::conflict)
-         && row.reason != "transaction" && row.reason != "parent_discarded"
-         && !may_have_taken_effect(row);
+         && row.reason != "transaction" && !may_have_taken_effect(row);
 }
 
 } // namespace

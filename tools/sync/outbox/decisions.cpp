@@ -6,32 +6,73 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// Conditions for entries of the outbox.
+/// Conditions for entries of the outbox. Each has whole transactions.
 struct selected_entries {
-  std::string decided = "false";
-  std::string retried = "false"; ///< the rest of their transactions
+  std::string failed = "false", paused = "false";
+
+  std::string either() const { return "(" + failed + " or " + paused + ")"; }
 };
 
 result<selected_entries> entries_in(local_database& local, const selection& entries) {
   const auto& sql = local.sql();
-  if (entries.all) return selected_entries{sql.fill("is_failed")};
-  if (entries.numbers.empty()) return selected_entries();
-  std::vector<std::string> operations;
   for (const auto number : entries.numbers) {
-    TALLYMESH_TRY(const auto found,
-                  local.select("operation_of_failed_entry", {{"number", number}}));
-    if (found.empty())
+    TALLYMESH_TRY(const bool is_failed, local.exists("is_failed_entry", {{"number", number}}));
+    if (!is_failed)
       return make_error(errc::not_found,
                         "entry " + std::to_string(number)
                             + " is neither refused nor in conflict; see `tally sync status`");
-    operations.push_back(found.front()["operation_id"]);
   }
-  const auto transactions =
-      sql.fill("is_failed_in_operations", {{"operations", sql.text_list(operations)}});
-  if (!entries.only) return selected_entries{transactions};
-  return selected_entries{
-      sql.fill("is_failed_with_numbers", {{"numbers", number_list(entries.numbers)}}),
-      transactions};
+  selected_entries selected;
+  if (!entries.numbers.empty())
+    selected.failed = sql.fill(
+        "is_failed_with",
+        {{"chosen", sql.fill("has_numbers", {{"numbers", number_list(entries.numbers)}})}});
+  if (!entries.rows.empty()) {
+    std::set<std::string> tables{""};
+    for (const auto& row : entries.rows)
+      if (row.hex.empty()) tables.insert(row.table);
+    const sql_arguments arguments{
+        {"chosen", sql.fill("is_of_rows", {{"targets", sql.text_list(tables)},
+                                           {"keys", sql.key_list(entries.rows)}})}};
+    selected = {sql.fill("is_failed_with", arguments), sql.fill("is_paused_with", arguments)};
+  }
+  if (entries.all) selected.failed = sql.fill("is_failed");
+  if (entries.local_deletes) selected.paused = sql.fill("is_paused");
+  return selected;
+}
+
+/// What a decision concerns.
+struct decision_scope {
+  selected_entries selected;
+  std::optional<unfinished_transactions> outbox{}; ///< only for a discard, and with triggers
+  unfinished_transactions::ids discarded{};
+  removals removed{};
+};
+
+result<decision_scope> scope_of(local_database& local, const entry_decoder* decoder,
+                                const selection& entries, decision choice) {
+  decision_scope found;
+  TALLYMESH_TRY(found.selected, entries_in(local, entries));
+  const sql_arguments arguments{{"decided", found.selected.either()}};
+  auto& rows = found.removed;
+  if (choice != decision::discard) {
+    TALLYMESH_TRY(rows.on_chain, local.number("count_selected_deletes", arguments));
+    if (!entries.chain_deletes) return found;
+    TALLYMESH_TRY(const auto counts, local.select("count_waiting_deletes"));
+    rows.local = counts.at(0).number("deletes");
+    rows.referenced = counts.at(0).number("referenced");
+    return found;
+  }
+  TALLYMESH_TRY(rows.local, local.number("count_deletes_behind_entries", arguments));
+  if (decoder == nullptr || decoder->planned.reads_log()) return found;
+  TALLYMESH_TRY(found.outbox,
+                unfinished_transactions::read(local, *decoder, found.selected.either()));
+  found.discarded = found.outbox->with_dependents(found.outbox->selected());
+  const auto totals = found.outbox->totals_of(found.discarded);
+  rows.dependents = found.discarded.size() - found.outbox->selected().size();
+  rows.added_rows = totals.added_rows;
+  rows.sent_parts = totals.sent_parts;
+  return found;
 }
 
 result<std::uint64_t> mark_entries(local_database& local, const std::string& condition,
@@ -43,6 +84,23 @@ result<std::uint64_t> mark_entries(local_database& local, const std::string& con
   // These could otherwise wait for the entries that wait for them (R7.2).
   TALLYMESH_CHECK(count > 0 ? local.execute("release_waiting") : result<void>());
   return count;
+}
+
+/// Returns their number. Of paused transactions that go on, only the deletes count.
+result<std::uint64_t> decide_entries(local_database& local, const decision_scope& concerned,
+                                     decision choice) {
+  if (concerned.outbox) {
+    TALLYMESH_CHECK(concerned.outbox->discard(local, concerned.discarded, choice));
+    return concerned.outbox->totals_of(concerned.discarded).entries;
+  }
+  if (choice == decision::discard) return 0; // with a log, the outbox is empty
+  const auto& [failed, paused] = concerned.selected;
+  TALLYMESH_TRY(const auto count, mark_entries(local, failed, choice));
+  TALLYMESH_TRY(const auto deletes,
+                local.number("count_selected_deletes", {{"decided", paused}}));
+  TALLYMESH_CHECK(local.execute("confirm_paused", {{"condition", paused}}));
+  if (deletes > 0) TALLYMESH_CHECK(local.execute("release_waiting"));
+  return count + deletes;
 }
 
 result<void> note_kept_rows(local_database& local) {
@@ -87,53 +145,37 @@ result<waiting_deletes> read_waiting_deletes(local_database& local, bool are_loc
   return waiting;
 }
 
-result<removals> removals_by(local_database& local, const selection& entries, decision choice) {
-  const auto& sql = local.sql();
-  TALLYMESH_TRY(const auto selected, entries_in(local, entries));
-  const sql_arguments arguments{
-      {"decided", selected.decided},
-      {"retried", selected.retried},
-      {"paused", entries.local_deletes ? sql.fill("is_paused_delete") : "false"}};
-  removals rows;
-  if (choice == decision::discard) {
-    TALLYMESH_TRY(rows.on_chain, local.number("count_deletes_sent_by_discard", arguments));
-    TALLYMESH_TRY(rows.local, local.number("count_deletes_behind_entries", arguments));
-    return rows;
-  }
-  TALLYMESH_TRY(rows.on_chain, local.number("count_deletes_sent_by_retry", arguments));
-  if (!entries.chain_deletes) return rows;
-  TALLYMESH_TRY(const auto counts, local.select("count_waiting_deletes"));
-  rows.local = counts.at(0).number("deletes");
-  rows.referenced = counts.at(0).number("referenced");
-  return rows;
+result<removals> removals_by(local_database& local, const entry_decoder* decoder,
+                             const selection& entries, decision choice) {
+  TALLYMESH_TRY(const auto concerned, scope_of(local, decoder, entries, choice));
+  return concerned.removed;
 }
 
-result<std::uint64_t> decide(local_database& local, const selection& entries, decision choice,
-                             const std::optional<removals>& confirmed) {
-  std::uint64_t count = 0;
+result<void> note_decision(local_database& local) {
+  return local.set_state({{state_key::last_decision, client::new_operation_id()}});
+}
+
+result<decided> decide(local_database& local, const entry_decoder* decoder,
+                       const selection& entries, decision choice,
+                       const std::optional<removals>& confirmed) {
+  decided done;
   const auto add = [&](const result<std::uint64_t>& more) -> result<void> {
     if (!more) return more.error();
-    count += *more;
+    done.changes += *more;
     return {};
   };
-  // In a snapshot, so that PostgreSQL decides exactly the rows that it has counted.
   const auto mark_all = [&]() -> result<void> {
-    TALLYMESH_TRY(const auto removed, removals_by(local, entries, choice));
+    TALLYMESH_CHECK(note_decision(local));
+    TALLYMESH_TRY(const auto concerned, scope_of(local, decoder, entries, choice));
+    done.removed = concerned.removed;
     TALLYMESH_TRY(const auto waiting, entries.deletes_version.empty()
                                           ? waiting_deletes()
                                           : read_waiting_deletes(local, entries.local_deletes));
-    if ((confirmed && removed != *confirmed) || waiting.version != entries.deletes_version)
+    if ((confirmed && done.removed != *confirmed) || waiting.version != entries.deletes_version
+        || done.removed.dependents > entries.max_dependents)
       return make_error(errc::conflict,
                         "other rows wait now than a moment ago; run the command again");
-    TALLYMESH_TRY(const auto selected, entries_in(local, entries));
-    TALLYMESH_CHECK(add(mark_entries(local, selected.decided, choice)));
-    TALLYMESH_CHECK(mark_entries(local, selected.retried, decision::retry));
-    if (entries.local_deletes) {
-      TALLYMESH_CHECK(
-          add(mark_entries(local, local.sql().fill("is_paused_delete"),
-                           choice == decision::retry ? decision::confirm : choice)));
-      TALLYMESH_CHECK(local.execute("release_paused"));
-    }
+    TALLYMESH_CHECK(add(decide_entries(local, concerned, choice)));
     if (entries.all && choice != decision::discard) {
       TALLYMESH_CHECK(
           local.execute("release_inbox_rows", {{"status", constant(inbox_status::rejected)}}));
@@ -143,8 +185,10 @@ result<std::uint64_t> decide(local_database& local, const selection& entries, de
     }
     return entries.chain_deletes ? add(decide_chain_deletes(local, choice)) : result<void>();
   };
-  TALLYMESH_CHECK(local.transaction(mark_all, "begin_load"));
-  return count;
+  // The applier does not wait for us. So a snapshot makes PostgreSQL decide exactly the deletes
+  // of the chain that it has counted.
+  TALLYMESH_CHECK(local.transaction(mark_all, entries.chain_deletes ? "begin_load" : "begin"));
+  return done;
 }
 
 std::string entry_version(const std::string& attempts, const std::string& operation_id) {
@@ -162,18 +206,21 @@ operation_of_version(local_database& local, std::uint64_t number, const std::str
   return std::optional<std::string>(found.front()["operation_id"]);
 }
 
-static result<bool> decide_if_failed(local_database& local, const selection& entries,
-                                     decision choice) {
-  const auto count = decide(local, entries, choice, std::nullopt);
-  if (!count && count.error().code != errc::not_found) return count.error();
-  return count && *count > 0;
+static result<bool> decide_if_failed(local_database& local, const entry_decoder* decoder,
+                                     const selection& entries, decision choice) {
+  const auto done = decide(local, decoder, entries, choice, std::nullopt);
+  if (!done && done.error().code != errc::not_found && done.error().code != errc::conflict)
+    return done.error();
+  return done && done->changes > 0;
 }
 
-result<bool> decide_version(local_database& local, std::uint64_t number,
-                            const std::string& version, decision choice) {
+result<bool> decide_version(local_database& local, const entry_decoder* decoder,
+                            std::uint64_t number, const std::string& version, decision choice,
+                            std::uint64_t max_dependents) {
   TALLYMESH_TRY(const auto operation, operation_of_version(local, number, version));
   if (!operation) return false;
-  return decide_if_failed(local, {.numbers = {number}}, choice);
+  return decide_if_failed(local, decoder,
+                          {.numbers = {number}, .max_dependents = max_dependents}, choice);
 }
 
 /// If it ends halfway, the entries are only retried, and a person decides again.
@@ -188,7 +235,7 @@ result<bool> replace_version(local_database& local, std::uint64_t number,
   for (const auto& row : earlier)
     seen_rows.emplace(row.number("number"), row["chain_row"]);
   TALLYMESH_TRY(const bool was_failed,
-                decide_if_failed(local, {.numbers = {number}}, decision::retry));
+                decide_if_failed(local, nullptr, {.numbers = {number}}, decision::retry));
   if (!was_failed) return false;
   for (const auto& [replacing, text] : seen_rows) {
     TALLYMESH_CHECK(

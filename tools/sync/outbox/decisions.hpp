@@ -2,18 +2,21 @@
 // process carries it out. Errors are those of the database. One thread.
 #pragma once
 
-#include "tools/sync/local_database.hpp"
+#include "tools/sync/outbox/dependents.hpp"
 
 namespace tallymesh::tally::sync {
 
 struct selection {
   std::vector<std::uint64_t> numbers; ///< each stands for its transaction
   bool all = false;                   ///< refused ones and conflicts
-  bool only = false;                  ///< of a transaction, only the named entries
   bool local_deletes = false;         ///< paused entries of the outbox
   bool chain_deletes = false;         ///< deletes of the chain that wait for a person
   bool incomplete = false; ///< rows of the chain that wait for the end of their transaction
   std::string deletes_version{}; ///< if not empty, the deletes of its side must still have it
+  /// The refused, conflicting and paused transactions that change one of these. An empty `hex`
+  /// stands for all rows of the table.
+  std::vector<row_key> rows{};
+  std::uint64_t max_dependents = UINT64_MAX; ///< a discard must not take more
 };
 
 /// The deletes of one side that wait for a person. They are decided together, because their
@@ -33,18 +36,30 @@ result<waiting_deletes> read_waiting_deletes(local_database& local, bool are_loc
 struct removals {
   std::uint64_t on_chain = 0, local = 0;
   std::uint64_t referenced = 0; ///< of `local`: other rows depend on these
+  // Of a discard; see unfinished_transactions:
+  std::uint64_t dependents = 0, added_rows = 0, sent_parts = 0;
 
   bool operator==(const removals&) const = default;
 };
 
-/// Errors: also not_found, for a number that does not wait for a person.
-result<removals> removals_by(local_database& local, const selection& entries, decision choice);
+/// `decoder`: see `decide`. Errors: also not_found, for a number that does not wait for a
+/// person.
+result<removals> removals_by(local_database& local, const entry_decoder* decoder,
+                             const selection& entries, decision choice);
 
-/// `choice`: retry, overwrite or discard. Returns the number of entries and deletes. Errors:
-/// also not_found; conflict, if it would remove other numbers of rows than `confirmed`, or the
-/// deletes have another version.
-result<std::uint64_t> decide(local_database& local, const selection& entries, decision choice,
-                             const std::optional<removals>& confirmed);
+struct decided {
+  std::uint64_t changes = 0; ///< entries and deletes
+  removals removed;
+};
+/// `choice`: retry, overwrite or discard. `decoder`: a discard needs it, unless the log is
+/// read. Errors: also not_found; conflict, if it would remove other numbers of rows than
+/// `confirmed`, or the selection is out of date.
+result<decided> decide(local_database& local, const entry_decoder* decoder,
+                       const selection& entries, decision choice,
+                       const std::optional<removals>& confirmed);
+/// Makes a round of the sender that has begun before it store nothing. Within a transaction,
+/// the sender waits for its end.
+result<void> note_decision(local_database& local);
 
 /// Names an entry as it is between two decisions. Also differs after a new set-up, when numbers
 /// are used again.
@@ -52,8 +67,9 @@ std::string entry_version(const std::string& attempts, const std::string& operat
 
 /// Like `decide`, but only if the entry still has this version, so it is idempotent. Returns
 /// whether it had.
-result<bool> decide_version(local_database& local, std::uint64_t number,
-                            const std::string& version, decision choice);
+result<bool> decide_version(local_database& local, const entry_decoder* decoder,
+                            std::uint64_t number, const std::string& version, decision choice,
+                            std::uint64_t max_dependents);
 
 /// R4.6: the same for decision::replace; see entry::seen. The rest of its transaction is sent
 /// again with its own conditions.

@@ -184,7 +184,9 @@ outbox_row outbox_row::from(const dialect& sql, database::session::row values) {
           .attempts = text("attempts"),
           .height = text("height"),
           .created_ms = text("created_ms"),
-          .chain_row = text("chain_row")};
+          .chain_row = text("chain_row"),
+          .is_reversal = text("is_reversal"),
+          .is_judged = text("is_judged")};
 }
 
 entry decode_entry(const outbox_row& stored, const table_binding* binding,
@@ -196,6 +198,8 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
                .operation = stored.operation,
                .decision = enum_named<decision>(stored.decision).value_or(decision::none),
                .is_split = stored.is_split == "1",
+               .is_reversal = stored.is_reversal == "1",
+               .is_judged = stored.is_judged == "1",
                .is_in_doubt = stored.is_in_doubt == "1",
                .attempts = number_in(stored.attempts),
                .height = number_in(stored.height),

@@ -12,7 +12,7 @@ namespace tallymesh::tally::sync {
 struct outbox_row {
   std::string number, local_table, target, action, arguments, expect, transaction, operation,
       request, key, old_key, decision, is_split, is_in_doubt, attempts, height, created_ms,
-      chain_row;
+      chain_row, is_reversal, is_judged;
 
   /// `values`: of the section entry_columns.
   static outbox_row from(const dialect& sql, database::session::row values);

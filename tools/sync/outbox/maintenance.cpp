@@ -470,15 +470,20 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
                                     ? state.local_height.value_or(0)
                                     : INT64_MAX;
   const auto height = std::min(applied + 1, settled_height);
+  // The parts that were sent hold their rows, and may have to be taken back.
+  TALLYMESH_TRY(const bool has_parts, local.exists("has_split_transactions"));
+  const std::string removable = has_parts ? "is_split = 0" : "true";
   TALLYMESH_TRY(const auto last,
-                local.number("height_after_first_entries",
-                             {{"height", height}, {"count", 5 * rows_at_once}}));
+                local.number("height_after_first_entries", {{"height", height},
+                                                            {"removable", removable},
+                                                            {"count", 5 * rows_at_once}}));
   TALLYMESH_CHECK(
-      local.execute("delete_finished_entries", {{"height", last == 0 ? height : last + 1}}));
+      local.execute("delete_finished_entries",
+                    {{"height", last == 0 ? height : last + 1}, {"removable", removable}}));
   for (const auto status : {entry_status::done, entry_status::discarded}) {
-    TALLYMESH_CHECK(remove_old(local, days, "tally_outbox", "last_old_entry",
-                               "delete_old_entries",
-                               {{"status", constant(status)}, {"height", applied}}));
+    TALLYMESH_CHECK(remove_old(
+        local, days, "tally_outbox", "last_old_entry", "delete_old_entries",
+        {{"status", constant(status)}, {"height", applied}, {"removable", removable}}));
   }
   return remove_old_copies(local, days);
 }

@@ -1,5 +1,6 @@
 #include "tools/sync/outbox/outbox_source.hpp"
 
+#include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/outbox/sender_driver.hpp"
 
@@ -61,6 +62,7 @@ result<std::unique_ptr<source>> open_outbox(const settings& file, const plan& pl
   TALLYMESH_CHECK(local.run_all(local.sql().record_numbering()));
   TALLYMESH_CHECK(notice_restore(local, chain, planned, file.keep_days));
   TALLYMESH_CHECK(local.execute("release_waiting"));
+  TALLYMESH_CHECK(note_decision(local));
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto newest_height, local.number("newest_finished_height"));
   return std::unique_ptr<source>(

@@ -28,11 +28,11 @@ sending::store_effect effect_named(std::string_view name) {
                                : unknown;
 }
 
-/// `newest`: the last entry of the outbox.
-cell_row outbox_cells(const sending::entry_update& update, std::uint64_t newest) {
-  const bool holds_others =
-      update.status > entry_status::loading && update.status != entry_status::done;
+cell_row outbox_cells(const sending::entry_update& update) {
   const auto& change = *update.changed;
+  const bool holds_others =
+      change.is_split
+      || (update.status > entry_status::loading && update.status < entry_status::done);
   // R4.6: a decision lasts until the entry has an outcome of its own.
   const auto& on_chain =
       update.reason.empty() || update.reason == "transaction" ? change.seen : update.on_chain;
@@ -47,10 +47,9 @@ cell_row outbox_cells(const sending::entry_update& update, std::uint64_t newest)
           text_or_null(steps_text(change.steps)),
           text_or_null(stored_key(change)),
           text_or_null(change.old_key.to_text()),
-          number_cell(change.is_split ? 1 : 0),
           number_cell(change.attempts),
-          text_or_null(holds_others ? join(change.provides, std::identity(), " ") : ""),
-          update.status == entry_status::discarded ? number_cell(newest) : database::cell()};
+          number_cell(1), // is_judged
+          text_or_null(holds_others ? join(change.provides, std::identity(), " ") : "")};
 }
 
 } // namespace
@@ -59,19 +58,23 @@ sender_driver::sender_driver(const settings& file, const plan& planned, local_da
                              chain_view& chain, const sync_state& state)
     : plan_(planned), local_(local), chain_(chain),
       machine_({state.instance, file.is_atomic, file.max_deletes,
-                local.sql().traits.knows_transactions},
-               state.deletes_sent),
+                local.sql().traits.knows_transactions}),
       truncates_(planned, local, chain, state), instance_(state.instance),
-      end_marks_(local, state.instance) {}
+      splits_(local, planned, state.instance), brake_(state.sender_brake) {}
 
 result<sending::end_round> sender_driver::round() {
-  end_ = {.has_progress = true}; // if entries are folded, the round ends there
+  end_ = {.has_progress = true};     // if entries are folded, the round ends there
+  TALLYMESH_CHECK(splits_.finish()); // the last round may have been interrupted
+  TALLYMESH_TRY(const auto decided, local_.select("last_decision"));
+  last_decision_ = decided.empty() ? std::nullopt : std::optional(decided.front()["value"]);
+  is_outdated_ = false;
   for (std::optional<sending::event> next = sending::round_started{}; next;)
     for (const auto& effect : machine_.handle(std::move(*next))) {
       TALLYMESH_TRY(
           next, std::visit([&](const auto& request) { return carry_out(request); }, effect));
+      if (is_outdated_) return end_;
     }
-  TALLYMESH_TRY(const bool has_ended, end_marks_.release());
+  TALLYMESH_TRY(const bool has_ended, splits_.finish());
   end_.has_progress |= has_ended;
   return end_;
 }
@@ -82,40 +85,120 @@ sender_driver::answer sender_driver::carry_out(const sending::end_round& end) {
 }
 
 sender_driver::answer sender_driver::carry_out(const sending::read_window& request) {
-  const auto& sql = local_.sql();
-  sending::window_read window{.now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
+  sending::window_read window{.brake = brake_};
+  TALLYMESH_CHECK(read_turn(window, request));
+  if (window.entries.empty()) return window;
+  TALLYMESH_CHECK(truncates_.see(window.entries));
+  if (const auto replaced = replaced_rows(window.entries);
+      local_.sql().traits.knows_transactions && !replaced.empty()) {
+    TALLYMESH_CHECK(local_.transaction([&] { return fold(replaced); }));
+    return std::nullopt;
+  }
+  TALLYMESH_CHECK(complete_overwrites(window));
+  TALLYMESH_CHECK(look_behind(window, request.status));
+  if (!window.split) {
+    TALLYMESH_TRY(window.held, find_held(window.entries));
+  } else if (!window.entries.front().is_given_up()) {
+    TALLYMESH_CHECK(sum_up(*window.split));
+  }
+  TALLYMESH_CHECK(find_empty_tables(window));
+  return window;
+}
+
+result<void> sender_driver::read_entries(sending::window_read& window,
+                                         const std::string& condition,
+                                         const sending::read_window& request) {
   std::vector<outbox_row> rows;
   std::size_t size = 0;
   TALLYMESH_CHECK(local_.each_row(
-      "read_window", {{"status", constant(request.status)}, {"count", request.max_entries}},
+      "read_window",
+      {{"condition", condition},
+       {"status", constant(request.status)},
+       {"count", request.max_entries}},
       [&](database::session::row values) {
         if (size >= max_window_bytes) return;
-        const auto& row = rows.emplace_back(outbox_row::from(sql, values));
+        const auto& row = rows.emplace_back(outbox_row::from(local_.sql(), values));
         size += row.arguments.size() + row.expect.size() + row.request.size();
       }));
   window.is_cut = rows.size() == request.max_entries || size >= max_window_bytes;
   window.size_bytes = size;
   window.entries.reserve(rows.size());
+  const entry_decoder decoder{plan_, chain_};
   for (const auto& row : rows) {
-    TALLYMESH_TRY(const auto contract,
-                  row.local_table.empty() ? chain_.contract_of(row.target) : contract_ptr());
-    window.entries.push_back(
-        decode_entry(row, plan_.of_local(row.local_table), contract.get()));
-    window.entries.back().is_frozen = chain_.is_frozen(row.target);
+    TALLYMESH_TRY(auto change, decoder.decode(row));
+    change.is_frozen = chain_.is_frozen(row.target);
+    window.entries.push_back(std::move(change));
   }
-  if (rows.empty()) return window;
-  TALLYMESH_CHECK(truncates_.see(window.entries));
-  if (const auto replaced = replaced_rows(window.entries);
-      sql.traits.knows_transactions && !replaced.empty()) {
-    TALLYMESH_CHECK(local_.transaction([&] { return fold(replaced); }));
-    return std::nullopt;
+  return {};
+}
+
+/// End marks come first, because partners wait for them. See machines/sender.hpp for the rest.
+result<void> sender_driver::read_turn(sending::window_read& window,
+                                      const sending::read_window& request) {
+  split_.reset();
+  TALLYMESH_TRY(const auto marks, splits_.marks());
+  if (marks.empty() || request.status != entry_status::pending)
+    return read_entries(window, "true", request);
+  if (const auto released = std::ranges::find_if(marks, &end_mark::is_released);
+      released != marks.end()) {
+    splits_.forget();
+    return read_entries(window, "number = " + std::to_string(released->number), request);
   }
-  TALLYMESH_CHECK(complete_overwrites(window));
-  TALLYMESH_CHECK(find_blockers(window));
-  TALLYMESH_CHECK(look_behind(window, request.status));
-  TALLYMESH_CHECK(look_at_deletes(window));
-  TALLYMESH_CHECK(find_stuck_links(window));
-  return window;
+  TALLYMESH_TRY(const auto next, splits_.next());
+  if (!next) return read_entries(window, "is_split = 0", request);
+  const auto parts = splits_.is_part_of(*next);
+  sending::split_transaction whole{next->stage};
+  TALLYMESH_TRY(const auto stuck, local_.select("stuck_parts", {{"parts", parts}}));
+  for (const auto& row : stuck)
+    (row["status"] == name_of(entry_status::paused) ? whole.is_paused : whole.is_blocked) =
+        true;
+  if (stuck.empty() && whole.stage != sending::split_stage::started
+      && !request.passes_barrier) {
+    window.barrier = next->last_part;
+    return read_entries(window, "is_split = 0", request);
+  }
+  split_ = next;
+  window.split = whole;
+  return read_entries(window, parts, request);
+}
+
+/// What the parts outside of the window add to the judgement.
+result<void> sender_driver::sum_up(sending::split_transaction& whole) {
+  if (whole.stage == sending::split_stage::started || whole.is_paused) return {};
+  if (!whole.is_blocked && last_decision_) {
+    TALLYMESH_TRY(whole.is_blocked, is_behind_held());
+  }
+  if (whole.stage != sending::split_stage::queued) return {};
+  TALLYMESH_TRY(const auto kinds,
+                local_.select("balance_of_parts", {{"parts", splits_.is_part_of(*split_)}}));
+  for (const auto& row : kinds) {
+    const auto* binding = plan_.of_local(row["local_table"]);
+    whole.balance.add(
+        {.action = enum_named<entry_action>(row["action"]).value_or(entry_action::store),
+         .table = binding != nullptr ? &binding->rules : nullptr,
+         .key = {row["target"], ""},
+         .decision = enum_named<decision>(row["decision"]).value_or(decision::none),
+         .is_judged = row.is_true("is_judged")},
+        row.number("entries"));
+  }
+  return {};
+}
+
+result<bool> sender_driver::is_behind_held() {
+  for (std::uint64_t after = 0;;) {
+    sending::window_read page;
+    TALLYMESH_CHECK(read_entries(
+        page, splits_.is_part_of(*split_) + " and number > " + std::to_string(after),
+        {entry_status::pending, sending::options().max_window}));
+    TALLYMESH_TRY(const auto held, find_held(page.entries));
+    holds earlier;
+    for (const auto& [number, changes] : held)
+      if (number < split_->last_part) earlier.hold(number, changes);
+    for (const auto& change : page.entries)
+      if (!earlier.blockers_of(footprint_of(change)).empty()) return true;
+    if (!page.is_cut) return false;
+    after = page.entries.back().number;
+  }
 }
 
 /// R7.8: these send whole rows. What no other entry shows has not changed since.
@@ -142,7 +225,7 @@ result<void> sender_driver::complete_overwrites(sending::window_read& window) {
 result<void> sender_driver::look_behind(sending::window_read& window, entry_status status) {
   std::set<std::string> names;
   for (const auto& change : window.entries)
-    if (window.is_cut)
+    if (window.is_cut && !(change.is_split && change.operation.empty()))
       names.insert(change.operation.empty() ? change.transaction : change.operation);
   names.erase("");
   if (names.empty()) return {};
@@ -158,83 +241,60 @@ result<void> sender_driver::look_behind(sending::window_read& window, entry_stat
   return {};
 }
 
-result<void> sender_driver::look_at_deletes(sending::window_read& window) {
-  std::map<const captured_table*, std::size_t> deletes;
+result<void> sender_driver::find_empty_tables(sending::window_read& window) {
+  auto balance = window.split ? window.split->balance : sending::row_balance();
   for (const auto& change : window.entries)
-    if (change.is_delete() && change.decision == decision::none) ++deletes[change.table];
-  if (deletes.empty()) return {};
-  TALLYMESH_TRY(const auto paused, local_.select("paused_tables"));
-  for (const auto& row : paused) {
-    window.paused_tables.insert(row["target"]);
-    window.has_paused_parts = window.has_paused_parts || row.is_true("is_split");
-  }
-  TALLYMESH_TRY(const auto behind, window.is_cut
-                                       ? local_.select("deletes_behind_window",
-                                                       {{"last", window.entries.back().number}})
-                                       : std::vector<text_row>());
-  for (const auto& row : behind)
-    if (const auto* binding = plan_.sender_of(row["target"]);
-        binding == nullptr || !binding->rules.is_cleaned)
-      window.deletes_behind[row["target"]] = row.number("deletes");
-  for (const auto& binding : plan_.tables) {
-    if (deletes[&binding.rules] < min_emptying_deletes) continue;
+    if (!window.split && change.is_delete()) balance.add(change);
+  for (const auto& [name, change] : balance.tables) {
+    const auto* binding = plan_.sender_of(name);
+    if (binding == nullptr || change.removed < min_emptying_deletes) continue;
     TALLYMESH_TRY(const bool has_rows,
-                  local_.exists("has_rows", {{"table", binding.table.sql_name}}));
-    if (!has_rows) window.empty_tables.insert(&binding.rules);
+                  local_.exists("has_rows", {{"table", binding->table.sql_name}}));
+    if (!has_rows) window.empty_tables.insert(name);
   }
   return {};
 }
 
-result<void> sender_driver::find_blockers(sending::window_read& window) {
-  constexpr std::size_t max_stuck_entries = 2000;
-  superseded_by_.clear();
-  TALLYMESH_TRY(const bool has_stuck, local_.exists("has_stuck_entries"));
+/// The held changes that share a row with these entries, or provide what they need.
+result<std::vector<held_change>> sender_driver::find_held(const std::vector<entry>& entries) {
+  std::vector<held_change> held;
+  if (!last_decision_) return held;
+  const auto& sql = local_.sql();
+  TALLYMESH_TRY(const auto marks, splits_.marks());
+  const auto sent_parts = marks.empty() ? "false" : sql.fill("is_sent_part");
   std::set<row_key> keys;
-  for (const auto& change : window.entries)
-    if (has_stuck) each_key(change, [&](const row_key& key) { keys.insert(key); });
-  std::size_t count = 0, size = 0;
-  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
-    TALLYMESH_TRY(const auto found,
-                  local_.select("stuck_keys", {{"keys", local_.sql().key_list(part)}}));
-    for (const auto& row : found) {
-      count += row.number("entries");
-      size += row.number("size_bytes");
-      for (const auto& key : {row["row_key"], row["old_key"]}) {
-        auto& first =
-            window.earlier.keys.try_emplace(row_key::from_text(key), UINT64_MAX).first->second;
-        first = std::min(first, row.number("first_entry"));
-      }
-    }
-    return {};
+  link_ids needed;
+  for (const auto& change : entries) {
+    each_key(change, [&](const row_key& key) { keys.insert(key); });
+    needed.insert(change.needs.begin(), change.needs.end());
+  }
+  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) {
+    return local_.each_row(
+        "held_keys", {{"keys", sql.key_list(part)}, {"sent_parts", sent_parts}},
+        [&](database::session::row row) {
+          held.push_back({number_in(*row["first_entry"]),
+                          {{row_key::from_text(row["row_key"].value_or("")),
+                            row_key::from_text(row["old_key"].value_or(""))}}});
+        });
   }));
-  if (count == 0 || count > max_stuck_entries || size > max_window_bytes) return {};
-  std::erase_if(keys, [&](const row_key& key) { return !window.earlier.keys.contains(key); });
-  return pass_blockers(window, keys);
-}
-
-/// R7.10
-result<void> sender_driver::pass_blockers(sending::window_read& window,
-                                          const std::set<row_key>& keys) {
-  std::vector<stuck_entry> stuck;
+  if (needed.empty()) return held;
+  std::map<link_id, std::uint64_t> providers; // the first of each
   TALLYMESH_CHECK(local_.each_row(
-      "stuck_entries", {{"keys", local_.sql().key_list(keys)}},
-      [&](database::session::row values) {
-        const auto row = outbox_row::from(local_.sql(), values);
-        auto change = decode_entry(row, plan_.of_local(row.local_table), nullptr);
-        change.key = row_key::from_text(row.key); // also of an entry that cannot be decoded
-        change.old_key = row_key::from_text(row.old_key);
-        stuck.push_back({std::move(change), values["is_cause"] == "1"});
+      "held_links", {{"sent_parts", sent_parts}}, [&](database::session::row row) {
+        for (const auto& link : words_in(*row["links"])) {
+          if (!needed.contains(link)) continue;
+          auto& first = providers.try_emplace(link, UINT64_MAX).first->second;
+          first = std::min(first, number_in(*row["number"]));
+        }
       }));
-  const auto way = pass_stuck_entries(stuck, window.entries);
-  for (const auto& key : way.free_rows)
-    window.earlier.keys.erase(key);
-  for (const auto& [earlier, later] : way.superseded)
-    superseded_by_[later] = earlier;
-  return {};
+  for (const auto& [link, number] : providers)
+    held.push_back({number, {.provides = {link}}});
+  return held;
 }
 
 /// Within a transaction. The earlier entry may have been paused meanwhile.
-result<void> sender_driver::fold(const std::vector<superseding>& replaced) {
+result<void>
+sender_driver::fold(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& replaced) {
   for (const auto& [earlier, later] : replaced) {
     const sql_arguments arguments{{"earlier", earlier}, {"later", later}};
     TALLYMESH_TRY(const auto ended,
@@ -243,26 +303,6 @@ result<void> sender_driver::fold(const std::vector<superseding>& replaced) {
                                : local_.execute("take_over_old_row", arguments));
   }
   return {};
-}
-
-result<void> sender_driver::find_stuck_links(sending::window_read& window) {
-  link_ids needed;
-  for (const auto& change : window.entries)
-    needed.insert(change.needs.begin(), change.needs.end());
-  if (needed.empty()) return {};
-  return local_.each_row(
-      "stuck_links", {{"first", window.entries.front().number}},
-      [&](database::session::row row) {
-        const auto last_dependent = row["last_dependent"]; // only of a discarded entry
-        const auto number = number_in(last_dependent.value_or(*row["number"]));
-        for (const auto& link : words_in(*row["links"])) {
-          if (!needed.contains(link)) continue;
-          auto& known = (last_dependent ? window.earlier.discarded : window.earlier.links)
-                            .try_emplace(link, number)
-                            .first->second;
-          known = last_dependent ? std::max(known, number) : std::min(known, number);
-        }
-      });
 }
 
 sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& request) {
@@ -485,75 +525,89 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
   return receipt;
 }
 
+/// A person can decide while a round runs. The round may then have missed entries that were
+/// neither stuck nor in its window when it looked, or would hold entries that nothing releases
+/// again. So it stores nothing, and ends. That is safe wherever a failure would be.
 sender_driver::answer sender_driver::carry_out(const sending::persist& request) {
+  TALLYMESH_CHECK(local_.transaction([&]() -> result<void> {
+    if (last_decision_) {
+      TALLYMESH_TRY(const auto now, local_.select("lock_last_decision"));
+      is_outdated_ = !now.empty() && now.front()["value"] != *last_decision_;
+    }
+    return is_outdated_ ? result<void>() : store(request);
+  }));
+  if (request.brake && !is_outdated_) brake_ = *request.brake;
+  return std::nullopt;
+}
+
+result<void> sender_driver::store(const sending::persist& request) {
   static const std::string columns[] = {
       "number",    "status",         "reason",       "detail",  "height",
       "chain_row", "transaction_id", "operation_id", "request", "row_key",
-      "old_key",   "is_split",       "attempts",     "links",   "last_dependent"};
+      "old_key",   "attempts",       "is_judged",    "links"};
   const auto& sql = local_.sql();
-  TALLYMESH_TRY(const auto newest, std::ranges::count(request.updates, entry_status::discarded,
-                                                      &sending::entry_update::status)
-                                           == 0
-                                       ? 0
-                                       : local_.number("newest_entry"));
   std::vector<cell_row> rows;
   // Most entries end like this, and then need less work.
   std::map<std::uint64_t, std::vector<std::uint64_t>> executed_at;
   std::vector<std::uint64_t> erased;
   std::set<const captured_table*> discarded, loaded_late;
   for (const auto& update : request.updates) {
-    if (update.status == entry_status::discarded) discarded.insert(update.changed->table);
-    if (update.status == entry_status::done && update.changed->action == entry_action::load
-        && update.changed->decision != decision::none)
-      loaded_late.insert(update.changed->table);
-    if (update.is_erased) erased.push_back(update.changed->number);
+    const auto& change = *update.changed;
+    if (update.status == entry_status::discarded || change.is_reversal)
+      discarded.insert(change.table);
+    if (update.status == entry_status::done && change.action == entry_action::load
+        && change.decision != decision::none)
+      loaded_late.insert(change.table);
+    if (update.is_erased) erased.push_back(change.number);
     if (update.status == entry_status::done && update.reason == name_of(entry_status::done))
-      executed_at[update.height].push_back(update.changed->number);
+      executed_at[update.height].push_back(change.number);
     else
-      rows.push_back(outbox_cells(update, newest));
+      rows.push_back(outbox_cells(update));
   }
-  const auto store = [&]() -> result<void> {
-    for (const auto& update : request.updates) {
-      TALLYMESH_CHECK(end_marks_.add_for(*update.changed));
-    }
-    TALLYMESH_CHECK(sql.update_entries(local_.session(), columns, rows));
-    for (const auto& [height, numbers] : executed_at) {
-      TALLYMESH_CHECK(local_.execute(
-          "finish_entries", {{"height", height}, {"condition", sql.has_number(numbers)}}));
-    }
-    for (const auto& update : request.updates)
-      if (const auto earlier = superseded_by_.find(update.changed->number);
-          earlier != superseded_by_.end() && update.status == entry_status::done) {
-        TALLYMESH_CHECK(local_.execute(
-            "end_superseded_entry", {{"earlier", earlier->second}, {"later", earlier->first}}));
-      }
-    TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
-    for (const auto& binding : plan_.tables) // the applier notices this for the others
-      if ((!binding.receives || binding.rules.is_keyless)
-          && discarded.contains(&binding.rules)) {
-        TALLYMESH_CHECK(local_.suspect(binding.settings.local, "changes of it were discarded"));
-      }
+  TALLYMESH_CHECK(sql.update_entries(local_.session(), columns, rows));
+  for (const auto& [height, numbers] : executed_at) {
+    TALLYMESH_CHECK(local_.execute(
+        "finish_entries", {{"height", height}, {"condition", sql.has_number(numbers)}}));
+  }
+  for (const auto* first : request.splits) {
+    TALLYMESH_CHECK(splits_.split(*first));
+  }
+  if (request.stage) TALLYMESH_CHECK(splits_.set_stage(*split_, *request.stage));
+  TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
+  for (const auto& binding : plan_.tables) {
+    // The applier notices this for the others.
+    if ((!binding.receives || binding.rules.is_keyless) && discarded.contains(&binding.rules))
+      TALLYMESH_CHECK(local_.suspect(binding.settings.local, "changes of it were discarded"));
     // A change that ran beside the load can have a lower number, and has then not waited for
     // it.
-    for (const auto& binding : plan_.tables)
-      if (loaded_late.contains(&binding.rules)) {
-        TALLYMESH_CHECK(
-            local_.suspect(binding.settings.local, "rows of its initial load were sent later"));
-      }
-    if (request.deletes) {
+    if (loaded_late.contains(&binding.rules))
       TALLYMESH_CHECK(
-          local_.set_state({{state_key::deletes_sent, meter_text(*request.deletes)}}));
-    }
-    if (!erased.empty())
-      return local_.execute(
-          "purge_entries",
-          {{"condition", sql.fill("has_numbers", {{"numbers", number_list(erased)}})}});
-    return request.releases_waiting ? local_.execute("release_waiting") : result<void>();
-  };
-  const auto stored = local_.transaction(store);
-  if (stored) return std::nullopt;
-  end_marks_.forget();
-  return stored.error();
+          local_.suspect(binding.settings.local, "rows of its initial load were sent later"));
+  }
+  if (request.brake)
+    TALLYMESH_CHECK(local_.set_state({{state_key::sender_brake, request.brake->to_text()}}));
+  if (!erased.empty())
+    TALLYMESH_CHECK(local_.execute(
+        "purge_entries",
+        {{"condition", sql.fill("has_numbers", {{"numbers", number_list(erased)}})}}));
+  if (request.releases_waiting) TALLYMESH_CHECK(local_.execute("release_waiting"));
+  return yield_to_chain(request);
+}
+
+result<void> sender_driver::yield_to_chain(const sending::persist& request) {
+  std::set<std::string> operations;
+  for (const auto& update : request.updates)
+    if (const auto* table = update.changed->table;
+        update.status == entry_status::conflict && table != nullptr
+        && table->on_conflict == conflict_rule::chain)
+      operations.insert(update.changed->operation);
+  if (operations.empty()) return {};
+  const auto& sql = local_.sql();
+  TALLYMESH_TRY(const auto open, unfinished_transactions::read(
+                                     local_, {plan_, chain_},
+                                     sql.fill("is_failed_in_operations",
+                                              {{"operations", sql.text_list(operations)}})));
+  return open.discard(local_, open.yielding(), decision::yield);
 }
 
 } // namespace tallymesh::tally::sync

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "tools/sync/machines/sender.hpp"
-#include "tools/sync/machines/superseding.hpp"
-#include "tools/sync/outbox/end_marks.hpp"
+#include "tools/sync/outbox/dependents.hpp"
+#include "tools/sync/outbox/split_transactions.hpp"
 #include "tools/sync/outbox/truncate_watch.hpp"
 
 namespace tallymesh::tally::sync {
@@ -31,13 +31,18 @@ private:
   answer carry_out(const sending::submit& request);
   answer carry_out(const sending::end_round& end);
 
+  result<void> read_entries(sending::window_read& window, const std::string& condition,
+                            const sending::read_window& request);
+  result<void> read_turn(sending::window_read& window, const sending::read_window& request);
+  result<void> sum_up(sending::split_transaction& whole);
+  result<bool> is_behind_held();
   result<void> complete_overwrites(sending::window_read& window);
   result<void> look_behind(sending::window_read& window, entry_status status);
-  result<void> look_at_deletes(sending::window_read& window);
-  result<void> find_blockers(sending::window_read& window);
-  result<void> pass_blockers(sending::window_read& window, const std::set<row_key>& keys);
-  result<void> fold(const std::vector<superseding>& replaced);
-  result<void> find_stuck_links(sending::window_read& window);
+  result<void> find_empty_tables(sending::window_read& window);
+  result<std::vector<held_change>> find_held(const std::vector<entry>& entries);
+  result<void> fold(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& replaced);
+  result<void> store(const sending::persist& request);
+  result<void> yield_to_chain(const sending::persist& request);
   result<sending::store_effect> effect_by_reading(const row_key& key, const step& store,
                                                   const std::set<row_key>& being_erased);
   result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
@@ -55,11 +60,14 @@ private:
   sending::sender machine_;
   truncate_watch truncates_;
   const std::string instance_;
-  end_marks end_marks_;
+  split_transactions splits_;
+  brake brake_; ///< as it is stored
   /// By id, for operations without an outcome whose entries were already old at that time.
   std::map<std::string, std::uint64_t> first_sent_ms_;
-  /// R7.10: for entries of this round, the stuck entry that ends when they are done.
-  std::map<std::uint64_t, std::uint64_t> superseded_by_;
+  // Of this round:
+  std::optional<end_mark> split_;            ///< its window has the parts of this mark
+  std::optional<std::string> last_decision_; ///< none: nothing is stuck
+  bool is_outdated_ = false;                 ///< a person has decided since it began
   sending::end_round end_;
 };
 

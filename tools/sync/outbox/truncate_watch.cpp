@@ -26,7 +26,9 @@ result<void> truncate_watch::choose(watched_table& table, witness row) {
 result<void> truncate_watch::see(std::span<const entry> entries) {
   for (const auto& change : entries) {
     const auto found = tables_.find(change.table);
-    if (found == tables_.end() || !change.is_new_row() || change.key.empty()) continue;
+    if (found == tables_.end() || !change.is_new_row() || change.key.empty()
+        || change.is_reversal)
+      continue;
     auto& table = found->second;
     const bool is_inserted_again =
         change.key.hex == table.witness.key && change.number > table.witness.entry;

@@ -73,9 +73,12 @@ struct plan {
   std::vector<table_binding> tables; ///< without those that have a problem
   std::vector<problem> problems;     ///< those of a mirror stop only that mirror
   bool can_send = true;
+  bool is_atomic = true; ///< see settings
   log_plan log;
   std::vector<std::string> inventory; ///< what each table shares
   std::vector<std::string> notes;
+  /// Which tables send no whole transactions, and why. It is also among the notes.
+  std::string without_transactions;
   std::vector<std::string> inexact_columns; ///< see local_column::inexactness
   /// By table, how file, catalog and contract have grown apart. A person must decide about it.
   std::map<std::string, std::string> schema_changes;

@@ -348,6 +348,23 @@ void plan_grants(plan_builder& builder) {
     planned.notes.push_back(rights.limitation);
 }
 
+/// The exceptions to whole transactions must be named.
+void plan_transactions(plan_builder& builder) {
+  auto& planned = builder.out;
+  planned.is_atomic = builder.file.is_atomic;
+  const auto& grant = builder.input.catalog.rights.transactions_grant;
+  std::vector<std::string> names;
+  for (const auto& table : builder.file.tables)
+    if (table.sends()) names.push_back(table.local);
+  if (names.empty() || builder.file.reads_log() || (planned.is_atomic && grant.empty())) return;
+  planned.without_transactions =
+      "partners can see parts of a transaction in " + join(names, std::identity())
+      + (planned.is_atomic
+             ? ": they go statement by statement, until an administrator runs: " + grant
+             : ": they go row by row, because the file has atomic = false");
+  planned.notes.push_back(planned.without_transactions);
+}
+
 /// All of the declaration that decides which rows and values an account gets.
 std::string readable_part(const contracts::table& declared) {
   const auto grantees = [](const std::vector<contracts::grantee>& list) {
@@ -469,6 +486,7 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_backfills(builder);
   }
   plan_grants(builder);
+  plan_transactions(builder);
   notice_new_tables(builder);
   if (file.acknowledges_deliveries) check_acknowledging(planned);
   planned.keeps_lost_rows = state.keeps_lost_rows;

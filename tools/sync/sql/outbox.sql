@@ -6,14 +6,14 @@ status in ('pending', 'loading')
 status in ('refused', 'conflict')
 -- name: is_stuck
 status in ('paused', 'refused', 'conflict', 'waiting')
+-- name: is_paused
+status = 'paused'
 -- name: is_paused_delete
-status = 'paused' and {is_delete}
+{is_paused} and {is_delete}
 -- name: is_unfinished
 status in ('pending', 'loading', 'paused', 'waiting', 'refused', 'conflict')
 -- name: is_delete
 action in ('delete', 'truncate')
--- name: is_unconfirmed_delete
-status = 'pending' and {is_delete} and decision is null and operation_id is null
 -- name: has_numbers
 number in {numbers}
 -- name: pending_again
@@ -29,7 +29,8 @@ status between {status} and {status} order by status, number limit {count}
 
 -- name: entry_columns
 number, local_table, target, action, {readable}(arguments) as arguments, {readable}(expect) as expect, transaction_id,
-  operation_id, request, row_key, old_key, decision, is_split, is_in_doubt, attempts, height, {created_ms} as created_ms, chain_row
+  operation_id, request, row_key, old_key, decision, is_split, is_in_doubt, attempts, height, {created_ms} as created_ms, chain_row,
+  is_reversal, is_judged
 
 -- name: newest_entry
 select max(number) from {tally_outbox}
@@ -38,7 +39,7 @@ select max(number) from {tally_outbox}
 select 1 from {tally_outbox} where {is_unfinished} limit 1
 
 -- name: has_unsent_entries
-select 1 from {tally_outbox} where {is_unsent} and (number <= {last} or {is_end_mark}) limit 1
+select 1 from {tally_outbox} where {is_unsent} and (number <= {last} or {is_end_mark} or is_reversal = 1) limit 1
 
 -- name: count_loading_entries
 select count(*) from {tally_outbox} where status = 'loading'
@@ -49,7 +50,7 @@ delete from {tally_outbox} where number in {numbers}
 -- A round of the sender
 
 -- name: read_window
-select {entry_columns} from {tally_outbox} where {oldest_with_status}
+select {entry_columns} from {tally_outbox} where {condition} and {oldest_with_status}
 
 -- name: groups_behind_window
 select distinct name from (
@@ -62,30 +63,20 @@ select distinct name from (
   select coalesce(operation_id, transaction_id) as name from {tally_outbox} where number > {last} and {oldest_with_status}
 ) later where name in {names}
 
--- name: deletes_behind_window
-select target, count(*) as deletes from {tally_outbox} where {is_unconfirmed_delete} and number > {last} group by target
+-- name: last_decision
+-- People decide only about entries that are stuck, so without these there is nothing to look out for.
+select value from {tally_state} where name = 'last_decision' and exists (select 1 from {tally_outbox} where {is_stuck})
 
--- name: paused_tables
-select distinct target, is_split from {tally_outbox} where {is_paused_delete}
+-- name: lock_last_decision
+select value from {tally_state} where name = 'last_decision' {lock_and_wait}
 
--- name: has_stuck_entries
-select 1 from {tally_outbox} where {is_stuck} limit 1
+-- name: held_keys
+select row_key, old_key, min(number) as first_entry
+from {tally_outbox} where ({is_stuck} or {sent_parts}) and (row_key in {keys} or old_key in {keys})
+group by row_key, old_key
 
--- name: stuck_keys
-select row_key, old_key, min(number) as first_entry, count(*) as entries,
-  sum(coalesce(length(arguments), 0) + coalesce(length(expect), 0)) as size_bytes
-from {tally_outbox} where {is_stuck} and (row_key in {keys} or old_key in {keys})
-group by row_key, old_key order by 3
-
--- name: stuck_entries
-select {entry_columns}, case when reason in ('transaction', 'earlier_entry') then 0 else 1 end as is_cause
-from {tally_outbox} where {is_stuck} and (row_key in {keys} or old_key in {keys})
-
--- name: end_superseded_entry
--- R7.10. It keeps no operation, because that of its transaction can still be decided on.
-update {tally_outbox} set status = 'done', reason = 'superseded', detail = 'see entry {later}', operation_id = null,
-  request = null, links = null
-where number = {earlier} and {is_stuck}
+-- name: held_links
+select number, links from {tally_outbox} where ({is_stuck} or {sent_parts}) and links is not null
 
 -- name: end_replaced_entry
 -- R7.9
@@ -100,12 +91,6 @@ where number = {later};
 -- An erasure would not find these copies of the values, unless the entry had got its key.
 update {tally_outbox} set arguments = null, expect = null where number = {earlier};
 
--- name: stuck_links
--- R7.2. A discarded entry concerns the entries up to last_dependent.
-select number, links, last_dependent from {tally_outbox}
-where ({is_stuck} or status = 'discarded') and links is not null
-  and coalesce(last_dependent, number) >= case when status = 'discarded' then {first} else 0 end
-
 -- name: pause_cascaded_deletes
 -- R7.6: the old triggers of this table may have followed a foreign key that no longer deletes.
 update {tally_outbox} set decision = 'pause'
@@ -117,35 +102,75 @@ update {tally_outbox} set status = 'done', reason = 'done', height = {height} wh
 -- name: release_waiting
 update {tally_outbox} set {pending_again} where status = 'waiting'
 
--- name: release_paused
-update {tally_outbox} set {pending_again} where status = 'paused'
-
 -- Transactions that are too large for one operation (R2.7)
 
 -- name: is_end_mark
-target = 'distribution.end_transaction'
+last_part is not null
 
--- name: add_end_mark
--- It becomes pending when all entries of its transaction have their outcome. Its transaction_id is theirs after a '$'.
-insert into {tally_outbox} (target, action, arguments, status, transaction_id)
-values ('distribution.end_transaction', 'call', {arguments}, 'ending', {mark_name})
+-- name: is_part_of
+is_split = 1 and transaction_id = {transaction} and number <= {last}
 
--- name: waiting_end_marks
-select number, transaction_id from {tally_outbox} where status = 'ending'
+-- name: is_sent_part
+-- Of a transaction that has not ended.
+status = 'done' and is_split = 1
+  and transaction_id in (select substr(transaction_id, 2) from {tally_outbox} marks where marks.status = 'ending')
 
--- name: has_unfinished_parts
-select 1 from {tally_outbox} where {is_unfinished} and is_split = 1 and transaction_id = {transaction} limit 1
+-- name: has_split_transactions
+select 1 from {tally_outbox} where status = 'ending' limit 1
 
--- name: release_end_mark
-update {tally_outbox} set status = 'pending' where number = {number}
+-- name: unsent_end_marks
+select number, status, reason, last_part, substr(transaction_id, 2) as name from {tally_outbox}
+where status in ('ending', 'pending') and {is_end_mark} order by last_part
+
+-- name: last_pending_part
+(select last_number from (
+  select max(number) as last_number from {tally_outbox} where status = 'pending' and is_split = 1 and transaction_id = {transaction}) parts)
 
 -- name: split_transaction
+-- The mark's transaction_id is that of the parts after a '$'. An application can use a name twice; these then end together.
 update {tally_outbox} set is_split = 1
-where {is_unfinished} and operation_id is null and transaction_id = {transaction} and (local_table is not null) = {is_captured}
+where status = 'pending' and operation_id is null and transaction_id = {transaction} and (local_table is not null) = {is_captured};
+delete from {tally_outbox} where status = 'ending' and transaction_id = {mark_name};
+insert into {tally_outbox} (target, action, arguments, status, transaction_id, last_part)
+select 'distribution.end_transaction', 'call', {arguments}, 'ending', {mark_name}, coalesce({last_pending_part}, 0);
+
+-- name: set_split_stage
+update {tally_outbox} set reason = {stage} where number = {number}
+
+-- name: has_pending_parts
+select 1 from {tally_outbox} where status = 'pending' and {parts} limit 1
+
+-- name: has_unfinished_parts
+select 1 from {tally_outbox} where {is_unfinished} and {parts} limit 1
+
+-- name: stuck_parts
+select distinct status from {tally_outbox} where {is_stuck} and {parts}
+
+-- name: balance_of_parts
+select local_table, target, action, decision, is_judged, count(*) as entries
+from {tally_outbox} where status = 'pending' and {parts} group by 1, 2, 3, 4, 5
+
+-- name: add_reversals
+insert into {tally_outbox} ({captured_columns}, is_reversal)
+select local_table, target, case action when 'insert' then 'delete' when 'update' then 'update' else 'insert' end,
+  expect, arguments, transaction_id, 1, 1
+from {tally_outbox} sent where status = 'done' and reason = 'done' and {parts} and local_table in {table_names}
+  and exists (select 1 from {tally_outbox} where status = 'discarded' and decision in ('discard', 'yield') and {parts})
+  and not exists (select 1 from {tally_outbox} where is_reversal = 1 and {parts})
+order by number desc
+
+-- name: note_last_part
+update {tally_outbox} set last_part = {last_pending_part} where number = {number}
+
+-- name: release_end_mark
+-- No partner waits for a transaction that has never started.
+update {tally_outbox} set status = case when coalesce(reason, 'judged') = 'judged' then 'discarded' else 'pending' end
+where number = {number};
+{release_waiting};
 
 -- name: counted_entries
 -- SQLite has no transaction ids. Its entries have a counter, which grows within a connection.
-select number, transaction_id from {tally_outbox} where status = 'pending' and number >= {first} and transaction_id like '~%'
+select number, transaction_id from {tally_outbox} where status = 'pending' and number >= {first} and local_table is not null
 order by number
 
 -- name: name_counted_entries
@@ -200,11 +225,15 @@ select 1 from {tally_outbox} where {is_discarded_insert} and row_key = {key} lim
 -- name: own_operation
 operation_id, case action when 'insert' then row_key end as inserted_key
 
+-- name: is_in_local_table
+-- The local table gets a reversal from the chain, like the change of a partner.
+local_table is not null and is_reversal is null
+
 -- name: own_operations
-select {own_operation} from {tally_outbox} where local_table is not null and operation_id in {operations} and {is_unsent}
+select {own_operation} from {tally_outbox} where {is_in_local_table} and operation_id in {operations} and {is_unsent}
 union
 select {own_operation} from {tally_outbox}
-where local_table is not null and operation_id in {operations} and height between {first} and {last}
+where {is_in_local_table} and operation_id in {operations} and height between {first} and {last}
 
 -- name: is_captured_since
 number > {last} and {is_captured_here}
@@ -269,7 +298,7 @@ select height from {tally_outbox} where height > 0 and height < {height} and {is
 
 -- name: is_finished_change
 -- Applications read the outcomes of the entries that they have written, so those stay longer.
-status = 'done' and local_table is not null and coalesce(reason, '') <> 'superseded'
+status = 'done' and local_table is not null and {removable}
 
 -- name: delete_finished_entries
 -- The applier knows its own changes by their entries, and a restore is noticed by the newest ones (E6).
@@ -286,14 +315,46 @@ where {age_ms} >= {keep_ms}
 -- name: delete_old_entries
 -- The applier knows its own changes by their entries, so those above its height stay. So does what shows that a row
 -- which differs is the application's own (R1.5).
-delete from {tally_outbox} where number <= {last} and status = {status} and coalesce(height, 0) <= {height}
+delete from {tally_outbox} where number <= {last} and status = {status} and coalesce(height, 0) <= {height} and {removable}
   and not ({is_discarded_insert} and local_table in (
     select local_table from {tally_tables} where differences > 0 or coalesce(suspicion, comparing, accepted) is not null))
 
 -- Decisions of people, and the status
 
--- name: operation_of_failed_entry
-select operation_id from {tally_outbox} where {is_failed} and number = {number}
+-- name: is_failed_entry
+select 1 from {tally_outbox} where {is_failed} and number = {number}
+
+-- name: is_in_operations
+operation_id in {operations}
+
+-- name: is_in_transactions
+-- A transaction that has failed in one operation is known by that, because an application can use a name again.
+transaction_id in {transactions} and (local_table is not null) = {is_captured} and is_reversal is null
+  and (operation_id is null or is_split = 1)
+
+-- name: is_failed_with
+-- The whole transactions of the failed entries that satisfy a condition. MySQL reads the table that it updates only through
+-- a derived table.
+{is_failed} and (
+  operation_id in (select * from (select distinct operation_id from {tally_outbox} where {is_failed} and ({chosen})) failed)
+  or is_split = 1 and is_reversal is null and transaction_id in (
+    select * from (select distinct transaction_id from {tally_outbox} where {is_failed} and is_split = 1 and ({chosen})) failed))
+
+-- name: is_paused_with
+{is_paused} and ({chosen} or transaction_id in (
+  select * from (select distinct transaction_id from {tally_outbox} where status = 'paused' and ({chosen})) paused))
+
+-- name: is_of_rows
+target in {targets} or row_key in {keys} or old_key in {keys}
+
+-- name: is_open
+(status in ('pending', 'paused', 'waiting', 'refused', 'conflict') or {sent_parts})
+
+-- name: count_open_entries
+select count(*) from {tally_outbox} where {is_open}
+
+-- name: open_entries
+select {entry_columns}, status, case when {selection} then 1 else 0 end as is_selected from {tally_outbox} where {is_open} order by number
 
 -- name: is_failed_in_operations
 {is_failed} and operation_id in {operations}
@@ -304,13 +365,23 @@ select operation_id from {tally_outbox} where {is_failed} and number = {number}
 -- name: entry_version
 select attempts, operation_id from {tally_outbox} where number = {number}
 
--- name: decide_entries
+-- name: after_decision
 -- MySQL assigns from left to right. A discarded entry keeps its height, so that its row waits until the applier has that block.
-update {tally_outbox}
-set is_in_doubt = case when reason = 'outcome_unknown' then null else is_in_doubt end,
-  {pending_again}, height = case when {decision} = 'discard' then height end,
-  attempts = attempts + case when operation_id is null then 0 else 1 end, operation_id = null, decision = {decision}
-where {condition}
+is_in_doubt = case when reason = 'outcome_unknown' then null else is_in_doubt end,
+  {pending_again}, height = case when {decision} in ('discard', 'yield') then height end,
+  attempts = attempts + case when operation_id is null then 0 else 1 end, operation_id = null,
+  decision = case when decision in ('discard', 'yield') then decision else {decision} end
+
+-- name: decide_entries
+update {tally_outbox} set {after_decision} where {condition}
+
+-- name: discard_entries
+-- E1: a part that may have been sent needs its outcome first.
+update {tally_outbox} set decision = {decision} where status = 'pending' and operation_id is not null and {members};
+update {tally_outbox} set {after_decision} where ({is_stuck} or status = 'pending' and operation_id is null) and {members};
+
+-- name: confirm_paused
+update {tally_outbox} set {pending_again}, decision = case when {is_delete} then 'confirm' else decision end where {condition}
 
 -- name: earlier_replacements
 select number, chain_row from {tally_outbox}
@@ -324,15 +395,11 @@ where number = {number} and status = 'pending' and decision = 'retry' and operat
 select target as chain_table, count(*) as deletes, 0 as referenced, max(number) as newest, sum(number) as checksum
 from {tally_outbox} where {is_paused_delete} group by target order by target
 
--- name: count_deletes_sent_by_discard
-select count(*) from {tally_outbox} where ({retried}) and not ({decided}) and {is_delete}
-
--- name: count_deletes_sent_by_retry
-select count(*) from {tally_outbox} where ({decided} or {retried} or {paused}) and {is_delete}
+-- name: count_selected_deletes
+select count(*) from {tally_outbox} where ({decided}) and {is_delete}
 
 -- name: counts
-status, count(*) as entries, sum(case when {is_delete} then 1 else 0 end) as deletes, sum(is_split) as split,
-  sum(case reason when 'superseded' then 1 else 0 end) as superseded
+status, count(*) as entries, sum(case when {is_delete} then 1 else 0 end) as deletes, sum(is_split) as split
 
 -- name: count_entries
 select {counts} from {tally_outbox} group by status

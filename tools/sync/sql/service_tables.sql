@@ -27,7 +27,7 @@
   status varchar(16) not null default 'pending', reason varchar(64), detail {long_text}, height bigint,
   chain_row {long_text}, local_table varchar(128), operation_id varchar(32), request {long_text},
   row_key {key_text}, old_key {key_text}, decision varchar(16), is_split smallint not null default 0,
-  attempts integer not null default 0, links {long_text}, last_dependent bigint, is_in_doubt smallint){table_options}{outbox_options};
+  attempts integer not null default 0, links {long_text}, last_part bigint, is_reversal smallint, is_judged smallint, is_in_doubt smallint){table_options}{outbox_options};
 create index tally_outbox_status on {tally_outbox} (status, number);
 create index tally_outbox_height on {tally_outbox} (height);
 

@@ -47,7 +47,7 @@ capture: begin
     {omit_long_values}
     {set_transaction}
     insert into tally_outbox ({captured_columns})
-    values ({table_name}, {target}, {action}, new_row, old_row, {transaction_id}, @tally_split);
+    values ({table_name}, {target}, {action}, new_row, old_row, {transaction_id}, 0);
   end if;
   {release_staged}
 end
@@ -87,14 +87,13 @@ if exists (select 1 from {table} tally_row where {has_old_key} and binary {row} 
 concat(connection_id(), ' ', @tally_transaction)
 
 -- name: set_transaction
--- It is slow, so it happens once for each statement. If MySQL does not tell the number (1142), the entries are marked as
--- not atomic.
+-- It is slow, so it happens once for each statement. If MySQL does not tell the number (1142), each statement counts as
+-- a transaction.
 if not (@tally_statement <=> now(6)) then begin
       declare continue handler for 1142 begin end;
       set @tally_statement = now(6), @tally_session = coalesce(@tally_session, uuid()), @tally_number = null;
       set @tally_number = {transaction_number};
-      set @tally_split = (@tally_number is null),
-        @tally_transaction = concat(@tally_session, ' ', coalesce(@tally_number, now(6)));
+      set @tally_transaction = concat(@tally_session, ' ', coalesce(@tally_number, now(6)));
     end; end if;
 
 -- name: mariadb_transaction_number
@@ -130,7 +129,7 @@ staging: begin
         fetch tally_rows into tally_new, tally_old;
         insert into tally_outbox ({captured_columns}, status, reason, height)
         values ({table_name}, {target}, if(tally_new is null and tally_old is not null, 'delete', 'update'),
-          tally_new, tally_old, {transaction_id}, @tally_split, 'discarded', 'cascade', -{last_staged});
+          tally_new, tally_old, {transaction_id}, 0, 'discarded', 'cascade', -{last_staged});
         set {last_staged} = last_insert_id();
       end loop;
     end;

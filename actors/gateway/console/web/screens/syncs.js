@@ -19,21 +19,35 @@ const mayDecide = (sync) => live.session.admin && !isGuest() && sync.account.end
 const DecisionState = ({ of }) => html`<${Badge} tone=${decisionTones[of.state]}>${t(`sync.decision.${of.state}`)}<//>`;
 
 /** Deletes of the outbox, or of the inbox. Those of one side have one version, and are decided together. */
-const sideOf = ({ version, number: entry }) => /^d[0-9a-f]{32}$/.test(version) && (entry > 0 ? 'local' : 'chain');
+const sideOf = ({ version, number: entry }) => /^d[0-9a-f]{32}(_|$)/.test(version) && (entry > 0 ? 'local' : 'chain');
 const labelOfChoice = (entry, action) => t(`sync.button.${sideOf(entry) ? `${sideOf(entry)}.` : ''}${action}`);
 // A decision stays pending or done when only the chain's row changes.
-const isSameEntry = (a, b) => a.number === b.number && a.version.split('_at')[0] === b.version.split('_at')[0];
+const isSameEntry = (a, b) => a.number === b.number && a.version.split('_')[0] === b.version.split('_')[0];
+
+/** A version also says how many later transactions a discard would take. */
+const dependents = /_with(\d+)/;
+function aboutDiscard(about, { version }) {
+  const n = Number(dependents.exec(version)?.[1]);
+  return n ? `${about} ${t('sync.confirm.dependents', { n })}` : about;
+}
+/** That number grows while the application works, which does not concern the other decisions. */
+async function versionFor(action, sync, entry) {
+  const isSame = (x) => x.number === entry.number && x.version.replace(dependents, '') === entry.version.replace(dependents, '');
+  const reported = action === 'discard' ? [] : (await get('/v1/syncs')).filter((x) => x.name === sync.name && x.account === sync.account);
+  return (reported[0]?.entries.find(isSame) ?? entry).version;
+}
 
 /** `choices` lists {action, label, about}. The dialog keeps the version that was on the screen, so a decision never applies to a later one. */
 function Buttons({ sync, entry, choices, Form }) {
   const taken = sync.decisions.find((x) => isSameEntry(x, entry) && ['pending', 'done'].includes(x.state));
   if (taken) return html`<div class="actions">${labelOfChoice(taken, taken.action)}<${DecisionState} of=${taken} /></div>`;
-  const request = (action) => () => send(`/v1/syncs/${sync.name}/decisions`, {
+  const request = (action) => async () => send(`/v1/syncs/${sync.name}/decisions`, {
     method: 'POST',
     headers: { 'Content-Type': 'application/json', 'Tallymesh-Proof': localStorage.getItem('proof') },
-    body: JSON.stringify({ account: sync.account, number: entry.number, version: entry.version, action }),
+    body: JSON.stringify({ account: sync.account, number: entry.number, version: await versionFor(action, sync, entry), action }),
   });
-  return html`<div class="actions">${choices.map(({ action, ...choice }) => html`<${Action} ...${choice} Form=${Form} request=${request(action)} />`)}</div>`;
+  return html`<div class="actions">${choices.map(({ action, label, about }) => html`
+    <${Action} label=${label} about=${action === 'discard' ? aboutDiscard(about, entry) : about} Form=${Form} request=${request(action)} />`)}</div>`;
 }
 
 const Decisions = ({ of }) => of.length > 0 && html`

@@ -1,9 +1,9 @@
-// Which entries take over the effect of others (R7.9, R7.10).
-#include "tools/sync/machines/superseding.hpp"
+// Which entries take over the effect of others (R7.9).
+#include "tools/sync/machines/entry.hpp"
 
 #include <boost/test/unit_test.hpp>
 
-namespace sync_superseding_tests {
+namespace sync_replacing_tests {
 
 using namespace tallymesh;
 using namespace tallymesh::tally::sync;
@@ -31,33 +31,7 @@ struct outbox {
   }
 };
 
-BOOST_FIXTURE_TEST_SUITE(superseding_entries, outbox)
-
-BOOST_AUTO_TEST_CASE(
-    an_update_of_the_same_fields_expects_the_values_from_before_the_stuck_one) {
-  const std::vector<stuck_entry> stuck{{change(row("1", 1, 1), row("1", 2, 1)), false}};
-  std::vector window{change(row("1", 2, 1), row("1", 3, 3))};
-
-  const auto way = pass_stuck_entries(stuck, window);
-
-  BOOST_TEST(way.superseded.size() == 1u);
-  BOOST_TEST(way.free_rows.size() == 1u);
-  BOOST_TEST((window[0].before->values == row("1", 1, 1).values));
-}
-
-BOOST_AUTO_TEST_CASE(an_update_of_other_fields_waits) {
-  const std::vector<stuck_entry> stuck{{change(row("1", 1, 1), row("1", 2, 1)), false}};
-  std::vector window{change(row("1", 2, 1), row("1", 2, 2))};
-
-  BOOST_TEST(pass_stuck_entries(stuck, window).free_rows.empty());
-}
-
-BOOST_AUTO_TEST_CASE(the_entry_that_a_person_must_decide_on_is_not_superseded) {
-  const std::vector<stuck_entry> stuck{{change(row("1", 1, 1), row("1", 2, 1)), true}};
-  std::vector window{change(row("1", 2, 1), row("1", 3, 1))};
-
-  BOOST_TEST(pass_stuck_entries(stuck, window).free_rows.empty());
-}
+BOOST_FIXTURE_TEST_SUITE(replacing_entries, outbox)
 
 BOOST_AUTO_TEST_CASE(only_an_insert_that_directly_follows_its_delete_replaces_the_row) {
   table.counters = {"a"};
@@ -68,10 +42,10 @@ BOOST_AUTO_TEST_CASE(only_an_insert_that_directly_follows_its_delete_replaces_th
   const auto found = replaced_rows(window);
 
   BOOST_TEST_REQUIRE(found.size() == 1u);
-  BOOST_TEST(found[0].earlier == 1u);
-  BOOST_TEST(found[0].later == 4u);
+  BOOST_TEST(found[0].first == 1u);
+  BOOST_TEST(found[0].second == 4u);
 }
 
 BOOST_AUTO_TEST_SUITE_END()
 
-} // namespace sync_superseding_tests
+} // namespace sync_replacing_tests

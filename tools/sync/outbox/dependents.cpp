@@ -1,0 +1,187 @@
+#include "tools/sync/outbox/dependents.hpp"
+
+namespace tallymesh::tally::sync {
+
+result<entry> entry_decoder::decode(const outbox_row& row) const {
+  TALLYMESH_TRY(const auto contract,
+                row.local_table.empty() ? chain.contract_of(row.target) : contract_ptr());
+  return decode_entry(row, planned.of_local(row.local_table), contract.get());
+}
+
+/// Gets all entries in ascending order, once in each pass. A pass looks only at its share of
+/// the keys and links, so that these fit into memory.
+class unfinished_transactions::reader {
+public:
+  reader(unfinished_transactions& out, const plan& planned, bool knows_transactions,
+         std::size_t passes)
+      : out_(out), plan_(planned), knows_transactions_(knows_transactions), passes_(passes) {}
+
+  void begin_pass(std::size_t pass) {
+    pass_ = pass;
+    namer_.end_group();
+  }
+
+  void add(entry change, entry_status status, bool is_selected, bool is_on_chain) {
+    namer_.name(change);
+    const bool is_in_flight = status == entry_status::pending && !change.operation.empty();
+    if (is_in_flight && !change.is_split) return; // it has waited for nothing
+    if (status == entry_status::pending && change.is_given_up()) return;
+    const auto id = transaction_of(change);
+    auto share = footprint_of(change);
+    const auto is_of_other_pass = [&](const std::string& text) {
+      return std::hash<std::string>()(text) % passes_ != pass_;
+    };
+    std::erase_if(share.rows, [&](const row_key& key) { return is_of_other_pass(key.hex); });
+    std::erase_if(share.needs, is_of_other_pass);
+    std::erase_if(share.provides, is_of_other_pass);
+    out_.order_.hold(id, share);
+    if (is_selected) out_.selected_.insert(id);
+    if (is_selected && status != entry_status::paused) out_.failed_[change.number] = id;
+    if (auto& whole = out_.all_.at(id); whole.first_pass == pass_)
+      count(whole, change, status, is_on_chain);
+  }
+
+private:
+  holds::transaction_id transaction_of(const entry& change) {
+    const bool is_alone = change.transaction.empty() || change.is_reversal || !plan_.is_atomic;
+    const auto by = !change.operation.empty() && (!change.is_split || change.is_reversal)
+                        ? grouping::operation
+                    : is_alone           ? grouping::number
+                    : change.is_captured ? grouping::captured
+                                         : grouping::written;
+    const auto name = by == grouping::operation ? change.operation
+                      : by == grouping::number  ? ""
+                                                : change.transaction;
+    const auto id = name.empty() ? change.number
+                                 : ids_.try_emplace({by, name}, change.number).first->second;
+    out_.all_.try_emplace(id, transaction{.by = by,
+                                          .name = name,
+                                          .is_counted = change.change_counter.has_value(),
+                                          .first_pass = pass_});
+    return id;
+  }
+
+  void count(transaction& whole, const entry& change, entry_status status, bool is_on_chain) {
+    const auto* table = change.table;
+    const bool adds_row = table != nullptr && table->receives && !table->is_keyless
+                          && change.adds_row() && !(is_on_chain && change.old_key.empty());
+    whole.last = change.number;
+    ++(status == entry_status::done ? whole.sum.sent_parts : whole.sum.entries);
+    whole.sum.added_rows += adds_row;
+    // Where transactions are not known, a group may have changes that have nothing to do with
+    // it.
+    whole.yields = whole.yields && table != nullptr
+                   && table->on_conflict == conflict_rule::chain && !adds_row
+                   && !change.is_reversal && (knows_transactions_ || whole.sum.entries == 1);
+  }
+
+  unfinished_transactions& out_;
+  const plan& plan_;
+  const bool knows_transactions_;
+  const std::size_t passes_;
+  std::size_t pass_ = 0;
+  transaction_namer namer_;
+  std::map<std::pair<grouping, std::string>, holds::transaction_id> ids_;
+};
+
+result<unfinished_transactions> unfinished_transactions::read(local_database& local,
+                                                              const entry_decoder& decoder,
+                                                              const std::string& selection) {
+  constexpr std::size_t entries_per_pass = 100'000;
+  const auto& sql = local.sql();
+  TALLYMESH_TRY(const bool has_parts, local.exists("has_split_transactions"));
+  const sql_arguments arguments{{"selection", selection},
+                                {"sent_parts", has_parts ? sql.fill("is_sent_part") : "false"}};
+  TALLYMESH_TRY(const auto count, local.number("count_open_entries", arguments));
+  const auto passes = 1 + count / entries_per_pass;
+  unfinished_transactions found;
+  reader entries(found, decoder.planned, sql.traits.knows_transactions, passes);
+  for (std::size_t pass = 0; pass < passes; ++pass) {
+    entries.begin_pass(pass);
+    result<void> decoded;
+    TALLYMESH_CHECK(
+        local.each_row("open_entries", arguments, [&](database::session::row values) {
+          if (!decoded) return;
+          const auto row = outbox_row::from(sql, values);
+          auto change = decoder.decode(row);
+          if (!change) {
+            decoded = change.error();
+            return;
+          }
+          if (!row.key.empty()) { // also of an entry that cannot be decoded any more
+            change->key = row_key::from_text(row.key);
+            change->old_key = row_key::from_text(row.old_key);
+          }
+          entries.add(std::move(*change), *enum_named<entry_status>(*values["status"]),
+                      values["is_selected"] == "1", !row.chain_row.empty());
+        }));
+    TALLYMESH_CHECK(decoded);
+    found.order_.forget_rows();
+  }
+  return found;
+}
+
+unfinished_transactions::ids unfinished_transactions::with_dependents(const ids& first) const {
+  ids found;
+  for (const auto id : first)
+    if (!found.contains(id)) found.merge(order_.with_dependents(id));
+  return found;
+}
+
+unfinished_transactions::totals
+unfinished_transactions::totals_of(const ids& transactions) const {
+  totals all;
+  for (const auto id : transactions) {
+    const auto& sum = all_.at(id).sum;
+    all = {all.entries + sum.entries, all.added_rows + sum.added_rows,
+           all.sent_parts + sum.sent_parts};
+  }
+  return all;
+}
+
+unfinished_transactions::ids unfinished_transactions::yielding() const {
+  ids found;
+  for (const auto first : selected_)
+    if (auto taken = order_.with_dependents(first);
+        std::ranges::all_of(taken, [&](auto id) { return all_.at(id).yields; }))
+      found.merge(taken);
+  return found;
+}
+
+result<void> unfinished_transactions::discard(local_database& local, const ids& transactions,
+                                              decision choice) const {
+  const auto& sql = local.sql();
+  std::vector<std::uint64_t> numbers;
+  std::map<grouping, std::vector<std::string>> names;
+  for (const auto id : transactions) {
+    const auto& whole = all_.at(id);
+    if (whole.by == grouping::number)
+      numbers.push_back(id);
+    else
+      names[whole.by].push_back(whole.name);
+    if (whole.by == grouping::captured && whole.is_counted)
+      TALLYMESH_CHECK(local.execute(
+          "name_counted_entries",
+          {{"transaction", sql.text(whole.name)}, {"first", id}, {"last", whole.last}}));
+  }
+  const auto mark = [&](std::string_view condition, const sql_arguments& arguments) {
+    return local.execute("discard_entries", {{"members", sql.fill(condition, arguments)},
+                                             {"decision", constant(choice)}});
+  };
+  TALLYMESH_CHECK(in_parts(numbers, [&](const auto& part) {
+    return mark("has_numbers", {{"numbers", number_list(part)}});
+  }));
+  for (const auto& group : names) {
+    TALLYMESH_CHECK(in_parts(group.second, [&](const auto& part) {
+      return group.first == grouping::operation
+                 ? mark("is_in_operations", {{"operations", sql.text_list(part)}})
+                 : mark(
+                     "is_in_transactions",
+                     {{"transactions", sql.text_list(part)},
+                      {"is_captured", group.first == grouping::captured ? "true" : "false"}});
+    }));
+  }
+  return {};
+}
+
+} // namespace tallymesh::tally::sync

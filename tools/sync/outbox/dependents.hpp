@@ -1,0 +1,65 @@
+// Which unfinished transactions of the outbox build on which others. A later change has the
+// values of the earlier ones in its rows, so a discard must take it too. Errors are those of
+// the database and the gateway. One thread.
+#pragma once
+
+#include "tools/sync/outbox/entries.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// What is needed to read entries that the sender has not seen yet.
+struct entry_decoder {
+  const plan& planned;
+  chain_view& chain;
+
+  result<entry> decode(const outbox_row& row) const;
+};
+
+/// Its memory grows with the number of transactions, but not with their size.
+class unfinished_transactions {
+public:
+  using ids = std::set<holds::transaction_id>;
+
+  struct totals {
+    std::uint64_t entries = 0;
+    std::uint64_t added_rows = 0; ///< a discard removes at most so many local rows
+    std::uint64_t sent_parts = 0; ///< it takes back so many changes on the chain
+  };
+
+  /// `selection`: a condition for entries, each of which stands for its transaction.
+  static result<unfinished_transactions>
+  read(local_database& local, const entry_decoder& decoder, const std::string& selection);
+
+  const ids& selected() const { return selected_; }
+  /// By the number of a selected entry that is refused or in conflict.
+  const std::map<std::uint64_t, holds::transaction_id>& failed() const { return failed_; }
+  ids with_dependents(const ids& first) const;
+  totals totals_of(const ids& transactions) const;
+  /// The selected ones that on_conflict = "chain" gives up, with their dependents. No person is
+  /// asked, so all of them must have that rule, and none may remove a local row.
+  ids yielding() const;
+
+  /// Within a transaction. The sender carries it out.
+  result<void> discard(local_database& local, const ids& transactions, decision choice) const;
+
+private:
+  /// What its entries have in common in the outbox.
+  enum class grouping { number, operation, captured, written };
+  struct transaction {
+    grouping by = grouping::number;
+    std::string name{};
+    std::uint64_t last = 0;
+    bool is_counted = false; ///< the outbox does not have its name yet; see transaction_namer
+    bool yields = true;
+    totals sum{};
+    std::size_t first_pass = 0;
+  };
+  class reader;
+
+  holds order_;
+  std::map<holds::transaction_id, transaction> all_; ///< by the number of the first entry
+  ids selected_;
+  std::map<std::uint64_t, holds::transaction_id> failed_;
+};
+
+} // namespace tallymesh::tally::sync

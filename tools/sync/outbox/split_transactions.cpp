@@ -1,0 +1,105 @@
+#include "tools/sync/outbox/split_transactions.hpp"
+
+namespace tallymesh::tally::sync {
+
+result<std::vector<end_mark>> split_transactions::marks() {
+  if (marks_) return *marks_;
+  TALLYMESH_TRY(const auto rows, local_.select("unsent_end_marks"));
+  marks_.emplace();
+  for (const auto& row : rows) // after a recovery of the mesh, the reason is that of an outcome
+    marks_->push_back({row.number("number"), row.number("last_part"), row["name"],
+                       enum_named<sending::split_stage>(row["reason"])
+                           .value_or(sending::split_stage::started),
+                       row["status"] == name_of(entry_status::pending)});
+  return *marks_;
+}
+
+std::string split_transactions::is_part_of(const end_mark& mark) const {
+  return local_.sql().fill("is_part_of", {{"transaction", local_.sql().text(mark.transaction)},
+                                          {"last", mark.last_part}});
+}
+
+/// Partners already wait for one that has started, and it depends on no earlier one any more.
+result<std::optional<end_mark>> split_transactions::next() {
+  TALLYMESH_TRY(auto all, marks());
+  std::stable_partition(all.begin(), all.end(), [](const end_mark& mark) {
+    return mark.stage == sending::split_stage::started;
+  });
+  for (const auto& mark : all) {
+    TALLYMESH_TRY(const bool has_parts,
+                  local_.exists("has_pending_parts", {{"parts", is_part_of(mark)}}));
+    if (has_parts) return std::optional(mark);
+  }
+  return std::optional<end_mark>();
+}
+
+/// The sender has named the group after its first entry, and has seen only its window.
+result<void> split_transactions::name_counted_entries(const entry& first) {
+  transaction_namer namer;
+  std::uint64_t last = first.number;
+  TALLYMESH_CHECK(local_.each_row(
+      "counted_entries", {{"first", first.number}}, [&](database::session::row row) {
+        entry change{.number = number_in(*row["number"]), .is_captured = true};
+        if (const auto stored = row["transaction_id"].value_or(""); stored.starts_with('~'))
+          change.change_counter = number_in(stored.substr(1));
+        namer.name(change);
+        if (change.transaction == first.transaction) last = change.number;
+      }));
+  return local_.execute("name_counted_entries",
+                        {{"transaction", local_.sql().text(first.transaction)},
+                         {"first", first.number},
+                         {"last", last}});
+}
+
+result<void> split_transactions::split(const entry& first) {
+  const auto& sql = local_.sql();
+  forget();
+  if (first.change_counter) TALLYMESH_CHECK(name_counted_entries(first));
+  return local_.execute(
+      "split_transaction",
+      {{"transaction", sql.text(first.transaction)},
+       {"is_captured", first.is_captured ? "true" : "false"},
+       {"arguments", sql.text(R"({"id": ")" + whole_of(first, instance_) + "\"}")},
+       {"mark_name", sql.text("$" + first.transaction)}});
+}
+
+result<void> split_transactions::set_stage(const end_mark& mark, sending::split_stage stage) {
+  forget();
+  return local_.execute("set_split_stage",
+                        {{"number", mark.number}, {"stage", constant(stage)}});
+}
+
+/// The chain cannot roll the parts back that it has executed. So each gets a *reversal*: an
+/// entry with old and new row exchanged, which is a further part of the same transaction.
+/// Partners then see nothing of it, unless its deadline has passed. A reversal can fail like
+/// any change.
+result<void> split_transactions::finish(const end_mark& mark) {
+  const auto& sql = local_.sql();
+  std::set<std::string> tables{""};
+  for (const auto& binding : plan_.tables) // R7.5: the others cannot send a delete
+    if (!binding.rules.is_keyless) tables.insert(binding.settings.local);
+  const sql_arguments arguments{{"parts", is_part_of(mark)},
+                                {"number", mark.number},
+                                {"transaction", sql.text(mark.transaction)},
+                                {"table_names", sql.text_list(tables)}};
+  TALLYMESH_TRY(const auto count, local_.run(sql.fill("add_reversals", arguments)));
+  return count > 0 ? local_.execute("note_last_part", arguments)
+                   : local_.execute("release_end_mark", arguments);
+}
+
+result<bool> split_transactions::finish() {
+  TALLYMESH_TRY(const auto all, marks());
+  bool has_finished = false;
+  for (const auto& mark : all) {
+    if (mark.is_released) continue;
+    TALLYMESH_TRY(const bool has_parts,
+                  local_.exists("has_unfinished_parts", {{"parts", is_part_of(mark)}}));
+    if (has_parts) continue;
+    forget();
+    TALLYMESH_CHECK(local_.transaction([&] { return finish(mark); }));
+    has_finished = true;
+  }
+  return has_finished;
+}
+
+} // namespace tallymesh::tally::sync

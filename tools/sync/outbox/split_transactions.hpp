@@ -1,0 +1,52 @@
+// R2.8: a transaction that is too large for one operation goes in parts, and an end mark
+// follows them. The mark is an entry of the outbox, so it is sent exactly once like any other.
+// Until then, it records how far its transaction has come. Errors are those of the database.
+// The sender's thread.
+#pragma once
+
+#include "tools/sync/local_database.hpp"
+#include "tools/sync/machines/sender.hpp"
+
+namespace tallymesh::tally::sync {
+
+struct end_mark {
+  std::uint64_t number = 0, last_part = 0;
+  std::string transaction;
+  sending::split_stage stage = sending::split_stage::queued;
+  bool is_released = false; ///< all parts have their outcome
+};
+
+class split_transactions {
+public:
+  /// The references must outlive it. `instance`: of the database.
+  split_transactions(local_database& local, const plan& planned, std::string instance)
+      : local_(local), plan_(planned), instance_(std::move(instance)) {}
+
+  /// Those that are not sent yet, in the order of the commits of their transactions.
+  result<std::vector<end_mark>> marks();
+  /// The one whose parts are next, among those that have pending parts.
+  result<std::optional<end_mark>> next();
+  /// A condition for the parts of its transaction.
+  std::string is_part_of(const end_mark& mark) const;
+
+  /// Within a transaction. All entries of the transaction that begins with this one become
+  /// parts, also those that the sender has not read.
+  result<void> split(const entry& first);
+  result<void> set_stage(const end_mark& mark, sending::split_stage stage);
+  /// Looks at the transactions whose parts all have their outcome. If some were discarded, it
+  /// takes the others back; else it releases the mark. Returns whether there was one.
+  result<bool> finish();
+  /// When a mark may have got its outcome.
+  void forget() { marks_.reset(); }
+
+private:
+  result<void> name_counted_entries(const entry& first);
+  result<void> finish(const end_mark& mark);
+
+  local_database& local_;
+  const plan& plan_;
+  const std::string instance_;
+  std::optional<std::vector<end_mark>> marks_;
+};
+
+} // namespace tallymesh::tally::sync
