@@ -87,7 +87,7 @@ add_library(tallymesh_sync STATIC
 tallymesh_target(tallymesh_sync)
 target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka tallymesh_sync_sources)
 
-# The sources that read a log, and what sends their transactions.
+# The sources that read a log, and what sends their transactions. It and the library above use each other.
 add_library(tallymesh_sync_sources STATIC
   sources/changes.cpp
   sources/held_store.cpp

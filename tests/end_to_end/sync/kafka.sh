@@ -276,9 +276,12 @@ held_values() { sqlite3 sync.state 'select row_values from tally_held' | while r
 scenario events_wait_with_their_transaction_and_lose_erased_values sqlite
 events_wait_with_their_transaction_and_lose_erased_values() {
   more_topics=erp.transaction:1 share_topic 3
+  cp sync.state older
   transaction='{"id":"a:1"}'
   emit u 1 "$(named much_too_long SECRET)" && emit u 2 "$(named first)"
   end_transaction a:1 2
+  once 1
+  rm sync.state* && mv older sync.state
   transaction='{"id":"a:2"}'
   emit u 2 "$(named second)" && emit u 3 "$(named second)"
   end_transaction a:2 2
@@ -360,6 +363,16 @@ removed_rows_wait_for_a_person() {
   on 0 retry --deletes --yes
   once
   items_are '6|back'
+}
+
+scenario events_that_empty_a_table_pause sqlite
+events_that_empty_a_table_pause() {
+  more_topics=erp.transaction:1 share_topic 10
+  transaction='{"id":"a:1"}'
+  for id in {1..10}; do emit d "$id"; done
+  end_transaction a:1 10
+  once 1
+  out_satisfies '.paused == 10'
 }
 
 scenario deleted_offsets_are_reported_and_repaired sqlite

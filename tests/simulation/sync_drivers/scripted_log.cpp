@@ -59,7 +59,7 @@ public:
     return {};
   }
   void wait(std::chrono::milliseconds) override {}
-  result<bool> is_empty(const table_binding&) override { return false; }
+  result<bool> is_emptied(const table_binding&, std::uint64_t) override { return false; }
   source::backlog unsent(std::uint64_t queued) const override { return {queued}; }
   result<std::uint64_t> end_position() override { return database_.transactions.size(); }
   result<bool> has_unsent(std::uint64_t end, bool) override {

@@ -350,12 +350,15 @@ void print_status(const settings& file, const status& now, const health_evidence
               << printable(stuck.detail) << '\n';
     print_values(stuck);
   }
-  if (now.count(entry_status::refused) + now.count(entry_status::conflict) > 0)
-    print_commands(file, "for each entry:",
-                   {{"retry", " NUMBER", "the cause is gone"},
-                    {"retry", " NUMBER --keep-local", "in a conflict, the changed fields win"},
-                    {"retry", " NUMBER --overwrite", "all fields of the local row win"},
-                    {"discard", " NUMBER", "give the change up"}});
+  if (now.count(entry_status::refused) + now.count(entry_status::conflict) > 0) {
+    std::vector<std::array<std::string, 3>> commands{
+        {"retry", " NUMBER", "the cause is gone"},
+        {"retry", " NUMBER --keep-local", "in a conflict, the changed fields win"},
+        {"retry", " NUMBER --overwrite", "all fields of the local row win"},
+        {"discard", " NUMBER", "give the change up"}};
+    if (now.count(entry_status::conflict) == 0) commands.erase(commands.begin() + 1);
+    print_commands(file, "for each entry:", commands);
+  }
   if (const auto count = now.count(entry_status::paused); count > 0)
     print_commands(file,
                    "this database has deleted " + counted(count, "row that is", "rows that are")

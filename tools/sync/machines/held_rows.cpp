@@ -127,6 +127,7 @@ void holder::hold(context& transaction, std::span<const logged_change> changes) 
   known_groups_.insert(transaction.group);
   order_.hold(transaction.group, {});
   for (const auto& change : changes) {
+    if (change.begins_another) transaction.first = ++last_number_;
     const bool is_sent =
         change.number < transaction.sent || change.treatment == treatment::skip;
     if (!is_sent && is_apart(transaction, change)) {
@@ -234,7 +235,7 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   const bool stays_discarded =
       former.is_erased()
       && (former.status == entry_status::discarded || former.decision == decision::discard);
-  row_version version{.is_inserted = true};
+  row_version version{.is_inserted = change.request.expect.is_null()};
   if (!change.is_insert)
     version = take_row(transaction, change, former);
   else if (change.is_attached && deleted && !transaction.is_repair)

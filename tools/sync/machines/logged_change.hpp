@@ -44,7 +44,8 @@ struct logged_change {
   /// It goes into the operation of the change before it. An insert of the log that has this can
   /// be the row that was just deleted, on its way to another partition.
   bool is_attached = false;
-  bool is_postponed = false; ///< to the end of its repair
+  bool begins_another = false; ///< of the transactions that a source has joined into one
+  bool is_postponed = false;   ///< to the end of its repair
   streaming::treatment treatment = treatment::send;
   std::optional<error> problem{}; ///< why it cannot be sent
   /// R6.5: `image_digest` of the old row, if the key can be deferred. It tells apart the rows

@@ -69,11 +69,11 @@ void summary::add(const logged_change& change) {
   if (change.is_delete() && !change.is_confirmed) ++tables[change.key.table].removed;
 }
 
-std::set<std::string> summary::tables_that_may_be_empty() const {
-  std::set<std::string> names;
+std::map<std::string, std::uint64_t> summary::large_losses() const {
+  std::map<std::string, std::uint64_t> losses;
   for (const auto& [name, change] : tables)
-    if (change.lost() >= min_emptying_deletes) names.insert(name);
-  return names;
+    if (change.lost() >= min_emptying_deletes) losses[name] = change.lost();
+  return losses;
 }
 
 // --- The queue
@@ -111,12 +111,9 @@ streamer::tables_to_pause(const summary& all, std::uint64_t time_ms,
   return paused_by(brake_, all.tables, options_.max_deletes, time_ms, empty_tables);
 }
 
-std::set<std::string> streamer::tables_that_may_be_empty() const {
-  std::set<std::string> names;
-  for (const auto& next : queue_)
-    if (next.size == transaction::extent::whole)
-      names.merge(next.all.tables_that_may_be_empty());
-  return names;
+std::map<std::string, std::uint64_t> streamer::large_losses() const {
+  if (queue_.empty() || queue_.front().size != transaction::extent::whole) return {};
+  return queue_.front().all.large_losses();
 }
 
 /// A round ends with the first operation that holds something, so it seldom needs them all.
@@ -145,13 +142,13 @@ public:
         sent_(end_ == 0 ? 0 : owner.queue_.front().sent), open_id_(owner.open_id_),
         deletes_(owner.brake_) {}
 
-  bool has_more() const { return next_ < end_ && !held_.has_update(); }
+  bool has_more() const { return may_take_next() && !held_.has_update(); }
 
   operation cut() {
     operation_ = {};
     extent_ = {};
     changes_ = size_bytes_ = 0;
-    while (next_ < end_ && take(owner_.queue_[next_])) {
+    while (may_take_next() && take(owner_.queue_[next_])) {
     }
     extent_.sent = sent_;
     extent_.is_part = !operation_.part_of.empty();
@@ -162,6 +159,13 @@ public:
   }
 
 private:
+  bool may_take_next() const {
+    if (next_ == end_) return false;
+    const auto& next = owner_.queue_[next_];
+    return next_ == 0 || next.size != transaction::extent::whole
+           || next.all.large_losses().empty();
+  }
+
   /// Returns whether the operation can have further transactions. A part has its own.
   bool take(queued& next) {
     const auto count = fitting_changes(next);

@@ -21,8 +21,8 @@ struct summary {
   bool may_double_keys = false; ///< R6.5: a row leaves a deferred key after another has got one
 
   void add(const logged_change& change);
-  /// For these, the brake must know whether they have rows.
-  std::set<std::string> tables_that_may_be_empty() const;
+  /// By table, the rows that it loses. The brake must know whether any are left.
+  std::map<std::string, std::uint64_t> large_losses() const;
 };
 
 struct operation {
@@ -49,13 +49,15 @@ public:
   void add(transaction whole);
   /// Its owner has found that it need not wait. `all`: of the whole transaction.
   void add_segment(transaction segment, const summary& all);
-  /// R4.3. `empty_tables`: see summary::tables_that_may_be_empty.
+  /// R4.3. `empty_tables`: among summary::large_losses.
   std::set<std::string> tables_to_pause(const summary& all, std::uint64_t time_ms,
                                         const std::set<std::string>& empty_tables) const;
 
   /// If rows are held, the holder of the next round must know these. They limit that round.
   std::set<row_key> keys_to_look_up(const link_reader& links);
-  std::set<std::string> tables_that_may_be_empty() const;
+  /// Of the first transaction. A later one that has some begins a new round, so that the chain
+  /// shows the rows before it.
+  std::map<std::string, std::uint64_t> large_losses() const;
   /// Only the last operation changes what is held. `seed`: new for each round. No round may be
   /// on its way.
   std::vector<operation> next_round(holder& held, const std::set<std::string>& empty_tables,

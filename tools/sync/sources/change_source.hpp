@@ -31,6 +31,8 @@ public:
     streaming::positions on_chain{}; ///< empty if nothing was sent yet
     bool is_in_transaction = false; ///< the next commit ends a transaction that has parts there
     bool has_lost_rows = false;     ///< L6: nobody knows any more which rows were held
+    /// Then: where it was before they were held, unless the node has archived that.
+    std::optional<streaming::positions> before_lost_rows{};
   };
   /// Returns the number of its streams. Errors: also bad_config, if a person must promote it.
   virtual result<std::size_t> open(const start& from) = 0;
@@ -45,8 +47,8 @@ public:
   /// After each round, with the streams that have moved on the chain.
   virtual result<void> confirm(const streaming::positions& moved) = 0;
   virtual void wait(std::chrono::milliseconds pause) = 0;
-  /// R4.3: whether it has no rows now.
-  virtual result<bool> is_empty(const table_binding& binding) = 0;
+  /// R4.3: whether the transaction after those of the chain leaves the table without rows.
+  virtual result<bool> is_emptied(const table_binding& binding, std::uint64_t lost_rows) = 0;
 
   /// As in `source`. `queued`: the changes that it has yielded, and the chain has not passed.
   virtual source::backlog unsent(std::uint64_t queued) const = 0;

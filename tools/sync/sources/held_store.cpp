@@ -226,11 +226,12 @@ result<void> held_store::drop_staged() {
   });
 }
 
-result<void> held_store::start_over(const std::string& digest) {
+result<void> held_store::start_over(bool has_lost_rows) {
   TALLYMESH_CHECK(drop_staged());
   TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
-    TALLYMESH_CHECK(ours_.execute("drop_doubtful_rows"));
-    return ours_.set_state({{state_key::held_digest, digest}});
+    TALLYMESH_CHECK(ours_.execute("drop_doubtful_rows",
+                                  {{"condition", has_lost_rows ? "is_erased = 0" : "true"}}));
+    return ours_.set_state({{state_key::held_digest, has_lost_rows ? "lost" : nothing_held}});
   }));
   return ours_.execute("forget_old_pages");
 }

@@ -45,8 +45,9 @@ public:
                             std::uint64_t height);
   result<void> keep_staged();
   result<void> drop_staged();
-  /// L6: gives up its rows, which are those of another position, and takes the chain's digest.
-  result<void> start_over(const std::string& digest);
+  /// L6: gives up its rows, which are those of another position. `has_lost_rows`: it matches no
+  /// position until an update is kept.
+  result<void> start_over(bool has_lost_rows);
 
   /// Within a transaction. These rows differ, and the next repair sends them together.
   result<void> add_compared(const std::set<row_key>& keys);

@@ -343,16 +343,18 @@ private:
     }
     TALLYMESH_TRY(const auto there, last_change_of(node, declared_, origin));
     const bool moves = has_origin && is_present(there);
-    if (is_present(here) && !(moves && may_wait)) TALLYMESH_CHECK(emit(removal_of(key, row)));
-    if (moves) {
-      TALLYMESH_CHECK(emit(as_rekey(binding_, std::move(store), origin)));
-      return occupant::gone;
-    }
     TALLYMESH_TRY(const auto* erased, job_.erasures_of(table_));
-    store.is_erased = !is_present(there) && erased->contains(origin.hex)
-                      && row.decision != decision::overwrite; // L7
-    TALLYMESH_CHECK(emit(as_new(std::move(store))));
-    return is_present(there) ? occupant::present : occupant::gone;
+    const bool is_erased = // L7
+        !is_present(there) && row.decision != decision::overwrite
+        && (erased->contains(origin.hex) || (!is_present(here) && erased->contains(key.hex)));
+    const bool has_arrived = is_present(here) && !is_present(there) && !is_erased;
+    if (is_present(here) && !has_arrived && !(moves && may_wait))
+      TALLYMESH_CHECK(emit(removal_of(key, row)));
+    store.is_erased = is_erased;
+    TALLYMESH_CHECK(emit(moves         ? as_rekey(binding_, std::move(store), origin)
+                         : has_arrived ? std::move(store)
+                                       : as_new(std::move(store))));
+    return is_present(there) && !moves ? occupant::present : occupant::gone;
   }
 
   // --- The whole table

@@ -37,19 +37,22 @@ result<void> stream_sender::open() {
   position_ = position.value_or(stream_position{.held_digest = nothing_held});
   TALLYMESH_TRY(const auto stored, held_.read_header());
   const auto& digest = position_.held_digest;
-  if (stored.digest != digest && stored.staged_digest == digest)
-    TALLYMESH_CHECK(held_.keep_staged());
+  const bool is_ours = stored.digest == digest || stored.staged_digest == digest;
+  if (!is_ours) TALLYMESH_CHECK(held_.start_over(digest != nothing_held));
+  if (is_ours && stored.digest != digest) TALLYMESH_CHECK(held_.keep_staged());
   // A repair that was interrupted ends its own transaction.
   TALLYMESH_TRY(const auto repairs,
                 held_.look_up({{streaming::open_table, position_.open_id}}));
-  const auto open_id = repairs.empty() ? position_.open_id : "";
 
-  change_source::start from{on_chain_, !open_id.empty(),
-                            stored.digest != digest && stored.staged_digest != digest};
+  change_source::start from{on_chain_, !position_.open_id.empty() && repairs.empty(),
+                            !is_ours && digest != nothing_held};
   if (position) from.on_chain[streaming::main_stream] = position_.of_source;
-  if (from.has_lost_rows) from.is_in_transaction = !position_.open_id.empty();
+  if (from.has_lost_rows) {
+    auto earlier = positions_on_chain(chain_, position_.held_since);
+    if (!earlier && !needs_archive(earlier.error())) return earlier.error();
+    if (earlier) from.before_lost_rows = std::move(*earlier);
+  }
   TALLYMESH_TRY(const auto streams, log_.open(from));
-  if (from.has_lost_rows) TALLYMESH_CHECK(held_.start_over(digest));
   if (stored.digest == digest && !stored.staged_digest.empty())
     TALLYMESH_CHECK(drop_staged_rows_for_good());
 
@@ -143,10 +146,11 @@ result<streaming::holder> stream_sender::holder_for(std::span<const logged_chang
   return holder_for(keys, is_repair);
 }
 
-result<std::set<std::string>> stream_sender::empty_among(const std::set<std::string>& tables) {
+result<std::set<std::string>>
+stream_sender::emptied_by(const std::map<std::string, std::uint64_t>& losses) {
   std::set<std::string> found;
-  for (const auto& table : tables) {
-    TALLYMESH_TRY(const bool is_empty, log_.is_empty(*plan_.sender_of(table)));
+  for (const auto& [table, lost] : losses) {
+    TALLYMESH_TRY(const bool is_empty, log_.is_emptied(*plan_.sender_of(table), lost));
     if (is_empty) found.insert(table);
   }
   return found;
@@ -158,9 +162,9 @@ result<std::string> stream_sender::stage(const streaming::holder& held,
   const auto update = held.update();
   // A busy row could cause one repair after the other, so later ones wait for the maintenance.
   wishes_repair_ = wishes_repair_ || (update.released.empty() && !has_held_rows_);
-  TALLYMESH_TRY(const auto height, head_height(chain_.node, false));
+  TALLYMESH_TRY(staged_at_, head_height(chain_.node, false));
   has_staged_ = true;
-  return held_.stage(update, position_.operations + operations, height);
+  return held_.stage(update, position_.operations + operations, staged_at_);
 }
 
 // --- A large transaction is read from its file up to three times: to find out whether it must
@@ -176,7 +180,7 @@ result<bool> stream_sender::must_wait(large_transaction& large) {
     waits = held.blocks(segment);
   }
   if ((waits && !is_repair) || !machine_->open_id().empty()) return waits;
-  TALLYMESH_TRY(const auto empty_tables, empty_among(large.all.tables_that_may_be_empty()));
+  TALLYMESH_TRY(const auto empty_tables, emptied_by(large.all.large_losses()));
   large.paused_tables = machine_->tables_to_pause(large.all, large.end.time_ms, empty_tables);
   return waits || !large.paused_tables.empty();
 }
@@ -236,7 +240,7 @@ result<void> stream_sender::plan_round() {
   TALLYMESH_TRY(auto held, holder_for(has_held_rows_ ? machine_->keys_to_look_up(links_)
                                                      : std::set<row_key>(),
                                       false));
-  TALLYMESH_TRY(const auto empty_tables, empty_among(machine_->tables_that_may_be_empty()));
+  TALLYMESH_TRY(const auto empty_tables, emptied_by(machine_->large_losses()));
   const auto round = machine_->next_round(held, empty_tables, client::new_operation_id());
   TALLYMESH_TRY(const auto digest,
                 held.has_update() ? stage(held, round.size()) : std::string());
@@ -254,7 +258,9 @@ void stream_sender::write_round(const std::vector<streaming::operation>& round,
     const auto from = position.operations > 0 ? position.to_text() : "";
     ++position.operations;
     position.open_id = operation.open_id;
-    if (&operation == &round.back() && !digest.empty()) position.held_digest = digest;
+    if (&operation == &round.back() && !digest.empty()
+        && std::exchange(position.held_digest, digest) == nothing_held)
+      position.held_since = staged_at_;
     std::vector<step> calls;
     for (const auto& [stream, to] : operation.reached)
       if (stream == streaming::main_stream)

@@ -67,7 +67,7 @@ private:
   result<streaming::holder> holder_for(const std::set<row_key>& keys, bool is_repair);
   result<streaming::holder> holder_for(std::span<const streaming::logged_change> changes,
                                        bool is_repair);
-  result<std::set<std::string>> empty_among(const std::set<std::string>& tables);
+  result<std::set<std::string>> emptied_by(const std::map<std::string, std::uint64_t>& losses);
   result<std::string> stage(const streaming::holder& held, std::size_t operations);
   result<bool> must_wait(large_transaction& large);
   result<void> advance(large_transaction& large);
@@ -99,6 +99,7 @@ private:
   std::string lines_;
   std::vector<std::pair<stream_position, streaming::positions>> targets_; ///< by operation
   bool has_staged_ = false;
+  std::uint64_t staged_at_ = 0; ///< a height
   std::optional<client::connection> node_;
   std::future<result<std::vector<api::result_line>>> responses_; ///< its thread uses `node_`
 };

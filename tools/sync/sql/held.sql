@@ -37,7 +37,7 @@ delete from {tally_held} where stage = 'added';
 update {tally_held} set stage = 'kept' where stage = 'removed';
 
 -- name: drop_doubtful_rows
-delete from {tally_held} where is_erased = 0
+delete from {tally_held} where {condition}
 
 -- Repairs (L5)
 

@@ -152,7 +152,7 @@ public:
       std::this_thread::sleep_for(pause);
   }
 
-  result<bool> is_empty(const table_binding& binding) override {
+  result<bool> is_emptied(const table_binding& binding, std::uint64_t) override {
     TALLYMESH_TRY(const bool has_rows,
                   local_.exists("has_matching_rows",
                                 {{"table", binding.table.sql_name},

@@ -18,6 +18,7 @@ using namespace std::chrono_literals;
 using debezium::merged_event, debezium::merger, debezium::partition_progress;
 using event_kind = debezium::event::kind;
 using steady = std::chrono::steady_clock;
+using progress_list = std::vector<std::optional<partition_progress>>; ///< by partition
 
 /// An operation has a step for each partition that it moves.
 constexpr std::size_t max_partitions = 500;
@@ -53,8 +54,13 @@ public:
                         "the chain has got these topics from another cluster of Kafka, so "
                         "nothing is sent. If this one replaces it, run `tally sync promote "
                             + file_.path + "`");
-    const bool has_lost_state = from.has_lost_rows || (has_sent && !state.has_read_log);
-    for (std::size_t table = 0; has_lost_state && table < tables(); ++table) {
+    has_lost_rows_ = from.has_lost_rows;
+    TALLYMESH_TRY(auto earlier, from.before_lost_rows && !has_moved
+                                    ? progress_to_replay(*from.before_lost_rows)
+                                    : progress_list());
+    const bool is_in_doubt =
+        (has_lost_rows_ && earlier.empty()) || (has_sent && !state.has_read_log);
+    for (std::size_t table = 0; is_in_doubt && table < tables(); ++table) {
       TALLYMESH_CHECK(
           suspect(table, "the file of the state was lost, with the rows that wait"));
     }
@@ -62,13 +68,13 @@ public:
         local_.set_state({{state_key::has_read_log, "yes"},
                           {state_key::promoted_at, has_moved ? known->second : ""}}));
     if (!has_sent || has_moved) passed_[streaming::main_stream] = cluster;
-    TALLYMESH_CHECK(start_reading(has_moved, from.is_in_transaction));
+    TALLYMESH_CHECK(start_reading(has_moved, from.is_in_transaction, earlier));
     return partitions_.size() + 1;
   }
 
   result<sending::end_round> read(transaction_sink& sink) override {
     const auto earlier_records = records_read_;
-    if (std::exchange(ends_lost_transaction_, false)) TALLYMESH_CHECK(end_transaction(sink));
+    if (std::exchange(ends_transaction_, false)) TALLYMESH_CHECK(end_transaction(sink));
     TALLYMESH_CHECK(read_events(sink));
     if (barrier_ && !wants_repair_ && sink.is_drained()) TALLYMESH_CHECK(pass_barrier(sink));
     if (!is_in_transaction_ && !barrier_ && !sink.is_full() && is_position_due())
@@ -95,9 +101,15 @@ public:
 
   void wait(std::chrono::milliseconds) override { reader_->wait(200ms); }
 
-  /// Only a TRUNCATE shows it.
-  result<bool> is_empty(const table_binding& binding) override {
-    return truncated_.contains(&binding);
+  /// Kafka cannot tell, so the rows of the chain are counted.
+  result<bool> is_emptied(const table_binding& binding, std::uint64_t lost_rows) override {
+    if (truncated_.contains(&binding)) return true;
+    if (!may_read_some(*binding.declared, binding.account)) return false;
+    std::uint64_t rows = 0;
+    TALLYMESH_CHECK(chain_.node.each_row(
+        binding.settings.chain, {}, [&](const client::row&) { return ++rows <= lost_rows; },
+        std::min<std::size_t>(lost_rows + 1, client::connection::max_page_rows)));
+    return rows <= lost_rows;
   }
 
   source::backlog unsent(std::uint64_t) const override {
@@ -114,7 +126,7 @@ public:
     return 0;
   }
   result<bool> has_unsent(std::uint64_t, bool) override {
-    return records_before(goal_) > 0 || barrier_
+    return records_before(goal_) > 0 || barrier_ || has_lost_rows_
            || (!snapshots_.empty() && !merger_->awaited().empty());
   }
   std::uint64_t changes_to_load() const override { return records_before(first_ends_); }
@@ -228,8 +240,24 @@ private:
     return {};
   }
 
+  /// L6: the rows that were held are found by reading all events again that have come since.
+  /// They count as one transaction, which only a repair can send. Empty if Kafka has deleted
+  /// some.
+  result<progress_list> progress_to_replay(const streaming::positions& earlier) {
+    TALLYMESH_TRY(auto all, progress_in(earlier, plan_, partitions_));
+    TALLYMESH_TRY(const auto first, catalog_.brokers().first_offsets(partitions_));
+    TALLYMESH_TRY(ends_, catalog_.brokers().end_offsets(partitions_));
+    for (std::size_t i = 0; i < all.size(); ++i) {
+      if (!all[i]) all[i].emplace();
+      if (all[i]->start_offset() < first[i] || !gap_in(i, first[i]).empty())
+        return progress_list();
+    }
+    return all;
+  }
+
   /// `has_moved`: the offsets on the chain are those of another cluster.
-  result<void> start_reading(bool has_moved, bool is_in_transaction) {
+  result<void> start_reading(bool has_moved, bool is_in_transaction,
+                             const progress_list& to_replay) {
     TALLYMESH_TRY(auto offsets, catalog_.brokers().first_offsets(partitions_));
     const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
     TALLYMESH_TRY(ends_, catalog_.brokers().end_offsets(partitions_));
@@ -251,15 +279,22 @@ private:
     for (std::size_t i = 0; i < starts.size(); ++i) {
       auto& progress = starts[i].progress;
       if (has_gap) progress.open_offsets = 0;
-      offsets[i] = progress.start_offset();
       if (progress != on_chain_[i]) passed_[streams_[i]] = progress.to_text();
       is_in_transaction_ = is_in_transaction_ || progress.open_offsets > 0;
+      if (!to_replay.empty()) {
+        const auto reached = std::exchange(progress, *to_replay[i]).next_offset;
+        if (table_of_[i] != merger::markers && progress.next_offset < reached)
+          replay_ends_[i] = reached;
+      }
+      offsets[i] = progress.start_offset();
     }
     goal_ = first_ends_ = ends_;
     needs_start_ = has_passed_tables_ = !passed_.empty();
-    ends_lost_transaction_ =
-        is_in_transaction && !is_in_transaction_; // its rest may never come
-    is_in_transaction_ = is_in_transaction_ || ends_lost_transaction_;
+    is_replaying_ = !replay_ends_.empty();
+    // The rest of an open transaction may never come.
+    ends_transaction_ =
+        !is_replaying_ && !is_in_transaction_ && (is_in_transaction || has_lost_rows_);
+    is_in_transaction_ = is_in_transaction_ || is_replaying_ || ends_transaction_;
     std::vector<std::string> collections;
     for (const auto& binding : plan_.tables) {
       TALLYMESH_CHECK(catalog_.describe(binding.settings.local));
@@ -295,6 +330,9 @@ private:
   void note_moves(const merged_event& merged) {
     for (const auto& [partition, progress] : merged.progress) {
       passed_[streams_[partition]] = progress.to_text();
+      if (replay_ends_.contains(partition)
+          && progress.next_offset >= replay_ends_.at(partition))
+        replay_ends_.erase(partition);
       has_passed_tables_ = has_passed_tables_ || table_of_[partition] != merger::markers;
     }
   }
@@ -330,7 +368,7 @@ private:
         const auto table = std::min(table_of_[i], tables());
         auto decoded = decoders_[table].decode(*item->content);
         if (table < tables()) TALLYMESH_CHECK(note_schema(table, decoded));
-        if (table < tables() && is_in_transaction_ && on_chain_[i]
+        if (table < tables() && is_in_transaction_ && !is_replaying_ && on_chain_[i]
             && item->content->offset < on_chain_[i]->next_offset)
           TALLYMESH_CHECK(yield_as_sent(plan_.tables[table], decoded, sink));
         merger_->add(i, *item->content, std::move(decoded));
@@ -375,18 +413,29 @@ private:
 
   result<void> yield(streaming::logged_change change, transaction_sink& sink) {
     is_in_transaction_ = true;
-    change.reached = take_moves();
+    if (!is_replaying_) change.reached = take_moves();
+    change.begins_another = std::exchange(has_passed_commit_, false);
+    if (is_replaying_ && change.is_insert) change.request.expect = "not_erased"; // L7
     return sink.add(std::move(change));
   }
 
   result<void> end_transaction(transaction_sink& sink) {
-    is_in_transaction_ = false;
+    if (std::exchange(has_lost_rows_, false)) {
+      const auto& rules = plan_.tables.front().rules;
+      TALLYMESH_CHECK(sink.add({.table = &rules,
+                                .key = {rules.chain, unreadable_key},
+                                .treatment = streaming::treatment::repair}));
+    }
+    is_in_transaction_ = is_replaying_ = false;
     return sink.commit({.reached = take_moves(), .time_ms = commit_ms_});
   }
 
   result<void> take(merged_event merged, transaction_sink& sink) {
     using enum merged_event::kind;
     if (merged.type == snapshot_began || merged.type == snapshot_ended) {
+      if (is_replaying_
+          || (merged.type == snapshot_ended && !snapshots_.contains(merged.table)))
+        return suspect(merged.table, "its last snapshot was read again, and not compared");
       barrier_ = std::move(merged);
       return is_in_transaction_ ? end_transaction(sink) : result<void>();
     }
@@ -402,7 +451,9 @@ private:
                  ? suspect(merged.table, "it has no key, so its TRUNCATE is not shared")
                  : yield(change_of_all_rows(binding, true), sink);
     }
-    return merged.type == commit && is_in_transaction_ ? end_transaction(sink) : result<void>();
+    if (merged.type != commit) return {};
+    has_passed_commit_ = !replay_ends_.empty();
+    return is_in_transaction_ && !has_passed_commit_ ? end_transaction(sink) : result<void>();
   }
 
   /// Nothing if it has no effect on the chain.
@@ -571,7 +622,8 @@ private:
   kafka::partition_list partitions_;
   std::vector<std::size_t> table_of_;
   std::vector<std::string> streams_;
-  std::vector<std::optional<partition_progress>> on_chain_;
+  progress_list on_chain_;
+  std::map<std::size_t, std::int64_t> replay_ends_; ///< those that it has not reached again
   std::vector<std::int64_t> ends_, first_ends_, goal_;
   std::set<std::pair<std::size_t, std::int64_t>> after_gaps_; ///< the first offset behind one
 
@@ -590,10 +642,11 @@ private:
 
   std::uint64_t records_read_ = 0, commit_ms_ = 0,
                 last_sent_ms_ = static_cast<std::uint64_t>(wall_clock_ms());
-  bool is_in_transaction_ = false, ends_lost_transaction_ = false,
-       has_seen_transaction_ = false, has_goal_ = false, has_passed_tables_ = false;
+  bool is_in_transaction_ = false, ends_transaction_ = false, has_seen_transaction_ = false,
+       has_goal_ = false, has_passed_tables_ = false;
   bool needs_start_ = false; ///< the start offsets are not on the chain yet
   bool wants_repair_ = false;
+  bool has_lost_rows_ = false, is_replaying_ = false, has_passed_commit_ = false; ///< L6
   steady::time_point last_move_, last_ends_, last_merged_ = steady::now();
 };
 
