@@ -190,7 +190,7 @@ a_logged_transaction_waits_behind_one_with_the_same_row() {
   on 1 status
   once 1
   out_satisfies '.refused == 1 and .waiting == 3'
-  on 0 discard "$(held_entry)"
+  on 0 discard --row app.items=5
   once 1
   app_gives 'select quantity from items order by id' 65.00 130.00 105.00 1.00
   chain_gives 'select count(distinct _operation) from history(app.items) where quantity in (65, 130, 105)' 1

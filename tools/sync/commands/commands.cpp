@@ -467,6 +467,7 @@ result<std::uint64_t> decide_held_rows(local_database& ours, selection& rows,
   const auto count =
       decide_held(ours, rows, options.overwrites ? decision::overwrite : choice, deletes);
   rows.numbers.clear();
+  rows.rows.clear();
   return count;
 }
 

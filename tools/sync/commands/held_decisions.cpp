@@ -21,11 +21,18 @@ result<waiting_deletes> read_paused_rows(local_database& ours) {
 }
 
 /// A condition for tally_held.
-result<std::string> selected_rows(local_database& ours, const selection& rows) {
+result<std::string> selected_rows(local_database& ours, const selection& rows,
+                                  decision choice) {
   const auto& sql = ours.sql();
   std::vector<std::string> conditions{"false"};
   if (rows.all) conditions.push_back(sql.fill("is_refused_row", {{"condition", "true"}}));
   if (rows.local_deletes) conditions.push_back(sql.fill("is_paused_row"));
+  for (const auto& key : rows.rows)
+    conditions.push_back(
+        key.hex.empty() ? sql.fill("is_cause_in_table", key_range_of(sql, key.table))
+        : choice == decision::discard
+            ? sql.fill("is_held_row", {{"key", sql.text(key.to_text())}})
+            : sql.fill("is_cause_for_row", {{"key", sql.text(key.to_text())}}));
   for (const auto number : rows.numbers) {
     const auto named = sql.fill("has_numbers", {{"numbers", number_list(std::array{number})}});
     conditions.push_back(sql.fill("is_refused_row", {{"condition", named}}));
@@ -82,7 +89,7 @@ result<bool> has_held_causes(local_database& ours) {
 
 result<std::uint64_t> held_deletes_sent_by(local_database& ours, const selection& rows,
                                            decision choice) {
-  TALLYMESH_TRY(const auto condition, selected_rows(ours, rows));
+  TALLYMESH_TRY(const auto condition, selected_rows(ours, rows, choice));
   return ours.number("count_deletes_in_groups",
                      {{"condition", condition},
                       {"discarded", choice == decision::discard ? condition : "false"}});
@@ -98,7 +105,7 @@ result<std::uint64_t> decide_held(local_database& ours, const selection& rows, d
     if (deletes != confirmed.value_or(0) || paused.version != rows.deletes_version)
       return make_error(errc::conflict,
                         "other rows wait now than a moment ago; run the command again");
-    TALLYMESH_TRY(const auto condition, selected_rows(ours, rows));
+    TALLYMESH_TRY(const auto condition, selected_rows(ours, rows, choice));
     TALLYMESH_TRY(count, ours.number("count_held_causes", {{"condition", condition}}));
     return mark_rows(ours, condition, choice);
   };

@@ -111,6 +111,12 @@ select 1 from {tally_held} where group_id > 0 limit 1
 status = 'refused' and {condition}
 -- name: is_paused_row
 status = 'paused'
+-- name: is_cause_in_table
+status in ('refused', 'paused') and {is_of_table}
+-- name: is_held_row
+row_key = {key} and status <> 'discarded'
+-- name: is_cause_for_row
+status in ('refused', 'paused') and group_id in (select group_id from {tally_held} where {is_held_row})
 -- name: has_version
 number = {number} and last_change = {version}
 
