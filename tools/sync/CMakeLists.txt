@@ -62,10 +62,11 @@ add_library(tallymesh_sync STATIC
   feed.cpp
   inbox/acknowledger.cpp
   inbox/applier_driver.cpp
+  inbox/chain_changes.cpp
   inbox/comparison.cpp
   inbox/keyless.cpp
-  inbox/large_transactions.cpp
   inbox/mirror_writer.cpp
+  inbox/releases.cpp
   inbox/repair.cpp
   inbox/replica.cpp
   inbox/row_writer.cpp

@@ -200,9 +200,10 @@ result<std::string> prove_row(const query_context& context, const row_name& name
 
 /// A page of all rows as they were after the block at `height`, whatever changes meanwhile.
 /// `with_last_change`: adds changed_at_field and changed_by_field to each row.
+/// `keys`: encoded; unless it is empty, the page has only these rows.
 result<table_page> read_snapshot(const query_context& context, const std::string& table,
                                  block_height height, const std::optional<std::string>& cursor,
-                                 bool with_last_change);
+                                 bool with_last_change, std::vector<bytes> keys);
 
 struct table_digests {
   struct table {

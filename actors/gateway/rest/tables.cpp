@@ -293,8 +293,19 @@ result<response> get_snapshot(const call& handled) {
   TALLYMESH_TRY(const auto head, handled.api.node.ledger.head());
   TALLYMESH_TRY(const auto height, handled.number("at", head.height, 0, head.height));
   TALLYMESH_TRY(const bool with_last_change, handled.flag("last_change"));
-  TALLYMESH_TRY(const auto page, read_snapshot(handled.context(), handled.path[0], height,
-                                               handled.find("after"), with_last_change));
+  std::vector<bytes> keys;
+  const auto selected = handled.find("keys").value_or("");
+  for (std::size_t start = 0, end = 0; start < selected.size(); start = end + 1) {
+    end = std::min(selected.find('.', start), selected.size());
+    auto key = from_hex(std::string_view(selected).substr(start, end - start));
+    if (!key || key->empty() || key->size() > limits::max_row_key_bytes)
+      return make_error(errc::malformed,
+                        "keys must be encoded keys in hexadecimal, with dots between them");
+    keys.push_back(std::move(*key));
+  }
+  TALLYMESH_TRY(const auto page,
+                read_snapshot(handled.context(), handled.path[0], height, handled.find("after"),
+                              with_last_change, std::move(keys)));
   return binary(encode(page));
 }
 

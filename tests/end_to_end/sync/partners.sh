@@ -333,18 +333,45 @@ an_account_has_few_open_transactions() {
   chain_gives 'select count(*) from distribution.open_transactions' 15
 }
 
-scenario a_person_can_apply_a_transaction_that_never_ends
-a_person_can_apply_a_transaction_that_never_ends() {
-  send_half_a_transaction --mirror trade.orders=mirrored
-  at_partner once 1
-  at_partner db_gives 'select id from mirrored' other
-  at_partner on 0 status
-  out_has --incomplete
-  at_partner db "update tally_inbox set created_at = '2001-01-01'"
-  at_partner on 1 status
-  take_advice 0 'apply the rows that have come'
-  at_partner once
-  at_partner db_gives 'select count(*) from mirrored' "$(count_of orders)"
+# send_part DIGIT ORDER: as a part of the transaction whose id repeats the digit.
+send_part() {
+  curl -sf -o /dev/null -H "Authorization: Bearer $(token_of hq)" -H 'Content-Type: application/json' "$(url_of hq)/v1/operations?wait=finalized" \
+    -d "{\"steps\":[$(store_step orders "$2")],\"part_of\":\"$(id_of_parts "$1")\"}"
+}
+id_of_parts() { printf '%032d' 0 | tr 0 "$1"; }
+end_parts() { expect 0 "$tally" call distribution end_transaction "id=$(id_of_parts "$1")"; }
+
+scenario overlapping_transactions_do_not_hold_a_row_forever sqlite
+overlapping_transactions_do_not_hold_a_row_forever() {
+  init 0 --mirror trade.orders=mirrored
+  once
+  send_part a "$(new_order hot 1)"
+  send_part b "$(new_order hot 2)"
+  send_part a "$(new_order hot 3)"
+  end_parts a
+  once 1
+  db_gives 'select count(*) from mirrored' 0
+  db "update tally_inbox set changed_ms = changed_ms - 21 * 60000 where status <> 'incomplete'"
+  put orders "$(new_order other 1)"
+  once
+  db_gives 'select id from mirrored order by id' hot other
+}
+
+scenario a_mirror_claims_no_height_until_the_chain_ends_a_transaction
+a_mirror_claims_no_height_until_the_chain_ends_a_transaction() {
+  local claim="select count(*) from tally_state where name = 'height'"
+  init 0 --mirror trade.orders=mirrored
+  once
+  send_part a "$(new_order part 1)"
+  transact "$(store_step orders "$(new_order part 2)")" "$(store_step orders "$(new_order behind 1)")"
+  put orders "$(new_order other 1)"
+  once 1
+  db_gives 'select id from mirrored' other
+  db_gives "$claim" 0
+  end_parts a
+  once
+  db_gives 'select id from mirrored order by id' behind other part
+  db_gives "$claim" 1
 }
 
 scenario a_text_in_a_boolean_column_is_refused sqlite

@@ -503,7 +503,7 @@ a_certificate_names_the_mirror_of_an_auditor() {
 scenario an_erasure_does_not_pause
 an_erasure_does_not_pause() {
   share_twenty_items
-  delete items {1..6}
+  delete items {1..6} --atomic
   once 1
   erase items 1
   erase items 20
@@ -640,6 +640,17 @@ mass_deletes_of_a_repair_from_the_chain_pause() {
   once 1
   out_satisfies '.paused_from_chain == 8'
   db_gives 'select count(*) from items' 20
+}
+
+scenario a_repair_can_select_rows sqlite
+a_repair_can_select_rows() {
+  share_twenty_items
+  delete items {1..8} --atomic
+  once 1
+  on 0 discard --deletes
+  on 1 verify --repair-from chain --row trade.items=2 --row trade.items=3 --yes
+  once 1
+  db_gives 'select id from items where id < 5 order by id' 1 4
 }
 
 scenario mass_deletes_of_a_repair_from_the_database_pause

@@ -375,6 +375,26 @@ a_transaction_waits_as_a_whole() {
   db_gives 'select quantity from items order by id' 2 99 3
 }
 
+scenario a_locked_row_holds_its_transaction_and_later_ones_but_no_earlier_one postgresql mariadb
+a_locked_row_holds_its_transaction_and_later_ones_but_no_earlier_one() {
+  create_items
+  put items '{"id":1,"quantity":1}' '{"id":2,"quantity":1}' '{"id":3,"quantity":1}' '{"id":4,"quantity":1}'
+  init 0 --receive items=trade.items
+  once
+  put items '{"id":2,"quantity":2}'
+  transact "$(store_step items '{"id":1,"quantity":3}')" "$(store_step items '{"id":2,"quantity":3}')"
+  transact "$(store_step items '{"id":2,"quantity":4}')" "$(store_step items '{"id":3,"quantity":4}')"
+  put items '{"id":4,"quantity":5}'
+  open_session 'begin; update items set cost = 0 where id = 1;'
+  once 1
+  db_gives 'select quantity from items order by id' 1 2 1 5
+  echo "commit; select 'ended';" >&4
+  soon grep -q ended session.out
+  once
+  out_satisfies '.copies == 0'
+  db_gives 'select quantity from items order by id' 3 4 4 5
+}
+
 scenario the_rows_of_a_load_do_not_wait_for_each_other
 the_rows_of_a_load_do_not_wait_for_each_other() {
   create_items 'check (quantity < 100)'

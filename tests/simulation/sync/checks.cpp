@@ -11,13 +11,6 @@ void world::require(bool holds, const char* check, const database& db, row_id ro
                         + (row ? "row " + std::to_string(row) + " " : "") + text};
 }
 
-void world::count_delete(database& db, std::vector<std::uint64_t>& times_ms) {
-  std::erase_if(times_ms, [&](auto then_ms) { return then_ms + 290'000 < now_ms_; });
-  times_ms.push_back(now_ms_);
-  require(times_ms.size() <= db.options.max_deletes, "R4.3", db, 0,
-          "too many unconfirmed deletes");
-}
-
 /// Nothing is sent that no local application wrote.
 void world::check_sent(database& db, const unit& entries) {
   require(!db.is_copy, "R5.4", db, 0, "a copy sends");
@@ -112,7 +105,8 @@ void world::check_whole(database& db, const unit& entries) {
       if (std::ranges::none_of(earlier, is_missing)) continue;
       // R7.1: transactions that only add can be in flight together.
       if (std::ranges::all_of(own, only_adds) && std::ranges::all_of(earlier, only_adds)
-          && (earlier.back()->status == entry_status::pending || sent_ids_.contains(operation)))
+          && (earlier.back()->status == entry_status::pending
+              || sent_transactions_.contains(committed)))
         continue;
       for (const auto* other : earlier)
         for (const auto* row : own)
@@ -121,7 +115,8 @@ void world::check_whole(database& db, const unit& entries) {
                   "order", db, any_key(row->write), "is sent without an earlier transaction");
     }
   }
-  sent_ids_.insert(operation);
+  for (const auto& [committed, own] : transactions)
+    if (std::ranges::any_of(own, is_sent)) sent_transactions_.insert(committed);
 }
 
 /// At the end, the chain has each transaction, or has nothing of it. Only an erasure, or a
@@ -322,6 +317,123 @@ void world::check_given_up(database& db, const outbox_row& row) {
     db.data.facts[to].is_withdrawn = db.data.facts[to].may_delete = true;
 }
 
+/// The local changes of a row that the chain did not have at the height of the batch.
+std::vector<const outbox_row*> world::unexecuted(const database& db, row_id row) {
+  auto entries = db.unsent_entries(row, db.batch.height);
+  std::erase_if(entries, [&](const outbox_row* change) {
+    if (change->stored.is_reversal) return true; // no application has written it
+    const auto receipt = lookup(chain_.receipts, change->stored.operation);
+    return receipt && receipt->result == sending::receipt::outcome::done
+           && receipt->height <= db.batch.height;
+  });
+  return entries;
+}
+
+int additions_of(const std::vector<const outbox_row*>& entries) {
+  int sum = 0;
+  for (const auto* change : entries)
+    sum += change->write.added();
+  return sum;
+}
+
+/// The last one of the batch. While the row waits, it can also have got an earlier one.
+std::vector<const version*> world::applicable_versions(const database& db, row_id row) {
+  std::vector<const version*> versions;
+  const auto* last = chain_.version_at(row, db.batch.height);
+  for (const auto& change : chain_.history[row])
+    if (&change == last
+        || (change.height > db.batch.cursor && change.height <= db.batch.height
+            && db.has_in_inbox(row)))
+      versions.push_back(&change);
+  return versions;
+}
+
+/// Whether these rows prove that the database does not have the change.
+bool world::lacks_change(const database& db, const records& rows, const version& change) {
+  const auto row = change.row;
+  const auto facts = lookup(db.data.facts, row).value_or(row_facts());
+  if (change.height <= facts.settled || !db.receives(row) || facts.is_excused
+      || facts.given_up.any() || chain_.erased_at[row] > 0
+      || chain_.has_lost_erased_row(row, 0))
+    return false;
+  const auto unsent = unexecuted(db, row);
+  if (!std::ranges::all_of(unsent, [&](auto* own) { return own->write.only_adds(db.listed); }))
+    return false;
+  const auto& history = chain_.history[row];
+  const auto from_then_on = [&](const auto& matches) {
+    return std::any_of(&change, history.data() + history.size(), matches);
+  };
+  auto local = lookup(rows, row);
+  if (!local) return !from_then_on([](const version& later) { return !later.after; });
+  if (!change.after)
+    return !from_then_on([](const version& later) { return later.after.has_value(); });
+  local->cells[stock] -= additions_of(unsent);
+  return change.before && std::ranges::any_of(all_columns, [&](column field) {
+           return db.listed[field] && local->cells[field] == change.before->cells[field]
+                  && !from_then_on([&](const version& later) {
+                       return later.after && later.after->cells[field] == local->cells[field];
+                     });
+         });
+}
+
+/// Whether the local row is as this change has left it, apart from unsent additions.
+bool world::shows(const database& db, const version& change) {
+  auto local = lookup(db.data.rows, change.row);
+  if (!local || !change.after) return local.has_value() == change.after.has_value();
+  local->cells[stock] -= additions_of(unexecuted(db, change.row));
+  return fields_of(change.row, *local, db.listed)
+         == fields_of(change.row, *change.after, db.listed);
+}
+
+/// "Whole": a row gets a change only with all rows of that transaction, and of the earlier ones
+/// that have changed this row.
+void world::check_whole(database& db, const records& before) {
+  if (db.rights_version > 1) return;
+  for (const auto& [row, now] : db.applying.rows) {
+    if (lookup(before, row) == now) continue;
+    std::set<std::string> earlier, shown;
+    for (const auto& change : chain_.history[row]) {
+      if (change.height <= db.data.facts[row].settled || change.height > db.batch.height
+          || created_ms_of(change.operation, db.options.instance))
+        continue;
+      earlier.insert(change.operation);
+      if (!lacks_change(db, before, change) || lacks_change(db, db.data.rows, change)) continue;
+      // Values that the row has also had before this change prove nothing.
+      const auto is_shown = [&](const version& other) { return shows(db, other); };
+      const auto& history = chain_.history[change.row];
+      if (std::any_of(history.data(), &change, is_shown)
+          || std::none_of(&change, history.data() + history.size(), is_shown))
+        continue;
+      shown.insert(earlier.begin(), earlier.end());
+      require(!change.is_part
+                  || lookup(chain_.ends, change.operation).value_or(UINT64_MAX)
+                         <= db.batch.height,
+              "R2.7", db, row, "is applied before its transaction has ended");
+    }
+    for (const auto& [number, held] : db.data.inbox)
+      for (const auto& change : chain_.history[id_of(held.key)])
+        require(!shown.contains(change.operation) || change.height > db.batch.height
+                    || !lacks_change(db, db.data.rows, change),
+                "whole", db, row, "is applied without the rest of its transaction");
+  }
+}
+
+/// R4.3: a row was deleted without a person.
+void world::check_brake(database& db, const version& deleted) {
+  if (deleted.after || deleted.other_key != 0 || deleted.is_part || db.rights_version > 1
+      || created_ms_of(deleted.operation, db.options.instance))
+    return;
+  int lost = 0;
+  for (const auto& change : chain_.log) {
+    if (change.operation != deleted.operation || table_of(change.row) != table_of(deleted.row))
+      continue;
+    if (chain_.erased_at[change.row] > 0) return;
+    lost += (change.before ? 1 : 0) - (change.after ? 1 : 0);
+  }
+  require(std::cmp_less_equal(lost, db.options.max_deletes), "R4.3", db, deleted.row,
+          "is one of too many unconfirmed deletes");
+}
+
 /// A local row has gone. That is wrong if its only news is a new key, and it is there now.
 void world::check_identity(database& db, row_id row, const record& old) {
   const auto* last = chain_.version_at(row, db.batch.height);
@@ -389,8 +501,7 @@ void world::check_row(database& db, row_id row, const record& old) {
                 || (is_gone
                     && (facts.is_repaired || (facts.may_catch_up && chain_had(db.listed))))),
         "R1.2", db, row, "has vanished without a delete on the chain");
-    require(db.unsent(row, height) == applying::local_row::outbox::none, "E3", db, row,
-            "is deleted with an unsent change");
+    require(unexecuted(db, row).empty(), "E3", db, row, "is deleted with an unsent change");
     require(now || facts.is_repaired || facts.is_withdrawn
                 || old.serial != facts.inserted_serial || chain_had(db.listed)
                 || (facts.is_excused && !db.sees(row)) || is_news([&](auto& change) {
@@ -399,7 +510,9 @@ void world::check_row(database& db, row_id row, const record& old) {
             "R1.4", db, row, "is deleted for a delete that is older than the row");
     require(has_moved || has_copy([&](auto& copy) { return copy == old; }), "R4.1", db, row,
             "is deleted without a copy");
-    if (!facts.may_delete && !has_moved && !now) count_delete(db, db.data.applied_deletes_ms);
+    if (!facts.may_delete && !has_moved && !now && last && !facts.is_repaired
+        && !facts.may_catch_up)
+      check_brake(db, *last);
     return;
   }
   for (const auto field : all_columns) {
@@ -407,15 +520,31 @@ void world::check_row(database& db, row_id row, const record& old) {
     if (was == now->cells[field]) continue;
     require(db.listed[field], "R3.1", db, row, "has a private column that was written");
     if (is_erased && now->cells[field] == 0) continue;
-    require(last && last->after && last->after->cells[field] == now->cells[field], "R1.1", db,
-            row, "gets a value that the chain does not have");
-    const bool is_of_chain = was == 0 || chain_had(column_set().set(field));
+    const auto unsent = unexecuted(db, row);
+    const auto is_replaced = [&](const outbox_row* own) {
+      const auto& write = own->write;
+      return write.from != write.to
+             || (write.before->cells[field] != write.after->cells[field]
+                 && (field != stock || write.added() == 0));
+    };
+    require(std::ranges::none_of(unsent, is_replaced), "E3", db, row,
+            "is overwritten with an unsent change");
+    if (!unsent.empty()) note(db.name, "merges under unsent changes of", row);
+    const auto added = field == stock ? db.batch.additions[row] : 0;
+    require(std::ranges::any_of(applicable_versions(db, row),
+                                [&](const version* change) {
+                                  return change->after
+                                         && change->after->cells[field] + added
+                                                == now->cells[field];
+                                }),
+            added != 0 ? "R7.1" : "R1.1", db, row, "gets a value that the chain does not have");
+    // A counter gets the local additions in another order than the chain. They are not lost.
+    const bool is_of_chain = was == 0 || chain_had(column_set().set(field))
+                             || (field == stock && !facts.given_up[field] && !facts.is_excused);
     require(
         is_news([&](auto& change) { return change.changes(field); }) || facts.given_up[field]
             || facts.is_repaired || (facts.may_catch_up && is_of_chain),
         "R1.1", db, row, "has a column that was written although its field has not changed");
-    require(db.unsent(row, height) == applying::local_row::outbox::none, "E3", db, row,
-            "is overwritten with an unsent change");
     if (is_of_chain || is_erased) continue;
     note(db.name, "overwrites local value", row);
     require(has_copy([&](auto& copy) { return copy.cells[field] == was; }), "R4.1", db, row,
@@ -425,13 +554,11 @@ void world::check_row(database& db, row_id row, const record& old) {
 
 /// Transactions and erasures of the blocks that were just applied.
 void world::check_batch(database& db, const records& before) {
-  std::set<row_id> stuck, cleared;
+  std::set<row_id> stuck;
   for (const auto& [number, change] : db.data.inbox) {
     require(change.action != change_action::erase || change.status != inbox_status::paused,
             "R4.2", db, id_of(change.key), "has an erasure that is paused");
     if (change.status != inbox_status::waiting) stuck.insert(id_of(change.key));
-    if (change.status == inbox_status::referenced && change.action == change_action::erase)
-      cleared.insert(id_of(change.key));
   }
   for (const auto& event : db.batch.events) {
     const auto row = event.row;
@@ -440,22 +567,12 @@ void world::check_batch(database& db, const records& before) {
              && lookup(before, child.first).value_or(record()).cells[parent] != row;
     };
     if (db.has_links && !event.before && event.after && stuck.contains(row)
-        && chain_.version_at(row, db.batch.height)->after
+        && !db.data.rows.contains(row) && chain_.version_at(row, db.batch.height)->after
         && !created_ms_of(event.operation, db.options.instance))
       require(std::ranges::none_of(db.data.rows, refers_anew), "R7.2", db, row,
               "is held in the inbox, but a child is applied");
     require(!event.is_erasure || !db.data.undo.contains(row), "R4.2", db, row,
             "is erased, but has a copy");
-    if (chain_.erased_at[row] > db.data.facts[row].settled
-        || chain_.has_lost_erased_row(row, db.data.facts[row].settled)
-
-        || lookup(before, row) == lookup(db.data.rows, row))
-      continue;
-    const bool is_own = created_ms_of(event.operation, db.options.instance).has_value();
-    for (const auto& other : db.batch.events)
-      require(is_own || other.operation != event.operation || !stuck.contains(other.row)
-                  || cleared.contains(other.row),
-              "R2.6", db, row, "is applied without the rest of its transaction");
   }
   for (const int table : {0, 1}) {
     const auto is_unconfirmed = [&](const auto& row) {
@@ -476,24 +593,23 @@ void world::check_applied(database& db, const records& before, const std::set<ro
         std::ranges::find(before, moved.serial, [](auto& row) { return row.second.serial; });
     return found == before.end() ? record() : found->second;
   };
-  for (const auto& [row, now] : db.applying.rows) {
+  for (const auto& locked : db.applying.rows) {
+    const auto row = locked.first;
+    const auto& now = locked.second;
     const auto old = lookup(before, row);
     if (db.batch.catches_up) data.facts[row].may_catch_up = true;
     if (old == now) continue;
     written.rows[row] = now;
     note(db.name, "applies", row, old, "->", now);
     if (old) check_row(db, row, *old);
-    const auto* last = chain_.version_at(row, db.batch.height);
-    require(last == nullptr || !last->is_part
-                || lookup(chain_.ends, last->operation).value_or(UINT64_MAX) <= db.batch.height
-                || db.rights_version > 1 || chain_.erased_at[row] > 0
-                || chain_.has_lost_erased_row(row, 0),
-            "R2.7", db, row, "is applied before its transaction has ended");
+    const auto is_written = [&](const version* change) {
+      return change->after
+             && now->cells
+                    == with_fields(former(*now), fields_of(row, *change->after, db.listed))
+                           .cells;
+    };
     if (now && (!old || old->serial != now->serial))
-      require(db.receives(row) && last && last->after
-                  && now->cells
-                         == with_fields(former(*now), fields_of(row, *last->after, db.listed))
-                                .cells,
+      require(db.receives(row) && std::ranges::any_of(applicable_versions(db, row), is_written),
               "R1.1", db, row,
               "is inserted with other values than the shared ones of the chain");
   }
@@ -504,6 +620,7 @@ void world::check_applied(database& db, const records& before, const std::set<ro
     require(data.facts[row].may_cascade, "R2.5", db, row,
             "has lost a child that is not shared");
   }
+  check_whole(db, before);
   check_batch(db, before);
 
   // A change or a decision justifies a write only until the row has nothing left to do.

@@ -64,7 +64,15 @@ bool world::start(database& db) {
   db.has_noticed_restore = true;
   db.release_waiting();
   db.sender.emplace(db.options);
-  db.applier.emplace(db.options.max_deletes, db.data.applied_deletes);
+  const auto sum_of = [](auto&, auto&, const value& left, const value& right, int sign) {
+    return left.is_null() ? std::nullopt
+                          : std::optional(value(*left.as<std::int64_t>()
+                                                + sign * *right.as<std::int64_t>()));
+  };
+  db.applier.emplace(applying::options{db.options.max_deletes,
+                                       {},
+                                       {{table_names[0], "stock"}, {table_names[1], "stock"}},
+                                       sum_of});
   return true;
 }
 
@@ -302,6 +310,16 @@ sending::receipts_received world::submit(database& db, const sending::submit& re
 
 // --- The applier
 
+static entry entry_of(const database& db, const outbox_row& row) {
+  auto change = row.stored;
+  const auto& write = row.write;
+  change.table = &db.tables[table_of(std::max(write.from, write.to))];
+  if (write.before) change.before = image_of(db, write.from, *write.before);
+  if (write.after) change.after = image_of(db, write.to, *write.after);
+  if (const std::int64_t added = write.added()) change.differences = {{"stock", added}};
+  return change;
+}
+
 void world::step_applier(database& db) {
   using namespace applying;
   if (!start(db)) return;
@@ -319,11 +337,19 @@ void world::step_applier(database& db) {
     inbox_read inbox;
     for (auto [number, change] : db.data.inbox) {
       change.is_new = change.fields.contains("id");
+      const auto is_asked = [&](const link_id& link) { return request.links.contains(link); };
+      if (!change.origin.empty() && request.moves != read_inbox::reach::none
+          && (request.keys.contains(change.key) || request.keys.contains(change.origin)))
+        inbox.linked.insert({change.key, change.origin});
+      if (!request.keys.contains(change.key)
+          && std::ranges::none_of(change.identities, is_asked))
+        continue;
       change.identities = link_to(id_of(change.key));
-      (request.keys.contains(change.key) ? inbox.changes : inbox.parents).push_back(change);
-      if (!change.origin.empty()) inbox.moves.emplace_back(change.key, change.origin);
-      if (change.status == inbox_status::paused) inbox.paused_tables.insert(change.key.table);
+      inbox.changes.push_back(change);
     }
+    for (const auto& [name, count] : request.counted)
+      inbox.table_sizes[name] =
+          std::min<std::uint64_t>(count, size_of(db.data.rows, name == table_names[1]));
     answer(std::move(inbox));
   };
   const auto fetch = [&](const fetch_rows& request) {
@@ -334,7 +360,6 @@ void world::step_applier(database& db) {
       auto& found = fetched.rows[asked.key];
       if (db.sees(row))
         found = chain_.fetch(row, db.batch.height, db.shared, asked.with_history);
-      found.parents = db.parents_in(found.values);
       // The local table has had the event of a delete from before the first change of rights.
       if (found.state >= presence::deleted && !asked.is_confirmed
           && chain_.version_at(row, db.batch.height)->height
@@ -365,14 +390,16 @@ static row_change change_of(const database& db, const version& event, bool is_er
                                        : is_erased ? change_action::erase
                                                    : change_action::remove};
   change.transaction = event.operation;
-  if (event.is_part) change.awaited = {event.operation};
   change.is_new = !event.before;
   if (event.other_key != 0 && db.sees(event.other_key)) {
     change.ends_rekey = event.after.has_value();
     if (!event.after) change.new_key = key_of(event.other_key);
   }
   change.is_own = std::ranges::any_of(db.data.outbox, [&](auto& row) {
-    return row.second.stored.operation == event.operation && !row.second.stored.is_reversal;
+    const auto& own = row.second.stored;
+    return own.operation == event.operation && !own.is_reversal
+           && (own.decision != decision::overwrite || !event.before || !event.after
+               || (own.action == entry_action::insert && own.key == change.key));
   });
   const auto image = [&](const std::optional<record>& content) {
     auto fields = fields_of(event.row, content.value_or(record()), db.shared);
@@ -395,10 +422,17 @@ static row_change change_of(const database& db, const version& event, bool is_er
 }
 
 applying::batch_received world::next_batch(database& db) {
-  applying::batch_received batch{.now_ms = now_ms_};
+  applying::batch_received batch{.deletes = db.data.applied_deletes, .time_ms = now_ms_};
   const auto cursor = db.data.cursor;
   db.batch = {std::min(chain_.height, cursor + static_cast<unsigned>(pick(8))),
-              db.rights_version};
+              db.rights_version, cursor};
+  const auto add_open_transaction = [&](const std::string& name, inbox_status status) {
+    batch.changes.push_back(
+        {.key = {open_transactions, name},
+         .transaction = status == inbox_status::waiting ? "end" + name : name,
+         .status = status,
+         .kind = row_kind::open_transaction});
+  };
   const auto first = std::ranges::upper_bound(chain_.log, cursor, {}, &version::height);
   for (auto event = first; event != chain_.log.end() && event->height <= db.batch.height;
        ++event) {
@@ -406,23 +440,29 @@ applying::batch_received world::next_batch(database& db) {
     if (!db.receives(event->row) || !db.sees(event->row) || (is_erased && event->after))
       continue;
     db.batch.events.push_back(*event);
+    if (event->is_part) add_open_transaction(event->operation, inbox_status::incomplete);
     auto& change = batch.changes.emplace_back(change_of(db, *event, is_erased));
+    change.time_ms = now_ms_;
+    change.parents = db.parents_in(change.values);
     if (!event->after || !fails()) continue;
     change.action = change_action::refresh; // It cannot be decoded.
     change.values = change.before = {};
   }
   db.batch.catches_up = cursor == chain_.height && db.data.rights_version != db.rights_version;
   if (db.batch.catches_up) add_catch_up(db, batch.changes);
-  for (auto& change : batch.changes) {
+  for (auto& change : batch.changes)
     change.identities = link_to(id_of(change.key));
-    change.parents = db.parents_in(change.values);
-  }
   for (const auto& [name, height] : chain_.ends)
-    if (height > cursor && height <= db.batch.height) batch.ended.insert(name);
-  const auto retries = batch.ended.empty() ? pick(10) : 0;
+    if (height > cursor && height <= db.batch.height)
+      add_open_transaction(name, inbox_status::waiting);
+  const auto retries = pick(10);
   for (const auto& [number, change] : db.data.inbox)
-    if (retries == 0 || (retries < 5 && change.status == inbox_status::waiting))
+    if (retries == 0 || (retries < 5 && change.status == inbox_status::waiting)) {
       batch.inbox_keys.insert(change.key);
+      if (!change.transaction.empty()) batch.groups.insert(change.transaction);
+    }
+  for (const auto& [number, change] : db.data.inbox)
+    if (batch.groups.contains(change.transaction)) batch.inbox_keys.insert(change.key);
   if (!batch.changes.empty() || !batch.inbox_keys.empty())
     note(db.name, "begins batch", cursor, "to", db.batch.height,
          db.batch.catches_up ? "and catches up" : "");
@@ -457,12 +497,25 @@ applying::rows_locked world::lock(database& db, const applying::lock_rows& reque
     answer.rows[key] = {content ? present : absent,
                         content ? fields_of(row, *content, db.shared) : value_map(),
                         db.unsent(row, db.batch.height)};
+    db.batch.additions[row] = additions_of(unexecuted(db, row));
+    auto& found = answer.rows[key];
+    if (found.unsent != applying::local_row::outbox::changed || !content) continue;
+    bool is_known = true;
+    for (const auto* unsent : db.unsent_entries(row, db.batch.height)) {
+      is_known = is_known && unsent->status != entry_status::discarded
+                 && !unsent->stored.is_reversal && !unsent->stored.is_in_doubt
+                 && !unsent->is_outcome_unknown;
+      const auto receipt = lookup(chain_.receipts, unsent->stored.operation);
+      if (!receipt || receipt->result != sending::receipt::outcome::done
+          || receipt->height > db.batch.height)
+        found.unsent_entries.push_back(entry_of(db, *unsent));
+    }
+    if (!is_known) found.unsent_entries.clear();
+    if (is_known && found.unsent_entries.empty())
+      found.unsent = applying::local_row::outbox::none;
   }
   for (const auto& [number, change] : db.data.inbox)
     if (request.keys.contains(change.key)) answer.inbox[number] = change.key;
-  for (const auto& [name, count] : request.deletes)
-    answer.table_sizes[name] =
-        std::min(count + 1, size_of(db.data.rows, name == table_names[1]));
   return answer;
 }
 
@@ -521,18 +574,25 @@ void world::commit(database& db, const applying::commit& request) {
   }
   for (const auto number : request.resolved)
     data.inbox.erase(number);
+  for (const auto& [status, numbers] : request.new_statuses)
+    for (const auto number : numbers)
+      if (data.inbox.contains(number)) data.inbox.at(number).status = status;
+  for (auto& [number, change] : data.inbox)
+    change.transaction =
+        lookup(request.merged, change.transaction).value_or(change.transaction);
   for (const auto& change : request.held) {
     constexpr std::array situations{"holds waiting",    "holds rejected", "holds paused",
                                     "holds referenced", "holds behind",   "holds incomplete"};
     note(db.name, situations[static_cast<std::size_t>(change.status)], change.key.hex,
-         name_of(change.action), change.was_erased ? "(was erased)" : "");
+         name_of(change.action), change.was_erased ? "(was erased)" : "",
+         change.transaction.substr(0, 6));
     db.append(change);
   }
   for (const auto& name : request.differing) {
     note(db.name, "reports difference", name);
     data.is_unverified[name == table_names[1]] = true;
   }
-  if (request.deletes) data.applied_deletes = *request.deletes;
+  data.applied_deletes = request.deletes;
   if (db.batch.rights_version > 1 && !data.rights_changed_at)
     data.rights_changed_at = data.cursor;
   if (db.batch.catches_up) data.rights_version = db.batch.rights_version;

@@ -266,12 +266,24 @@ applying::local_row::outbox database::unsent(row_id row, std::uint64_t height) c
   return found;
 }
 
+std::vector<const outbox_row*> database::unsent_entries(row_id row,
+                                                        std::uint64_t height) const {
+  std::vector<const outbox_row*> found;
+  for (const auto& [number, change] : data.outbox)
+    if (change.touches(row)
+        && (change.status < entry_status::done || change.stored.height > height))
+      found.push_back(&change);
+  return found;
+}
+
 void database::append(row_change change) {
   const auto number = ++data.last_number;
-  data.inbox[number] = {change.key,         change.action,     change.fields, change.was_erased,
-                        change.transaction, change.awaited,    change.origin, change.has_left,
-                        change.was_deleted, change.anonymised, number,        change.status,
-                        change.confirmed,   change.problem};
+  change.number = number;
+  change.values = change.before = {};
+  change.parents.clear();
+  change.new_key = {};
+  change.is_own = change.ends_rekey = false;
+  data.inbox[number] = std::move(change);
 }
 
 void database::release_waiting() {

@@ -27,7 +27,11 @@ constexpr int max_id = 12;
 inline const std::array<std::string, 2> table_names{"t.parents", "t.children"};
 inline int table_of(row_id row) { return row / 100; }
 inline row_key key_of(row_id row) { return {table_names[table_of(row)], std::to_string(row)}; }
-inline row_id id_of(const row_key& key) { return std::stoi(key.hex); }
+/// Of row_kind::open_transaction. Its row_id is 0.
+inline const std::string open_transactions = "open";
+inline row_id id_of(const row_key& key) {
+  return key.table == open_transactions ? 0 : std::stoi(key.hex);
+}
 
 /// `code` is unique in some databases. Some have no column for `extra`. `cost` is private in
 /// all, and a new version of the contract adds a field of this name. `stock` is a counter.
@@ -148,6 +152,8 @@ struct outbox_row {
   bool touches(row_id row) const { return write.from == row || write.to == row; }
 };
 
+int additions_of(const std::vector<const outbox_row*>& entries);
+
 /// What the checks remember about a local row. Machines and drivers never read it.
 struct row_facts {
   std::uint64_t settled = 0; ///< changes of the chain up to here justify no more writes
@@ -177,14 +183,13 @@ struct storage {
   std::set<row_id> to_purge;
   std::uint64_t last_number = 0, cursor = 0, rights_version = 0;
   std::optional<std::uint64_t> rights_changed_at;
-  delete_meter applied_deletes;
+  brake applied_deletes;
   std::array<bool, 2> is_unverified{};
   column_fields columns;
   database_identity identity;
 
   // For the checks:
   std::map<row_id, row_facts> facts;
-  std::vector<std::uint64_t> applied_deletes_ms;
 };
 
 /// Uncommitted. It has a lock on each row of `rows`.
@@ -208,8 +213,11 @@ struct settings {
 /// The batch that the applier works on.
 struct batch_info {
   std::uint64_t height = 0, rights_version = 0;
+  std::uint64_t cursor = 0;    ///< before it
   std::vector<version> events; ///< the visible ones
   bool catches_up = false;
+  std::map<row_id, int>
+      additions{}; ///< for the checks: the unsent ones, when the row was locked
 };
 
 struct database : settings {
@@ -245,6 +253,8 @@ struct database : settings {
   bool is_held(const outbox_row& row) const;
   entry decode(const outbox_row& row) const;
   applying::local_row::outbox unsent(row_id row, std::uint64_t height) const;
+  /// The entries of this row that the chain did not have at the height.
+  std::vector<const outbox_row*> unsent_entries(row_id row, std::uint64_t height) const;
   void append(row_change change);
   void release_waiting();
   /// The rows of `changes` that break a constraint, if they are committed after `earlier`.
@@ -326,8 +336,13 @@ private:
   void check_applied(database& db, const records& before, const std::set<row_id>& notes);
   void check_row(database& db, row_id row, const record& old);
   void check_identity(database& db, row_id row, const record& old);
+  std::vector<const outbox_row*> unexecuted(const database& db, row_id row);
+  std::vector<const version*> applicable_versions(const database& db, row_id row);
+  bool lacks_change(const database& db, const records& rows, const version& change);
+  bool shows(const database& db, const version& change);
+  void check_whole(database& db, const records& before);
+  void check_brake(database& db, const version& deleted);
   void check_batch(database& db, const records& before);
-  void count_delete(database& db, std::vector<std::uint64_t>& times_ms);
   void check_level(database& db);
   void check_totals(database& db);
   bool differs(const database& db, row_id row) const;
@@ -360,7 +375,8 @@ private:
   std::set<int> executed_, overwriting_, confirmed_, discarded_;
   std::set<int> received_; ///< in an operation that has succeeded
 
-  std::set<std::string> merged_ids_, sent_ids_;
+  std::set<std::string> merged_ids_;
+  std::set<int> sent_transactions_; ///< by outbox_row::committed
 
   std::map<std::string, std::uint64_t> prepared_at_; ///< by operation, the height of its round
   std::map<row_id, int> totals_;                     ///< of a ledger: the sum of all additions

@@ -39,6 +39,7 @@ enum class story {
   several_writers, ///< with conflicts
   restores,        ///< additions, refusals and decisions
   discards,        ///< one writer, whose transfers are also refused
+  counters,        ///< both sides move sums between the totals
 };
 
 using situations = std::map<std::string, std::uint64_t>;
@@ -47,7 +48,9 @@ class run {
 public:
   run(std::uint64_t seed, situations& reached)
       : random_(seed), reached_(reached),
-        story_(seed % 10 == 9 ? story::discards : static_cast<story>(seed % 4)) {}
+        story_(seed % 10 == 9  ? story::discards
+               : seed % 8 == 6 ? story::counters
+                               : static_cast<story>(seed % 4)) {}
 
   void play() {
     set_up();
@@ -91,7 +94,7 @@ private:
       auto& added = all_.emplace_back(chain_, account, file, [this] { return between(); });
       if (!is_mirror) added.commit(schema);
     }
-    writer().commit("insert into totals values (1, 0, 0), (2, 0, 0)");
+    writer().commit("insert into totals values (1, 0, 0), (2, 0, 0), (3, 0, 0)");
     for (int id = 1; id <= 4; ++id)
       writer().commit(insert(id));
     has_children_ = story_ == story::one_writer && chance(40);
@@ -128,6 +131,8 @@ private:
     --depth_;
     for (auto* reader : {&partner(), &mirror()})
       if (!reader->is_locked()) check_reader(*reader);
+    for (auto* reader : {&writer(), &partner()})
+      if (story_ == story::counters && !reader->is_locked()) check_totals(*reader);
   }
 
   // --- Applications and people
@@ -163,6 +168,7 @@ private:
     if (application.is_locked()) return;
     if (story_ == story::restores) return add(application);
     if (story_ == story::discards) return risk_transfer(application);
+    if (story_ == story::counters) return move_sum(application);
     std::vector<int> ids, free_ids;
     for (int id = 1; id <= max_id; ++id) {
       const auto name =
@@ -218,6 +224,23 @@ private:
                     : "")
         + addition;
     if (application.commit(sql)) note("commits", application.name + " " + sql);
+  }
+
+  /// A change of the grade can be in conflict. Then the sum that it has moved is 0.
+  void move_sum(organisation& application) {
+    const auto from = pick(3), to = (from + 1 + pick(2)) % 3;
+    const auto sum = chance(10) ? 0 : 1 + pick(1000);
+    const auto add_to = [](int row, int added) {
+      return "update totals set total = total + " + std::to_string(added)
+             + " where id = " + std::to_string(row + 1) + ";";
+    };
+    const auto sql = sum > 0 ? add_to(from, -sum) + add_to(to, sum)
+                             : "update totals set grade = " + std::to_string(pick(10))
+                                   + " where id = " + std::to_string(from + 1) + ";";
+    if (!application.commit(sql)) return;
+    note("commits", application.name + " " + sql);
+    totals_[from] -= sum;
+    totals_[to] += sum;
   }
 
   void intervene(organisation& actor) {
@@ -336,7 +359,17 @@ private:
         "a child has lost its parent");
   }
 
+  void check_totals(organisation& reader) {
+    BOOST_TEST_REQUIRE(reader.query("select sum(total) from totals").front() == "0",
+                       reader.name << " sees a part of a transaction");
+  }
+
   void check_end() {
+    for (int row = 0; story_ == story::counters && row < 3; ++row)
+      for (auto* reader : {&writer(), &partner()})
+        BOOST_TEST_REQUIRE(reader->query("select total from totals order by id").at(row)
+                               == std::to_string(totals_[row]),
+                           reader->name << " has lost or repeated an addition");
     for (auto& actor : all_) {
       check_reader_at_end(actor);
       for (const auto& name : erased_)
@@ -346,6 +379,7 @@ private:
                                actor.name << " has an erased row in " << table << ": "
                                           << row.substr(0, 300));
     }
+    if (story_ != story::restores) return;
     const auto total = number_in(
         chain_.connect("guest-member").find_row("shop.totals", {"1"}).value()->text("total"));
     BOOST_TEST_REQUIRE((total & 0xAAAA'AAAA'AAAA'AAAA) == 0u,
@@ -380,6 +414,7 @@ private:
   std::deque<organisation> all_;
   std::set<std::string> noted_, erased_; ///< names
   std::set<int> deleted_ids_;
+  std::array<int, 3> totals_{};
   int fault_permille_ = 0, depth_ = 0, serial_ = 0, additions_ = 0;
   bool is_settling_ = false, has_children_ = false, has_large_transactions_ = false;
 };
@@ -406,6 +441,29 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
   for (const auto* situation : {"discards dependents", "doubts", "erases under earlier keys",
                                 "is restored", "takes back", "waits for an end mark"})
     BOOST_TEST(reached[situation] > 0u, situation << " was never reached");
+}
+
+BOOST_AUTO_TEST_CASE(additions_of_a_partner_do_not_wait_for_unsent_ones) {
+  mesh chain{contract, {"guest-writer", "guest-partner"}};
+  settings file;
+  file.tables = {{"shop.totals", "totals", direction::both}};
+  file.tables[0].columns = {"id", "total", "grade"};
+  const auto no_fault = [] { return fault::none; };
+  organisation writer(chain, "guest-writer", file, no_fault),
+      partner(chain, "guest-partner", file, no_fault);
+  writer.commit(schema);
+  partner.commit(schema);
+  writer.commit("insert into totals values (1, 0, 0)");
+  writer.send();
+  partner.apply();
+
+  partner.commit("update totals set total = total + 1, grade = 5");
+  writer.commit("update totals set total = total + 20");
+  writer.send();
+  partner.apply();
+
+  BOOST_TEST(partner.query("select total, grade from totals").at(0) == "21 5");
+  BOOST_TEST(partner.query("select 1 from tally_undo").empty());
 }
 
 BOOST_AUTO_TEST_CASE(rows_of_a_mirror_that_have_waited_together_arrive_together) {

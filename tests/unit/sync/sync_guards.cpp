@@ -1,4 +1,5 @@
 // Which columns are shared, which database may send, and how deletes are counted.
+#include "tools/sync/machines/brake.hpp"
 #include "tools/sync/machines/guards.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -62,22 +63,18 @@ BOOST_AUTO_TEST_CASE(a_primary_that_returns_after_a_fail_over_is_a_copy) {
 }
 
 BOOST_AUTO_TEST_CASE(deletes_count_in_their_interval_and_the_next) {
-  constexpr auto interval_ms = delete_meter::interval_ms;
-  delete_meter meter;
-  meter.add(10 * interval_ms, 3);
-  meter.add(11 * interval_ms, 4);
-  BOOST_TEST(meter.recent(12 * interval_ms - 1) == 7u);
-  BOOST_TEST(meter.recent(12 * interval_ms) == 4u);
-  BOOST_TEST(meter.recent(13 * interval_ms) == 0u);
-  meter.add(12 * interval_ms, 1);
-  BOOST_TEST(meter.recent(12 * interval_ms) == 5u);
+  const table_changes three{{"t", {.removed = 3}}};
+  brake deletes;
+  deletes.record(three, 10 * brake::interval_ms);
+  BOOST_TEST(!deletes.tables_to_pause(three, 5, 12 * brake::interval_ms - 1).empty());
+  BOOST_TEST(deletes.tables_to_pause(three, 5, 12 * brake::interval_ms).empty());
 }
 
 BOOST_AUTO_TEST_CASE(a_clock_that_goes_back_forgets_no_delete) {
-  delete_meter meter;
-  meter.add(10 * delete_meter::interval_ms, 3);
-  meter.add(0, 1);
-  BOOST_TEST(meter.recent(0) == 4u);
+  const table_changes three{{"t", {.removed = 3}}};
+  brake deletes;
+  deletes.record(three, 10 * brake::interval_ms);
+  BOOST_TEST(!deletes.tables_to_pause(three, 5, 0).empty());
 }
 
 } // namespace sync_guards_tests

@@ -355,8 +355,8 @@ void add_status(command& parent) {
 struct decision_options {
   std::vector<std::string> numbers, rows;
   std::string side;
-  bool all = false, deletes = false, incomplete = false, overwrites = false,
-       keeps_local = false, lost = false, is_confirmed = false;
+  bool all = false, deletes = false, overwrites = false, keeps_local = false, lost = false,
+       is_confirmed = false;
 };
 
 /// "CONTRACT.TABLE", or with "=KEY" as `status` shows keys.
@@ -379,7 +379,7 @@ result<row_key> row_named(const std::string& text, chain_view& chain) {
 
 result<selection> selection_of(const decision_options& options) {
   const int ways = options.all + !options.numbers.empty() + !options.rows.empty();
-  if (ways > 1 || (ways == 0 && !(options.deletes || options.incomplete)))
+  if (ways > 1 || (ways == 0 && !options.deletes))
     return make_error(
         errc::bad_config,
         "name entries, or use --row, --all or --deletes; `tally sync status` lists them");
@@ -387,8 +387,7 @@ result<selection> selection_of(const decision_options& options) {
     return make_error(errc::bad_config,
                       "--row also selects paused deletes; leave --deletes out");
   TALLYMESH_TRY(auto numbers, numbers_in(options.numbers));
-  selection entries{std::move(numbers), options.all, options.deletes, options.deletes,
-                    options.incomplete};
+  selection entries{std::move(numbers), options.all, options.deletes, options.deletes};
   if (options.side.empty()) return entries;
   TALLYMESH_TRY(const auto source, choice_in<side>("--from", options.side));
   (source == side::chain ? entries.local_deletes : entries.chain_deletes) = false;
@@ -430,7 +429,7 @@ outcome discard_lost(const settings& file, const decision_options& options,
 /// R4.6: the values of the chain that `status` shows become the condition.
 result<std::uint64_t> keep_local_values(local_database& local, const decision_options& options,
                                         const selection& entries) {
-  if (options.overwrites || options.numbers.empty() || options.deletes || options.incomplete)
+  if (options.overwrites || options.numbers.empty() || options.deletes)
     return make_error(errc::bad_config, "use --keep-local only with the numbers of entries");
   TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
   std::vector<const status::stuck_entry*> conflicts;
@@ -550,8 +549,6 @@ void add_decision(command& parent, decision choice, std::string description,
                "In a conflict, let the changed fields win; the chain keeps the other fields");
     added.flag("--overwrite", options->overwrites,
                "Send the whole rows, also over the partners' changes of other fields");
-    added.flag("--incomplete", options->incomplete,
-               "Apply the parts of large transactions whose end has not come");
   }
   added.flag("--yes", options->is_confirmed,
              "Do not ask before rows or later changes are lost");
@@ -629,6 +626,7 @@ void add_undo(command& parent) {
 
 struct verify_options {
   std::string source;
+  std::vector<std::string> rows;
   bool accepts = false, is_confirmed = false;
 };
 
@@ -673,6 +671,8 @@ outcome verify(const settings& file, const verify_options& options, const invoca
                                              : verify_mode::repair;
   if (options.accepts && !options.source.empty())
     return make_error(errc::bad_config, "use either --accept or --repair-from");
+  if (!options.rows.empty() && mode != verify_mode::repair)
+    return make_error(errc::bad_config, "--row selects what --repair-from repairs");
   TALLYMESH_TRY(const auto source, mode == verify_mode::repair
                                        ? choice_in<side>("--repair-from", options.source)
                                        : side::chain);
@@ -684,6 +684,11 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   TALLYMESH_TRY(auto both, examined::open_ready(file));
   auto& [local, chain, planned] = both;
   TALLYMESH_CHECK(note_fingerprints(local, planned));
+  std::set<row_key> selected;
+  for (const auto& text : options.rows) {
+    TALLYMESH_TRY(auto row, row_named(text, chain));
+    selected.insert(std::move(row));
+  }
   std::vector<verified_table> tables;
   removals removed;
   bool has_doubts = false;
@@ -703,7 +708,8 @@ outcome verify(const settings& file, const verify_options& options, const invoca
     TALLYMESH_TRY(table.compared, compare_and_record(binding, planned, local, chain,
                                                      {true, options.accepts, report}));
     if (mode != verify_mode::repair) continue;
-    TALLYMESH_TRY(table.repaired, plan_repair(table.compared, source, planned, local, chain));
+    TALLYMESH_TRY(table.repaired,
+                  plan_repair(table.compared, source, selected, planned, local, chain));
     (source == side::chain ? removed.local : removed.on_chain) += table.repaired.deletes;
   }
   TALLYMESH_CHECK(confirm_deletes(removed, 0, options.is_confirmed, args));
@@ -711,7 +717,7 @@ outcome verify(const settings& file, const verify_options& options, const invoca
     const auto confirmed_deletes = repaired.deletes;
     if (confirmed_deletes == 0 || options.is_confirmed) continue;
     // The application went on while the question was open.
-    TALLYMESH_TRY(repaired, plan_repair(compared, source, planned, local, chain));
+    TALLYMESH_TRY(repaired, plan_repair(compared, source, selected, planned, local, chain));
     if (repaired.deletes > confirmed_deletes)
       return make_error(errc::conflict, "more rows of " + compared.binding->settings.local
                                             + " would be deleted now; nothing was changed. "
@@ -740,6 +746,8 @@ void add_verify(command& parent) {
         return verify(file, *options, args);
       });
   added.option("--repair-from", options->source, "The side that is right: chain or local");
+  added.option("--row", options->rows,
+               "Repair only this row, or this table: CONTRACT.TABLE[=KEY]");
   added.flag("--accept", options->accepts, "Stop reporting the present differences");
   added.flag("--yes", options->is_confirmed, "Do not ask before rows are deleted");
 }

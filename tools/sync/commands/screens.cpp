@@ -164,10 +164,11 @@ void print_inbox_line(const status& now, const health_evidence& evidence) {
                       : grouped(lag) + " behind");
   for (const auto& [state, count] : now.inbox)
     std::cout << ", " << grouped(count) << ' '
-              << (state == inbox_status::waiting  ? "waiting for local changes"
+              << (state == inbox_status::waiting  ? "waiting for a lock or an unsent change"
                   : state == inbox_status::behind ? "waiting with their transactions"
                   : state == inbox_status::incomplete
-                      ? "waiting for the end of a large transaction"
+                      ? (count == 1 ? "large transaction without its end"
+                                    : "large transactions without their ends")
                       : name_of(state));
   std::cout << '\n';
 }
@@ -373,12 +374,6 @@ void print_status(const settings& file, const status& now, const health_evidence
       "of each, until its writer completes it or takes it back:",
       expired);
   print_chain_deletes(file, now);
-  if (now.count(inbox_status::incomplete) > 0)
-    print_commands(file,
-                   "a large transaction has lacked its end for "
-                       + duration_text(std::chrono::milliseconds(now.oldest_incomplete_ms))
-                       + "; if its writer will never send it:",
-                   {{"retry", " --incomplete", "apply the rows that have come"}});
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");
   if (now.keeps_lost_rows)

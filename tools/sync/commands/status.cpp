@@ -23,7 +23,6 @@ std::vector<named_wait> status::waits() const {
       {"rejected", "rows that the database rejects", count(inbox_status::rejected)},
       {"paused_from_chain", "paused deletes of the chain", count(inbox_status::paused)},
       {"referenced", "deleted rows that others refer to", count(inbox_status::referenced)},
-      {"incomplete", "rows of a transaction without an end", overdue_rows()},
 
       {"lost_rows", "recoveries whose lost rows the mirrors keep", keeps_lost_rows},
       {"unverified", "tables that may differ from the chain", unverified.size()},
@@ -108,9 +107,6 @@ static result<void> read_inbox(local_database& local, status& now) {
       now.inbox[*state] = row.number("row_count");
   TALLYMESH_TRY(now.oldest_inbox_ms,
                 counts.empty() ? 0 : local.number("age_of_oldest_inbox_row"));
-  if (now.count(inbox_status::incomplete) > 0) {
-    TALLYMESH_TRY(now.oldest_incomplete_ms, local.number("age_of_oldest_incomplete_row"));
-  }
   if (now.count(inbox_status::paused) + now.count(inbox_status::referenced) > 0) {
     TALLYMESH_TRY(now.chain_deletes, read_waiting_deletes(local, false));
   }
@@ -214,8 +210,7 @@ api::sync_report report_of(const status& now, process_state state, std::string_v
            .oldest_pending_ms = now.oldest_pending_ms,
            .refused = now.count(entry_status::refused),
            .conflicts = now.count(entry_status::conflict),
-           .rejected =
-               now.count(inbox_status::rejected) + now.overdue_rows() + now.referenced.emptied,
+           .rejected = now.count(inbox_status::rejected) + now.referenced.emptied,
            .unverified = std::max<std::size_t>(
                {now.unverified.size(), now.schema_changes.size(), now.keeps_lost_rows}),
            .retained_log_bytes = now.retained_log_bytes},

@@ -32,7 +32,7 @@ struct status {
   std::optional<std::uint64_t> height; ///< none if no table receives
   std::map<entry_status, std::uint64_t> outbox;
   std::map<inbox_status, std::uint64_t> inbox;
-  std::uint64_t oldest_pending_ms = 0, oldest_incomplete_ms = 0, split = 0, copies = 0;
+  std::uint64_t oldest_pending_ms = 0, split = 0, copies = 0;
   /// Among the referenced rows of the inbox; see count_referenced_rows in inbox.sql.
   struct {
     std::uint64_t erased = 0, emptied = 0, beyond_retry = 0;
@@ -69,11 +69,6 @@ struct status {
   std::uint64_t paused_deletes() const {
     return count(entry_status::paused) + count(inbox_status::paused)
            + count(inbox_status::referenced);
-  }
-  /// R2.7: they have waited so long for an end mark that their writer may never send it.
-  std::uint64_t overdue_rows() const {
-    constexpr std::uint64_t patience_ms = 15 * 60'000;
-    return oldest_incomplete_ms > patience_ms ? count(inbox_status::incomplete) : 0;
   }
   bool holds_local_changes() const {
     return count(entry_status::refused) + count(entry_status::conflict)

@@ -1,5 +1,6 @@
 #include "tools/sync/inbox/applier_driver.hpp"
 
+#include "contracts/rows/row.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/sync/inbox/comparison.hpp"
 #include "tools/sync/inbox/keyless.hpp"
@@ -19,8 +20,6 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr char accounts_table[] = "mesh.accounts";
-/// Rows that depend on each other must be in one batch.
-constexpr std::size_t max_inbox_batch = 50'000;
 
 /// Between two attempts to lock a row that the application has locked.
 constexpr auto lock_pause = 10ms;
@@ -30,92 +29,6 @@ bool is_local(const table_binding* binding) {
 }
 
 error load_stopped() { return make_error(errc::expired, "the load was stopped"); }
-
-/// Whether the local table gets the changes under this key.
-bool receives_key(const table_binding& binding, const json::value& texts) {
-  const auto parts = typed_key(*binding.declared, list_of(texts));
-  const auto key = parts ? row_key_of(*binding.declared, *parts) : parts.error();
-  return key && binding.has_constants(*parts, true) && !binding.is_logged(*key);
-}
-
-/// Nothing if the event changes no row of the local table.
-std::optional<row_change> local_change_in(const table_binding& binding,
-                                          const chain_event& event) {
-  const auto& declared = *binding.declared;
-  const auto &before = event.before.json, &after = event.after.json;
-  // A key of an earlier version may not fit any more.
-  const auto key_parts = typed_key(declared, list_of(event.key.json));
-  const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
-  if (!key || !binding.has_constants(*key_parts, true) || event.spares_row
-      || binding.is_logged(*key))
-    return std::nullopt;
-  if (binding.rules.is_keyless
-      && (!before.is_null() || after.is_null() || event.is_anonymised()))
-    return std::nullopt;
-  row_change change{.key = *key,
-                    .transaction = event.author + " " + event.operation,
-                    .identities = ids_of(binding.identities, *key_parts)};
-  const bool is_delete = event.action == "delete";
-  if (event.is_anonymised() && is_delete)
-    return std::nullopt; // others may refer to the local row
-  if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
-  change.ends_rekey = event.old_key.has_value();
-  // R6.3: an anonymised row stays, so its rekey counts although it has lost its values.
-  const auto& other_key = is_delete ? event.new_key : event.old_key;
-  if (event.erased && after.is_null() && other_key && receives_key(binding, other_key->json)) {
-    if (is_delete) change.action = change_action::remove;
-    change.fields = binding.shared_fields();
-    change.is_new = !is_delete;
-    return change;
-  }
-  if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
-    change.action = change_action::erase;
-    change.fields = binding.shared_fields();
-    change.is_earlier_key = event.is_earlier_key;
-    return change;
-  }
-  if (!is_delete && after.is_null()) return std::nullopt; // it was erased later
-  const auto old_row = typed_row(declared, before), new_row = typed_row(declared, after);
-  const bool was_ours =
-                 !before.is_null() && (!old_row || binding.has_constants(*old_row, false)),
-             is_ours = !is_delete && (!new_row || binding.has_constants(*new_row, false));
-  if (event.is_anonymised() && !is_ours) { // it can have lost the constant that made it ours
-    change.action = change_action::erase;
-    change.fields = binding.shared_fields();
-    return change;
-  }
-  if (!was_ours && !is_ours) return std::nullopt;
-  for (const auto& shared : binding.fields) { // R1.1
-    const auto *old = was_ours ? member(before, shared.field->name) : nullptr,
-               *now = member(after, shared.field->name);
-    // Equal markers can stand for different values.
-    const bool is_unreadable = now != nullptr && !unreadable_cause(*now).empty();
-    if (is_unreadable || (old ? *old : json::value()) != (now ? *now : json::value()))
-      change.fields.insert(shared.field->name);
-  }
-  change.is_new = before.is_null();
-  if (was_ours && old_row) change.before = binding.project(*old_row);
-  if (is_delete) change.action = change_action::remove;
-  if (change.is_new) change.fields = binding.shared_fields(); // also those without a value
-  // Its earlier changes are erased, so any other field may have changed too. The row is not
-  // new.
-  if (event.is_anonymised()) {
-    change.is_new = false;
-    for (const auto& name : binding.rules.key)
-      change.fields.erase(name);
-    change.anonymised = present_names(declared, event.anonymised_fields);
-    std::erase_if(change.anonymised,
-                  [&](const auto& name) { return !binding.column_of(name); });
-  }
-  if (!is_ours || !new_row || !binding.decryption_problem(*new_row).empty()) return change;
-  change.action = change_action::upsert;
-  change.values = binding.project(*new_row);
-  change.parents = ids_of(binding.parents, change.values);
-  for (const auto& name : change.fields) // a value that only its author sees can go, too
-    if (member(before, name) && !member(after, name) && !find(change.values, name))
-      put(change.values, name, value());
-  return change;
-}
 
 /// A retired row has the fields of the version in which it retired. Values that no longer fit
 /// are left out.
@@ -127,48 +40,30 @@ value_map fitting_values(const contracts::table& declared, const json::value& ro
   return typed_row(declared, fitting).value();
 }
 
-/// The rows of mirrors after these changes. R2.7: an operation is left out if it is a part of a
-/// large transaction, or changes a row of one. Its rows are added to `waiting` instead.
-result<std::map<row_key, mirrored_row>>
-newest_mirrored(const plan& planned,
-                std::span<const std::pair<row_key, const chain_event*>> changes,
-                std::map<row_key, std::set<std::string>>& waiting) {
-  std::map<row_key, mirrored_row> newest;
-  for (auto first = changes.begin(), end = first; first != changes.end(); first = end) {
-    auto awaited = awaited_by(*first->second);
-
-    for (; end != changes.end() && end->second->operation == first->second->operation
-           && end->second->transaction == first->second->transaction;
-         ++end)
-      if (const auto held = waiting.find(end->first);
-          held != waiting.end() && !first->second->independent)
-        awaited.insert(held->second.begin(), held->second.end());
-    for (const auto& [key, event] : std::span(first, end)) {
-      const auto held = waiting.find(key);
-      const bool is_erased = event->kind == "erase" || event->erased; // R4.2
-      if (is_erased && held != waiting.end()) held->second.clear();
-      if (!is_erased
-          && (!awaited.empty() || (held != waiting.end() && !held->second.empty()))) {
-        waiting[key].insert(awaited.begin(), awaited.end());
-        continue;
-      }
-      const auto& declared = *planned.receiver_of(key.table)->declared;
-      const auto& after = event->after.json;
-      TALLYMESH_TRY(auto values,
-                    after.is_null() ? key_values(declared, key) : typed_row(declared, after));
-      const auto [place, is_first] = newest.try_emplace(key);
-      place->second = {std::move(values), !after.is_null(),
-                       is_first ? event->before.json.is_null() : place->second.is_new};
-    }
+applying::options options_of(const settings& file, const plan& planned) {
+  applying::options options{file.max_deletes};
+  for (const auto& binding : planned.tables) {
+    if (binding.rules.is_cleaned) options.cleaned_tables.insert(binding.settings.chain);
+    for (const auto& name : binding.rules.counters)
+      if (binding.settings.sends()) options.counters.emplace(binding.settings.chain, name);
   }
-  return newest;
+  options.sum_of = [&planned](const std::string& table, const std::string& field,
+                              const value& left, const value& right, int sign) {
+    return contracts::sum_of(*planned.receiver_of(table)->declared->find_field(field), left,
+                             right, sign);
+  };
+  return options;
 }
 
-std::set<std::string> cleaned_tables(const plan& planned) {
-  std::set<std::string> names;
-  for (const auto& binding : planned.tables)
-    if (binding.rules.is_cleaned) names.insert(binding.settings.chain);
-  return names;
+/// What the table gets of this row of the chain.
+chain_row received_row(const table_binding& binding, const result<value_map>& values) {
+  if (!values)
+    return {.state = chain_row::presence::present, .problem = values.error().context};
+  if (binding.settings.is_mirror()) return {chain_row::presence::present, *values};
+  if (!binding.has_constants(*values, false)) return {};
+  return {.state = chain_row::presence::present,
+          .values = binding.project(*values),
+          .problem = binding.decryption_problem(*values)};
 }
 
 /// Of the tables that are in tally_history.
@@ -183,8 +78,13 @@ std::string history_version(const plan& planned) {
 
 applier_driver::applier_driver(const settings& file, const plan& planned, local_database local,
                                chain_view chain, const sync_state& state)
-    : plan_(planned), local_(std::move(local)), chain_(std::move(chain)),
-      machine_(file.max_deletes, state.deletes_applied, cleaned_tables(planned)) {}
+    : plan_(planned), options_(options_of(file, planned)), local_(std::move(local)),
+      chain_(std::move(chain)), deletes_(state.deletes_applied) {}
+
+bool applier_driver::is_mirror(const std::string& table) const {
+  const auto* binding = plan_.receiver_of(table);
+  return binding != nullptr && !is_local(binding);
+}
 
 std::set<std::string> applier_driver::tables() const {
   std::set<std::string> names{accounts_table, transaction_ends_table};
@@ -211,6 +111,11 @@ result<void> applier_driver::start(const progress_report& report) {
   local_height_ = loaded_.local_height.value_or(0);
   position_ = loaded_.position;
   chain_.node.read_after(mirror_height_);
+  if (!plan_.reads_log()) {
+    TALLYMESH_TRY(const auto sent, local_.select("operations_in_flight"));
+    for (const auto& row : sent)
+      in_flight_[row["operation_id"]] = 0;
+  }
   return load_local_tables(loaded_, count);
 }
 
@@ -233,7 +138,7 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
                         : keeps_history ? state.position
                                         : "0-0";
   const auto done = [&]() -> result<void> {
-    TALLYMESH_CHECK(load_mirrors(state, at, count));
+    TALLYMESH_CHECK(load_mirrors(state, at, local_height < at, count));
     for (const auto& binding : plan_.tables)
       if (binding.receives) {
         TALLYMESH_CHECK(local_.change_table(
@@ -246,6 +151,7 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
                                       {state_key::position, position},
                                       {state_key::history_for, history},
                                       {state_key::loaded_for, plan_.load_version}}));
+    TALLYMESH_CHECK(claim_mirror_height(local_, plan_, at));
     return local_.run_all({"commit"});
   }();
   if (!done) std::ignore = local_.run("rollback");
@@ -254,6 +160,7 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
 
 /// Begins the transaction of the load.
 result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t at,
+                                          bool reads_blocks_again,
                                           const progress_report& count) {
   auto waiting_tables = plan_.receivers;
   std::set<const table_binding*> new_mirrors, kept_mirrors;
@@ -265,7 +172,7 @@ result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t
     (is_new ? new_mirrors : kept_mirrors).insert(&binding);
     if (is_new) waiting_tables.erase(binding.settings.chain);
   }
-  waiting_tables.insert(""); // SQL has no empty list
+  waiting_tables.insert(transaction_ends_table);
   TALLYMESH_CHECK(replica_.begin());
   for (const auto& step : plan_.with_load) {
     TALLYMESH_CHECK(local_.run_all(step.sql));
@@ -282,7 +189,7 @@ result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t
       TALLYMESH_CHECK(load_retired_rows(*binding, *first, at, count));
     }
   }
-  TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, count));
+  TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, reads_blocks_again, count));
   return take_back_side_effects();
 }
 
@@ -296,9 +203,10 @@ result<void> applier_driver::load_mirror(const table_binding& binding, std::uint
         [&](const auto& part) -> result<void> {
           std::vector<mirrored_row> rows;
           for (const auto& [key, row] : part) {
-            TALLYMESH_TRY(rows.emplace_back().values, decode<value_map>(row));
+            TALLYMESH_TRY(auto values, decode<value_map>(row));
+            rows.push_back({.values = std::move(values), .is_new = true});
           }
-          TALLYMESH_CHECK(write_mirror(local_, binding, rows, true));
+          TALLYMESH_CHECK(load_mirror_rows(local_, binding, rows));
           return count(rows.size()) ? result<void>() : load_stopped();
         },
         rows_at_once);
@@ -317,8 +225,8 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
     std::vector<mirrored_row> rows;
     for (const auto& row : page)
       if (auto values = fitting_values(declared, row); row_key_of(declared, values))
-        rows.push_back({std::move(values)});
-    TALLYMESH_CHECK(write_mirror(local_, binding, rows, true));
+        rows.push_back({.values = std::move(values), .is_new = true});
+    TALLYMESH_CHECK(load_mirror_rows(local_, binding, rows));
     TALLYMESH_CHECK(local_.execute("keep_alive"));
     return count(rows.size()) ? result<void>() : load_stopped();
   };
@@ -326,20 +234,24 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
 }
 
 /// Readers see all mirrors at one height, so those that are kept get the changes up to it.
+/// `reads_blocks_again`: for the other tables. Only then is a large transaction complete.
 result<void> applier_driver::advance_mirrors(const std::set<const table_binding*>& mirrors,
-                                             std::uint64_t at, const progress_report& count) {
+                                             std::uint64_t at, bool reads_blocks_again,
+                                             const progress_report& count) {
   if (mirrors.empty()) return {};
   auto after = id_after(chain_.self, mirror_height_);
   for (auto height = mirror_height_; height < at;) {
-    TALLYMESH_TRY(auto run, feed_.read(tables(), after, 100ms));
-    std::erase_if(run.events, [&](const chain_event& event) {
-      return event.height() > at
-             || !(event.table == transaction_ends_table
-                  || mirrors.contains(plan_.receiver_of(event.table)));
-    });
+    TALLYMESH_TRY(const auto run, feed_.read(tables(), after, 100ms));
+    applying::batch_received batch;
+    for (const auto& event : run.events) {
+      if (event.height() > at) break;
+      if (mirrors.contains(plan_.receiver_of(event.table))) add_mirrored(batch.changes, event);
+      if (auto end = end_in(event); end && !reads_blocks_again)
+        batch.changes.push_back(std::move(*end));
+    }
     height = std::min(run.end.height, at);
-    TALLYMESH_TRY(const auto ended, ended_by(local_, run.events));
-    TALLYMESH_CHECK(write_mirrors(run.events, ended, std::max(height, mirror_height_)));
+    TALLYMESH_CHECK(apply(std::move(batch), {.mirror_height = std::max(height, mirror_height_),
+                                             .is_nested = true}));
     TALLYMESH_CHECK(local_.execute("keep_alive"));
     if (!count(run.events.size())) return load_stopped();
     after = run.end.id;
@@ -419,11 +331,10 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
                                                        ? change_action::upsert
                                                        : change_action::refresh,
                                          .values = binding.project(row),
-                                         .identities = ids_of(binding.identities, row),
-                                         .parents = ids_of(binding.parents, row)});
+                                         .identities = ids_of(binding.identities, row)});
               }
               for (;;) {
-                const auto done = apply(batch, local_height_);
+                const auto done = apply(batch, at_cursor());
                 if (!done && done.error().code != errc::overloaded) return done.error();
                 if (!count(done ? part.size() : 0)) return load_stopped();
                 if (done) return {};
@@ -489,12 +400,11 @@ result<void> applier_driver::take(std::span<const chain_event> events, const fee
   const auto local_height = std::max(local_height_, end.height),
              mirror_height = std::max(mirror_height_, end.height);
   TALLYMESH_CHECK(check_for_new_rights(events));
-  TALLYMESH_TRY(auto changes, local_changes(events));
-  TALLYMESH_TRY(const auto ended, ended_by(local_, events));
-  applying::batch_received batch{.changes = std::move(changes), .ended = ended.names};
-  std::ranges::copy_if(
-      ended.keys, std::inserter(batch.inbox_keys, batch.inbox_keys.end()),
-      [&](const row_key& key) { return is_local(plan_.receiver_of(key.table)); });
+  std::uint64_t newest_ms = 0;
+  for (const auto& event : events)
+    newest_ms = std::max(newest_ms, static_cast<std::uint64_t>(event.time_ms));
+  newest_change_ms_ = std::max(newest_change_ms_, newest_ms);
+  time_ms_ = newest_ms > 0 ? newest_ms : static_cast<std::uint64_t>(wall_clock_ms());
   const auto move_cursor = [&]() -> result<void> { // E4
     TALLYMESH_TRY(const auto stored, local_.select("lock_cursor"));
     if (stored.empty() || stored.front()["value"] != position_)
@@ -504,21 +414,81 @@ result<void> applier_driver::take(std::span<const chain_event> events, const fee
                           {state_key::height, std::to_string(mirror_height)},
                           {state_key::local_height, std::to_string(local_height)}}));
     TALLYMESH_CHECK(write_history(local_, plan_, events));
-    TALLYMESH_CHECK(suspect_unapplied(events));
-    return write_mirrors(events, ended, mirror_height);
+    return suspect_unapplied(events);
   };
-  // Not for any end mark, because each member can send those.
-  const bool has_own_end = std::ranges::any_of(events, [&](const chain_event& event) {
-    return event.part_of && ended.names.contains(*awaited_by(event).begin());
-  });
-  waiting_rows_.follow(plan_, events, end.height);
-  const auto done = apply(std::move(batch), local_height, move_cursor);
-  if (!done || !ended.keys.empty() || has_own_end) waiting_rows_ = {};
-  if (!done) return done.error();
+  const batch_settings settings{local_height, mirror_height, move_cursor};
+  TALLYMESH_TRY(const bool is_written, write_only_mirrors(events, settings));
+  if (!is_written) TALLYMESH_CHECK(apply_events(events, settings));
   position_ = end.id;
   local_height_ = local_height;
   mirror_height_ = mirror_height;
   return {};
+}
+
+/// The applier needs several times the memory of its events, and one block can have very many.
+/// So it gets them in slices of whole operations, within one transaction. Not so if one is our
+/// own, because the applier must see it together with the earlier changes of its rows (E3).
+result<void> applier_driver::apply_events(std::span<const chain_event> events,
+                                          batch_settings settings) {
+  constexpr std::size_t slice_events = 1000;
+  TALLYMESH_TRY(const auto own, own_operations(events));
+  if (events.size() <= 2 * slice_events || !own.empty()) {
+    TALLYMESH_CHECK(apply({changes_in(events, own)}, std::move(settings)));
+    return {};
+  }
+  settings.is_nested = true;
+  uncommitted_deletes_ = deletes_;
+  const auto done = [&]() -> result<void> {
+    TALLYMESH_CHECK(replica_.begin());
+    while (!events.empty()) {
+      auto size = std::min(slice_events, events.size());
+      while (size < events.size() && events[size].operation == events[size - 1].operation)
+        ++size;
+      TALLYMESH_CHECK(apply(
+          {.changes = changes_in(events.first(size), own), .has_sequel = size < events.size()},
+          settings));
+      events = events.subspan(size);
+    }
+    return commit_transaction(settings);
+  }();
+  if (!done) std::ignore = local_.run("rollback");
+  return done;
+}
+
+/// The usual batch of a database that receives only mirrors, in which nothing has to wait. It
+/// needs none of the applier's work. Returns false, without any effect, for another batch.
+result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> events,
+                                                const batch_settings& settings) {
+  if (std::ranges::any_of(plan_.tables, [](const auto& table) { return is_local(&table); }))
+    return false;
+  auto changes = changes_in(events, {});
+  const auto needs_fetch = [](const row_change& change) {
+    return change.kind == row_kind::mirrored && change.needs_values();
+  };
+  if (changes.empty() || std::ranges::any_of(changes, needs_fetch)
+      || leaves_transaction_open(changes))
+    return false;
+  TALLYMESH_TRY(const bool has_waiting_rows, local_.exists("has_inbox_rows"));
+  if (has_waiting_rows) return false;
+  std::map<row_key, mirrored_row> newest;
+  for (auto& change : std::exchange(changes, {})) {
+    if (change.kind != row_kind::mirrored) continue;
+    const auto [row, is_first] = newest.try_emplace(std::move(change.key));
+    row->second = {std::move(change.values), !change.is_delete(),
+                   is_first ? change.is_new : row->second.is_new};
+  }
+  const auto written = [&]() -> result<bool> {
+    TALLYMESH_CHECK(replica_.begin());
+    TALLYMESH_TRY(const auto rejected, write_mirrors(local_, plan_, std::move(newest)));
+    if (!rejected.empty()) return false;
+    TALLYMESH_CHECK(take_back_side_effects());
+    uncommitted_deletes_ = deletes_;
+    TALLYMESH_CHECK(commit_transaction(settings));
+    return true;
+  }();
+  if (written && *written) return true;
+  const auto undone = local_.run("rollback");
+  return written && !undone ? result<bool>(undone.error()) : written;
 }
 
 /// No event says which rows an account gains or loses.
@@ -572,135 +542,73 @@ result<void> applier_driver::suspect_unapplied(std::span<const chain_event> even
   return {};
 }
 
-/// The operations among these that carry changes which were captured here, with the keys that
-/// they insert.
-result<std::map<std::string, std::set<row_key>>>
+/// The operations among these that carry changes which were captured here.
+result<applier_driver::own_operation_map>
 applier_driver::own_operations(std::span<const chain_event> events) {
-  std::set<std::string> candidates;
-  std::map<std::string, std::set<row_key>> found;
+  std::map<std::string, std::uint64_t> heights;
+  own_operation_map found;
   for (const auto& event : events)
     if (!plan_.reads_log() && is_local(plan_.receiver_of(event.table))
         && event.author == chain_.self.account)
-      candidates.insert(event.operation);
+      heights[event.operation] = event.height();
+  if (heights.empty()) return found;
+  heights.insert(in_flight_.begin(), in_flight_.end());
+  std::vector<std::string> candidates;
+  for (const auto& [id, height] : heights)
+    candidates.push_back(id);
+  std::map<std::string, std::uint64_t> in_flight;
   TALLYMESH_CHECK(in_parts(candidates, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
                   local_.select("own_operations", {{"operations", local_.sql().text_list(part)},
                                                    {"first", events.front().height()},
                                                    {"last", events.back().height()}}));
-    for (const auto& row : rows)
-      found[chain_.self.account + " " + row["operation_id"]].insert(
-          row_key::from_text(row["inserted_key"]));
+    for (const auto& row : rows) {
+      const auto id = row["operation_id"];
+      auto& operation = found[chain_.self.account + " " + id];
+      operation.inserted.insert(row_key::from_text(row["inserted_key"]));
+      operation.is_overwrite = operation.is_overwrite || row.is_true("is_overwrite");
+      if (row.is_true("is_in_flight") && heights.contains(id)) in_flight[id] = heights.at(id);
+    }
     return {};
   }));
+  in_flight_ = std::move(in_flight);
   return found;
 }
 
-result<std::vector<row_change>>
-applier_driver::local_changes(std::span<const chain_event> events) {
-  TALLYMESH_TRY(const auto local_operations, own_operations(events));
+std::vector<row_change>
+applier_driver::changes_in(std::span<const chain_event> events,
+                           const own_operation_map& local_operations) const {
   std::vector<row_change> changes;
   for (const auto& event : events) {
+    if (is_mirror(event.table)) add_mirrored(changes, event);
+    if (event.height() <= local_height_) continue;
+    if (auto end = end_in(event)) changes.push_back(std::move(*end));
     const auto* binding = plan_.receiver_of(event.table);
     if (!is_local(binding)
-        || event.height() <= std::max(
-               local_height_, loaded_.table(binding->settings.local).receives_from.value_or(0)))
+        || event.height() <= loaded_.table(binding->settings.local).receives_from.value_or(0))
       continue;
     auto change = local_change_in(*binding, event);
     if (!change) continue;
-    change->is_own = change->action != change_action::erase
-                     && local_operations.contains(change->transaction);
-    if (change->is_own && local_operations.at(change->transaction).contains(change->key))
-      change->is_new = true; // here, even if the chain had a row with this key
-    if (event.transaction && !change->is_own)
-      change->transaction += " " + std::to_string(*event.transaction);
-    if (event.independent) change->transaction = event.operation + " " + event.id; // R2.6
-    if (event.part_of && !change->is_own) {                                        // R2.7
-      change->transaction = event.author + " " + *event.part_of;
-      change->awaited = awaited_by(event);
+    if (const auto own = local_operations.find(change->transaction);
+        own != local_operations.end() && change->action != change_action::erase) {
+      if (own->second.inserted.contains(change->key))
+        change->is_new = true; // here, even if the chain had a row with this key
+      // E3: it can take back what a partner has changed here while it was unsent.
+      change->is_own = !own->second.is_overwrite || change->is_new || change->is_delete();
     }
-    changes.push_back(std::move(*change));
+    append_change(changes, std::move(*change), event);
   }
   return changes;
 }
 
-/// R2.7: those of these rows that have waited, with what they still wait for.
-result<applier_driver::awaited_rows>
-applier_driver::incomplete_among(const std::set<row_key>& keys) {
-  awaited_rows found;
-  if (keys.empty()) return found;
-  TALLYMESH_TRY(const bool has_any,
-                local_.exists("has_inbox_rows_with_status",
-                              {{"status", constant(inbox_status::incomplete)}}));
-  if (!has_any) return found;
-  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
-    TALLYMESH_TRY(const auto rows,
-                  local_.select("incomplete_rows", {{"keys", local_.sql().key_list(part)}}));
-    for (const auto& row : rows)
-      found[row_key::from_text(row["row_key"])] = words_in(row["awaited"]);
-    return {};
-  }));
-  return found;
-}
-
-result<void> applier_driver::write_mirrors(std::span<const chain_event> events,
-                                           const ended_transactions& ended, std::uint64_t at) {
-  const auto is_mirror = [&](const std::string& table) {
-    return plan_.receiver_of(table) != nullptr && !is_local(plan_.receiver_of(table));
-  };
-  std::vector<std::pair<row_key, const chain_event*>> changes;
-  std::set<row_key> keys, reused;
-  for (const auto& event : events) {
-    if (!is_mirror(event.table) || event.height() <= mirror_height_) continue;
-    const auto key = key_of(*plan_.receiver_of(event.table), event.key.json);
-    if (!key) continue;
-    if (plan_.keeps_lost_rows) { // R4.5
-      if (event.kind == "erase") changes.emplace_back(*key, &event);
-      continue;
-    }
-    keys.insert(*key);
-    if (event.spares_row)
-      reused.insert(*key);
-    else
-      changes.emplace_back(*key, &event);
-  }
-  for (const auto& key : ended.keys)
-    if (!plan_.keeps_lost_rows && is_mirror(key.table)
-        && key_values(*plan_.receiver_of(key.table)->declared, key))
-      keys.insert(key);
-  TALLYMESH_TRY(auto waiting, incomplete_among(keys));
-  TALLYMESH_TRY(auto newest, newest_mirrored(plan_, changes, waiting));
-  for (const auto& key : ended.release(waiting))
-    newest.erase(key);
-  for (auto& [key, awaited] : waiting)
-    if (reused.contains(key)) { // R4.2: the mirror can still have the erased row
-      awaited.clear();
-      newest.erase(key);
-    }
-  std::set<row_key> outdated;
-  std::vector<row_change> held;
-  for (const auto& [key, awaited] : waiting) {
-    outdated.insert(key);
-    if (!awaited.empty()) {
-      held.push_back({.key = key,
-                      .transaction = *awaited.begin(),
-                      .awaited = awaited,
-                      .status = inbox_status::incomplete});
-    } else if (!newest.contains(key)) {
-      TALLYMESH_TRY(newest[key], fetch_mirrored(*plan_.receiver_of(key.table), key, at));
-      TALLYMESH_CHECK(keep_alive());
-    }
-  }
-  TALLYMESH_CHECK(in_parts(outdated, [&](const auto& part) {
-    return local_.execute("delete_inbox_keys", {{"keys", local_.sql().key_list(part)}});
-  }));
-  std::map<const table_binding*, std::vector<mirrored_row>> by_table;
-  for (auto& [key, row] : newest)
-    by_table[plan_.receiver_of(key.table)].push_back(std::move(row));
-  for (const auto& [binding, rows] : by_table) {
-    TALLYMESH_CHECK(write_mirror(local_, *binding, rows, false));
-  }
-  TALLYMESH_CHECK(local_.append_to_inbox(held));
-  return newest.empty() ? result<void>() : take_back_side_effects();
+void applier_driver::add_mirrored(std::vector<row_change>& changes,
+                                  const chain_event& event) const {
+  if (event.height() <= mirror_height_ || (plan_.keeps_lost_rows && event.kind != "erase"))
+    return; // R4.5
+  auto change = mirrored_change_in(*plan_.receiver_of(event.table), event);
+  if (!change) return;
+  if (plan_.keeps_lost_rows) change->action = change_action::erase;
+  append_change(changes, std::move(*change), event);
 }
 
 /// For long work with the gateway. The server ends an idle session.
@@ -719,128 +627,44 @@ result<void> applier_driver::take_back_side_effects() {
                                           + violations.begin()->second.problem);
 }
 
-// --- The inbox
-
-result<void> applier_driver::drain_inbox() {
-  for (std::size_t written = 1; written > 0;) {
-    TALLYMESH_TRY(written, retry_inbox(false));
-    TALLYMESH_TRY(const auto more, retry_inbox(true));
-    written += more;
-  }
-  return {};
-}
-
-/// Returns the number of rows written.
-result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
-  TALLYMESH_TRY(auto written, apply_untried());
-  TALLYMESH_TRY(const bool has_work,
-                only_waiting ? local_.exists("has_inbox_rows_with_status",
-                                             {{"status", constant(inbox_status::waiting)}})
-                             : local_.exists("has_inbox_rows"));
-  if (!has_work) return written;
-  TALLYMESH_TRY(const auto rows, only_waiting ? local_.select("waiting_inbox_transactions")
-                                              : local_.select("all_inbox_transactions"));
-  std::set<std::string> incomplete;
-  if (!only_waiting) {
-    TALLYMESH_TRY(const auto unended, local_.select("incomplete_transactions"));
-    for (const auto& row : unended)
-      incomplete.insert(row["transaction_id"]);
-  }
-  const auto continues_transaction = [](auto row) {
-    const auto& transaction = (*row)["transaction_id"];
-    return !transaction.empty() && transaction == (*(row - 1))["transaction_id"];
-  };
-  for (auto row = rows.begin(); row != rows.end();) {
-    std::set<row_key> keys, erased, anonymised, mirrored;
-    for (; row != rows.end() && (keys.size() < max_inbox_batch || continues_transaction(row));
-         ++row) {
-      const auto key = row_key::from_text((*row)["row_key"]);
-      if ((*row)["action"] == name_of(change_action::erase))
-        erased.insert(key);
-      else if (!(*row)["anonymised"].empty())
-        anonymised.insert(key);
-      else if (incomplete.contains((*row)["transaction_id"]))
-        continue; // R2.7
-      if (const auto* binding = plan_.receiver_of(key.table))
-        (is_local(binding) ? keys : mirrored).insert(key);
-    }
-    TALLYMESH_CHECK(refresh_mirrored(mirrored));
-    // The applier would only fetch and lock these in vain.
-    TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, local_height_, keys));
-    for (const auto& [key, kind] : unsent)
-      if (!anonymised.contains(key)
-          && (kind == applying::local_row::outbox::created || !erased.contains(key)))
-        keys.erase(key);
-    if (keys.empty()) continue;
-    TALLYMESH_TRY(const auto more, apply({{}, std::move(keys)}, local_height_));
-    TALLYMESH_TRY(const auto singly, apply_untried());
-    written += more + singly;
-  }
-  return written;
-}
-
-result<std::size_t> applier_driver::apply_untried() {
-  std::size_t written = 0;
-  for (auto& keys : std::exchange(untried_, {})) {
-    TALLYMESH_TRY(const auto more, apply({{}, std::move(keys)}, local_height_));
-    written += more;
-  }
-  return written;
-}
-
-result<mirrored_row> applier_driver::fetch_mirrored(const table_binding& binding,
-                                                    const row_key& key, std::uint64_t at) {
-  const auto& declared = *binding.declared;
-  TALLYMESH_TRY(const auto row, row_at(binding, key, at));
-  TALLYMESH_TRY(auto values, !row              ? key_values(declared, key)
-                             : declared.retire ? fitting_values(declared, *row)
-                                               : typed_row(declared, *row));
-  return mirrored_row{std::move(values), row.has_value()}; // R1.3
-}
-
-result<void> applier_driver::refresh_mirrored(const std::set<row_key>& keys) {
-  return in_parts(keys, [&](const auto& part) -> result<void> {
-    std::map<const table_binding*, std::vector<mirrored_row>> fetched;
-    for (const auto& key : part) {
-      const auto& binding = *plan_.receiver_of(key.table);
-      if (!key_values(*binding.declared, key)) continue;
-      TALLYMESH_TRY(fetched[&binding].emplace_back(),
-                    fetch_mirrored(binding, key, mirror_height_));
-      TALLYMESH_CHECK(keep_alive());
-    }
-    const auto write_rows = [&]() -> result<void> {
-      TALLYMESH_CHECK(
-          local_.execute("delete_inbox_keys", {{"keys", local_.sql().key_list(part)}}));
-      for (const auto& [binding, rows] : fetched) {
-        TALLYMESH_CHECK(write_mirror(local_, *binding, rows, false));
-      }
-      return take_back_side_effects();
-    };
-    TALLYMESH_CHECK(apply({}, local_height_, write_rows));
-    return {};
-  });
-}
-
 // --- Effects
 
-result<std::size_t> applier_driver::apply(applying::batch_received batch, std::uint64_t at,
-                                          const work& before_commit) {
-  batch.now_ms = static_cast<std::uint64_t>(wall_clock_ms());
-  batch_ = {at, before_commit};
-  for (std::optional<applying::event> next = std::move(batch); next;)
-    for (const auto& effect : machine_.handle(std::move(*next))) {
-      auto answered =
-          std::visit([&](const auto& request) { return carry_out(request); }, effect);
+result<applying::commit> applier_driver::apply(applying::batch_received batch,
+                                               batch_settings settings) {
+  if (!settings.is_nested) uncommitted_deletes_ = deletes_;
+  batch.deletes = uncommitted_deletes_;
+  batch.time_ms = time_ms_;
+  batch_ = {std::move(settings)};
+  for (applying::event next = std::move(batch);;)
+    for (auto& effect : machine_.handle(std::move(next))) {
+      auto answered = std::visit([&](auto& request) { return carry_out(request); }, effect);
       if (!answered) {
         std::ignore = local_.run("rollback");
         return answered.error();
       }
-      next = std::move(*answered);
+      if (auto* done = std::get_if<applying::commit>(&effect)) return std::move(*done);
+      if (*answered) next = std::move(**answered);
     }
-  return batch_.written;
 }
 
-row_change applier_driver::inbox_change_in(const text_row& row) const {
+result<void> applier_driver::begin_batch() {
+  if (std::exchange(batch_.is_in_transaction, true)) return {};
+  return batch_.is_nested ? replica_.begin_page() : replica_.begin();
+}
+
+result<void> applier_driver::commit_transaction(const batch_settings& settings) {
+  if (uncommitted_deletes_ != deletes_)
+    TALLYMESH_CHECK(
+        local_.set_state({{state_key::deletes_applied, uncommitted_deletes_.to_text()}}));
+  if (settings.before_commit) TALLYMESH_CHECK(settings.before_commit());
+  TALLYMESH_CHECK(claim_mirror_height(local_, plan_, settings.mirror_height));
+  TALLYMESH_CHECK(local_.execute("commit_batch"));
+  deletes_ = uncommitted_deletes_;
+  return {};
+}
+
+/// Nothing if its table does not receive at the moment.
+std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) const {
   row_change change{
       .key = row_key::from_text(row["row_key"]),
       .action = enum_named<change_action>(row["action"]).value_or(change_action::refresh),
@@ -851,8 +675,15 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
       .confirmed = enum_named<consent>(row["confirmed"]).value_or(consent::none),
       .problem = row["problem"],
       .is_emptied = row.is_true("is_emptied"),
-      .is_beyond_retry = row.is_true("is_beyond_retry")};
-  change.awaited = words_in(row["awaited"]);
+      .is_beyond_retry = row.is_true("is_beyond_retry"),
+      .replaced = row.number("replaced"),
+      .time_ms = row.number("changed_ms")};
+  if (change.key.table == transaction_ends_table) {
+    change.kind = row_kind::open_transaction;
+    return change;
+  }
+  if (plan_.receiver_of(change.key.table) == nullptr) return std::nullopt;
+  if (is_mirror(change.key.table)) change.kind = row_kind::mirrored;
   change.origin = row_key::from_text(row["origin_key"]);
   change.has_left = row.is_true("has_left");
   change.was_deleted = row.is_true("was_deleted");
@@ -860,6 +691,7 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
   const auto& binding = *plan_.receiver_of(change.key.table);
   change.fields = present_names(*binding.declared, words_in(row["fields"]));
   change.anonymised = present_names(*binding.declared, words_in(row["anonymised"]));
+  if (change.kind == row_kind::mirrored) return change;
   change.is_new = change.fields.contains(binding.rules.key.front());
   if (const auto key =
           binding.identities.empty() ? value_map() : key_values(*binding.declared, change.key))
@@ -867,58 +699,63 @@ row_change applier_driver::inbox_change_in(const text_row& row) const {
   return change;
 }
 
-/// The other rows of the inbox that these could refer to.
-result<std::vector<row_change>> applier_driver::held_parents(const std::set<row_key>& keys) {
-  std::set<const table_binding*> children;
-  for (const auto& key : keys)
-    children.insert(plan_.receiver_of(key.table));
-  std::set<std::string> tables;
-  for (const auto& parent : plan_.tables)
-    if (is_local(&parent) && std::ranges::any_of(children, [&](const auto* child) {
-          return refers_to(*child, parent);
-        }))
-      tables.insert(parent.settings.chain);
-  std::vector<row_change> parents;
-  if (tables.empty()) return parents;
-  TALLYMESH_TRY(const auto rows, local_.select("inbox_rows_of_tables",
-                                               {{"targets", local_.sql().text_list(tables)}}));
-  for (const auto& row : rows)
-    if (!keys.contains(row_key::from_text(row["row_key"])))
-      parents.push_back(inbox_change_in(row));
-  return parents;
-}
-
 applier_driver::answer applier_driver::carry_out(const applying::read_inbox& request) {
   applying::inbox_read found;
+  for (const auto& [table, count] : request.counted)
+    if (const auto* binding = plan_.receiver_of(table); is_local(binding)) {
+      TALLYMESH_TRY(found.table_sizes[table],
+                    local_.number("count_rows_up_to",
+                                  {{"table", binding->table.sql_name}, {"count", count}}));
+    }
   TALLYMESH_TRY(const bool has_rows, local_.exists("has_inbox_rows"));
   if (!has_rows) return found;
-  TALLYMESH_TRY(const auto paused, local_.select("tables_with_paused_deletes"));
-  for (const auto& row : paused)
-    found.paused_tables.insert(row["chain_table"]);
-  bool has_moves = false;
-  TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
-    TALLYMESH_TRY(const auto rows,
-                  local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
-    for (const auto& row : rows) {
-      const auto& change = found.changes.emplace_back(inbox_change_in(row));
-      has_moves = has_moves || change.has_left || !change.origin.empty();
-    }
+  std::set<row_key> unfollowed;
+  std::map<std::uint64_t, row_change> by_number;
+  const auto add = [&](const result<std::vector<text_row>>& rows) -> result<void> {
+    if (!rows) return rows.error();
+    for (const auto& row : *rows)
+      if (auto change = inbox_change_in(row)) {
+        if (change->has_left || !change->origin.empty()) unfollowed.insert(change->key);
+        by_number.try_emplace(row.number("number"), std::move(*change));
+      }
     return {};
+  };
+  TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) {
+    return add(local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
   }));
-  std::ranges::sort(found.changes, {}, &row_change::number);
-  TALLYMESH_TRY(found.parents, held_parents(request.keys));
-  if (!has_moves) return found;
-  TALLYMESH_TRY(const auto moves, local_.select("inbox_moves"));
-  for (const auto& row : moves)
-    found.moves.emplace_back(row_key::from_text(row["row_key"]),
-                             row_key::from_text(row["origin_key"]));
+  TALLYMESH_CHECK(in_parts(request.links, [&](const auto& part) {
+    return add(local_.select("inbox_rows_of_links", {{"links", local_.sql().text_list(part)}}));
+  }));
+  for (auto& [number, change] : by_number)
+    found.changes.push_back(std::move(change));
+  const auto follow = [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto moves,
+                  local_.select("inbox_moves", {{"keys", local_.sql().key_list(part)}}));
+    for (const auto& row : moves)
+      for (const auto* column : {"row_key", "origin_key"})
+        if (const auto key = row_key::from_text(row[column]);
+            !request.keys.contains(key) && found.linked.insert(key).second)
+          unfollowed.insert(key);
+    return {};
+  };
+  using enum applying::read_inbox::reach;
+  while (request.moves != none && !unfollowed.empty()) {
+    TALLYMESH_CHECK(in_parts(std::exchange(unfollowed, {}), follow));
+    if (request.moves == one_step) break;
+  }
   return found;
 }
 
 applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& request) {
   applying::rows_fetched fetched;
-
+  std::map<const table_binding*, std::vector<row_key>> by_table;
+  for (const auto& row : request.rows)
+    if (!row.with_history) by_table[plan_.receiver_of(row.key.table)].push_back(row.key);
+  for (auto& [binding, keys] : by_table) {
+    TALLYMESH_CHECK(fetch_together(*binding, std::move(keys), fetched.rows));
+  }
   for (const auto& row : request.rows) {
+    if (fetched.rows.contains(row.key)) continue;
     TALLYMESH_TRY(fetched.rows[row.key], fetch_row(row));
     if (fetched.rows[row.key].state == chain_row::presence::erased) {
       TALLYMESH_TRY(const bool is_inserted,
@@ -932,11 +769,46 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
   return fetched;
 }
 
+std::uint64_t applier_driver::height_of(const table_binding& binding) const {
+  return binding.settings.is_mirror() ? batch_.mirror_height : batch_.height;
+}
+
+/// Leaves out the rows that need a request of their own. The node's audit log records this
+/// kind of request as an export, so it is used only for many rows.
+result<void> applier_driver::fetch_together(const table_binding& binding,
+                                            std::vector<row_key> keys,
+                                            std::map<row_key, chain_row>& rows) {
+  constexpr std::size_t min_rows = 50, max_query_bytes = 6000;
+  if (keys.size() < min_rows) return {};
+  for (auto key = keys.begin(); key != keys.end();) {
+    std::string selected;
+    for (; key != keys.end() && selected.size() < max_query_bytes; ++key) {
+      selected += (selected.empty() ? "" : ".") + key->hex;
+      if (!binding.declared->retire) rows[*key] = {}; // R1.6
+    }
+    std::string after;
+    do {
+      const auto encoded = chain_.node.snapshot_page(
+          binding.settings.chain,
+          {{"at", height_of(binding)}, {"keys", selected}, {"after", unless_empty(after)}});
+      if (!encoded && is_absent_or_forbidden(encoded.error())) break;
+      if (!encoded) return encoded.error();
+      TALLYMESH_TRY(const auto page, decode<table_page>(as_bytes(*encoded)));
+      for (const auto& found : page.rows)
+        if (const row_key name{binding.settings.chain, to_hex(found.key)};
+            std::ranges::binary_search(keys, name))
+          rows[name] = received_row(binding, decode<value_map>(found.row));
+      after = page.next;
+    } while (!after.empty());
+    TALLYMESH_CHECK(keep_alive());
+  }
+  return {};
+}
+
 /// Nothing if the node says that there is no such row for this account. A retired row has its
 /// last values (R1.6).
 result<std::optional<json::value>>
 applier_driver::row_at(const table_binding& binding, const row_key& key, std::uint64_t height) {
-  if (auto known = waiting_rows_.find(key, height)) return known;
   const auto key_parts = key_values(*binding.declared, key);
   if (!key_parts) return std::nullopt;
   const auto response = chain_.node.row_details(
@@ -951,14 +823,14 @@ applier_driver::row_at(const table_binding& binding, const row_key& key, std::ui
 
 result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request& request) {
   const auto& binding = *plan_.receiver_of(request.key.table);
-  TALLYMESH_TRY(const auto present, row_at(binding, request.key, batch_.height));
+  TALLYMESH_TRY(const auto present, row_at(binding, request.key, height_of(binding)));
   chain_row row;
   if (present) {
-    const auto values = typed_row(*binding.declared, *present);
-    if (values && !binding.has_constants(*values, false)) return row;
-    row = {chain_row::presence::present, values ? binding.project(*values) : value_map()};
-    row.problem = values ? binding.decryption_problem(*values) : values.error().context;
-    row.parents = ids_of(binding.parents, row.values);
+    const auto& declared = *binding.declared;
+    row = received_row(binding, declared.retire && binding.settings.is_mirror()
+                                    ? fitting_values(declared, *present)
+                                    : typed_row(declared, *present));
+    if (row.state != chain_row::presence::present) return row;
   }
   if (!request.with_history) return row;
   // Earlier changes were applied, or a person has decided to keep the row.
@@ -977,9 +849,9 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
 
 applier_driver::answer applier_driver::carry_out(const applying::lock_rows& request) {
   if (batch_.was_locked) std::this_thread::sleep_for(lock_pause);
-  TALLYMESH_CHECK(replica_.begin());
-  batch_.is_in_transaction = true;
+  TALLYMESH_CHECK(begin_batch());
   applying::rows_locked found;
+  if (request.keys.empty()) return found;
   TALLYMESH_TRY(found.rows, lock_local_rows(local_, plan_, request));
   TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, batch_.height, request.keys));
   batch_.was_locked = false;
@@ -987,6 +859,7 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
     if (unsent.contains(key)) row.unsent = unsent.at(key);
     batch_.was_locked = batch_.was_locked || row.state == applying::local_row::presence::locked;
   }
+  TALLYMESH_CHECK(add_unsent_entries(found.rows));
   for (const auto& key : request.anonymised) {
     auto& row = found.rows.at(key);
     if (row.unsent != applying::local_row::outbox::created) continue;
@@ -1001,17 +874,57 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
       found.inbox[row.number("number")] = row_key::from_text(row["row_key"]);
     return {};
   }));
-  for (const auto& [table, deletes] : request.deletes) {
-    TALLYMESH_TRY(
-        found.table_sizes[table],
-        local_.number("count_rows_up_to", {{"table", plan_.receiver_of(table)->table.sql_name},
-                                           {"count", deletes + 1}}));
-  }
   return found;
 }
 
-applier_driver::answer applier_driver::carry_out(const applying::write_rows& request) {
+/// E3. The sender may not have stored yet that the chain has executed an entry.
+result<void> applier_driver::add_unsent_entries(std::map<row_key, applying::local_row>& rows) {
+  using outbox = applying::local_row::outbox;
+  std::map<std::string, std::set<row_key>> changed;
+  for (const auto& [key, row] : rows)
+    if (row.unsent == outbox::changed && row.state == applying::local_row::presence::present)
+      changed[key.table].insert(key);
+  const auto add = [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(auto found, read_entries_of_rows(local_, plan_, nullptr,
+                                                   {part.begin(), part.end()}, batch_.height));
+    for (const auto& key : part) {
+      auto& row = rows.at(key);
+      bool is_known = true;
+      for (auto& stored : found[key]) {
+        if (!stored.change.is_captured) continue;
+        const auto sent = in_flight_.find(stored.change.operation);
+        const bool may_be_executed = sent != in_flight_.end() && sent->second <= batch_.height;
+        if (stored.status == entry_status::discarded || stored.change.is_in_doubt
+            || stored.change.is_reversal || stored.reason == "outcome_unknown"
+            || (may_be_executed && sent->second == 0 && stored.status <= entry_status::loading))
+          is_known = false;
+        else if (!may_be_executed || sent->second == 0)
+          row.unsent_entries.push_back(std::move(stored.change));
+      }
+      if (!is_known) row.unsent_entries.clear();
+      if (is_known && row.unsent_entries.empty()) row.unsent = outbox::none;
+    }
+    return {};
+  };
+  for (const auto& [table, keys] : changed) {
+    TALLYMESH_CHECK(in_parts(keys, add));
+  }
+  return {};
+}
+
+applier_driver::answer applier_driver::carry_out(applying::write_rows& request) {
+  std::map<row_key, mirrored_row> mirrored;
+  for (auto& write : request.writes)
+    if (is_mirror(write.key.table))
+      mirrored[write.key] = {std::move(write.values),
+                             write.action == applying::row_write::kind::insert};
+  std::erase_if(request.writes,
+                [&](const auto& write) { return mirrored.contains(write.key); });
   TALLYMESH_TRY(auto written, write_local_rows(replica_, plan_, request.writes, batch_.height));
+  if (written.violations.empty() && !mirrored.empty()) {
+    TALLYMESH_TRY(written.violations, write_mirrors(local_, plan_, std::move(mirrored)));
+    TALLYMESH_CHECK(take_back_side_effects());
+  }
   std::set<const table_binding*> overwritten;
   for (const auto& write : request.writes)
     if (!write.copied.empty()) overwritten.insert(plan_.receiver_of(write.key.table));
@@ -1026,21 +939,31 @@ applier_driver::answer applier_driver::carry_out(const applying::write_rows& req
 
 applier_driver::answer applier_driver::carry_out(const applying::roll_back&) {
   batch_.is_in_transaction = false;
-  TALLYMESH_CHECK(local_.run("rollback"));
+  TALLYMESH_CHECK(batch_.is_nested ? replica_.end_page(false) : local_.run_all({"rollback"}));
   return std::nullopt;
 }
 
 applier_driver::answer applier_driver::carry_out(const applying::commit& request) {
   const auto& sql = local_.sql();
-  if (!batch_.is_in_transaction) {
-    TALLYMESH_CHECK(replica_.begin());
-  }
-  if (batch_.before_commit) {
-    TALLYMESH_CHECK(batch_.before_commit());
-  }
+  TALLYMESH_CHECK(begin_batch());
   TALLYMESH_CHECK(in_parts(request.resolved, [&](const auto& part) {
     return local_.execute("delete_inbox_rows", {{"numbers", number_list(part)}});
   }));
+  for (const auto& restated : request.new_statuses) {
+    TALLYMESH_CHECK(in_parts(restated.second, [&](const auto& part) {
+      return local_.execute("set_inbox_status", {{"status", constant(restated.first)},
+                                                 {"numbers", number_list(part)}});
+    }));
+  }
+  std::map<std::string, std::vector<std::string>> merged;
+  for (const auto& [former, group] : request.merged)
+    merged[group].push_back(former);
+  for (const auto& group : merged) {
+    TALLYMESH_CHECK(in_parts(group.second, [&](const auto& part) {
+      return local_.execute(
+          "rename_groups", {{"group", sql.text(group.first)}, {"groups", sql.text_list(part)}});
+    }));
+  }
   TALLYMESH_CHECK(local_.append_to_inbox(request.held));
   TALLYMESH_CHECK(in_parts(request.erased, [&](const auto& part) {
     return local_.execute("delete_copies_of_keys", {{"keys", sql.key_list(part)}});
@@ -1052,18 +975,14 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
     TALLYMESH_CHECK(local_.suspect(plan_.receiver_of(table)->settings.local,
                                    "it has kept rows or values that the chain does not have"));
   }
-  if (request.deletes) {
-    TALLYMESH_CHECK(
-        local_.set_state({{state_key::deletes_applied, meter_text(*request.deletes)}}));
-  }
-  TALLYMESH_CHECK(local_.execute("commit_batch"));
-  batch_.written = request.written;
-  untried_.insert(untried_.end(), request.untried.begin(), request.untried.end());
+  uncommitted_deletes_ = request.deletes;
+  TALLYMESH_CHECK(batch_.is_nested ? replica_.end_page(true) : commit_transaction(batch_));
+  has_untried_ = has_untried_ || request.has_untried;
   // What others have waited for may have come.
   const auto is_stuck = [](const row_change& change) {
     return change.status != inbox_status::waiting;
   };
-  if ((request.written > 0 && !request.resolved.empty())
+  if ((request.written > 0 && !request.resolved.empty()) || !request.erased.empty()
       || std::ranges::any_of(request.held, is_stuck))
     next_retry_ = std::min(next_retry_, clock::now() + 1s + 10 * retry_time_);
   return std::nullopt;

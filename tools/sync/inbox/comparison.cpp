@@ -241,10 +241,9 @@ private:
     if (binding_.settings.sends() && !binding_.sends_by_log) {
       TALLYMESH_TRY(skipped_, all_unsent(local_, plan_, out_.height));
     }
-    TALLYMESH_TRY(const auto waiting_rows,
-                  options_.with_held ? local_.ours().select(
-                      "inbox_keys_with_status", {{"status", constant(inbox_status::waiting)}})
-                                     : local_.ours().select("inbox_keys"));
+    TALLYMESH_TRY(const auto waiting_rows, options_.with_held
+                                               ? local_.ours().select("waiting_inbox_keys")
+                                               : local_.ours().select("inbox_keys"));
     for (const auto& row : waiting_rows)
       skipped_.insert(row_key::from_text(row["row_key"]));
     TALLYMESH_CHECK(

@@ -25,19 +25,18 @@ result<void> delete_mirrored(local_database& local, const table_binding& binding
       rows_at_once);
 }
 
-result<void> note_rejected(local_database& local, const table_binding& binding,
+result<void> note_rejected(rejected_rows& rejected, const table_binding& binding,
                            const mirrored_row& row, const std::string& problem) {
   TALLYMESH_TRY(const auto key, row_key_of(*binding.declared, row.values));
-  TALLYMESH_CHECK(
-      local.execute("delete_inbox_keys", {{"keys", local.sql().key_list(std::array{key})}}));
-  const row_change change{.key = key, .status = inbox_status::rejected, .problem = problem};
-  return local.append_to_inbox({&change, 1});
+  rejected[key].problem = problem;
+  return {};
 }
 
 /// Halves the rows until it has found those that the database rejects.
 result<void> store_mirrored(local_database& local, const table_binding& binding,
                             std::span<const mirrored_row* const> rows,
-                            std::span<const cell_row> cells, bool are_new) {
+                            std::span<const cell_row> cells, bool are_new,
+                            rejected_rows& rejected) {
   if (rows.empty()) return {};
   std::vector<std::string> names;
   for (const auto* shared : binding.columns())
@@ -55,27 +54,29 @@ result<void> store_mirrored(local_database& local, const table_binding& binding,
   TALLYMESH_TRY(const auto problem, local.attempt(store));
   if (!problem) return {};
   if (const auto half = rows.size() / 2; half > 0) {
-    TALLYMESH_CHECK(store_mirrored(local, binding, rows.first(half), cells.first(half), false));
-    return store_mirrored(local, binding, rows.subspan(half), cells.subspan(half), false);
+    TALLYMESH_CHECK(
+        store_mirrored(local, binding, rows.first(half), cells.first(half), false, rejected));
+    return store_mirrored(local, binding, rows.subspan(half), cells.subspan(half), false,
+                          rejected);
   }
-  TALLYMESH_CHECK(delete_mirrored(local, binding, rows));
-  return note_rejected(local, binding, *rows.front(), *problem);
+  return note_rejected(rejected, binding, *rows.front(), *problem);
 }
 
 } // namespace
 
-result<void> write_mirror(local_database& local, const table_binding& binding,
-                          std::span<const mirrored_row> rows, bool is_load) {
+result<rejected_rows> write_mirror(local_database& local, const table_binding& binding,
+                                   std::span<const mirrored_row> rows) {
+  rejected_rows rejected;
   const auto columns = binding.columns();
   std::vector<const mirrored_row*> stored, deleted;
   std::vector<cell_row> cells;
   for (const auto& row : rows) {
-    const auto problem = row.exists ? binding.decryption_problem(row.values) : "";
-    if (!problem.empty()) {
-      TALLYMESH_CHECK(note_rejected(local, binding, row, problem));
+    if (!row.exists) {
+      deleted.push_back(&row);
+      continue;
     }
-    if (!row.exists || !problem.empty()) { // its old values would look current
-      if (!is_load) deleted.push_back(&row);
+    if (const auto problem = binding.decryption_problem(row.values); !problem.empty()) {
+      TALLYMESH_CHECK(note_rejected(rejected, binding, row, problem));
       continue;
     }
     stored.push_back(&row);
@@ -89,7 +90,49 @@ result<void> write_mirror(local_database& local, const table_binding& binding,
   constexpr std::size_t min_copied_rows = 20;
   const bool are_new =
       stored.size() >= min_copied_rows && std::ranges::all_of(stored, &mirrored_row::is_new);
-  return store_mirrored(local, binding, stored, cells, is_load || are_new);
+  TALLYMESH_CHECK(store_mirrored(local, binding, stored, cells, are_new, rejected));
+  return rejected;
+}
+
+result<rejected_rows> write_mirrors(local_database& local, const plan& planned,
+                                    std::map<row_key, mirrored_row> rows) {
+  rejected_rows rejected;
+  for (auto row = rows.begin(); row != rows.end();) {
+    const auto& table = row->first.table;
+    const auto& binding = *planned.receiver_of(table);
+    std::vector<mirrored_row> of_table;
+    for (; row != rows.end() && row->first.table == table; ++row) {
+      if (row->second.exists)
+        of_table.push_back(std::move(row->second));
+      else if (auto key = key_values(*binding.declared, row->first))
+        of_table.push_back({std::move(*key), false});
+    }
+    TALLYMESH_TRY(auto more, write_mirror(local, binding, of_table));
+    rejected.merge(more);
+  }
+  return rejected;
+}
+
+result<void> load_mirror_rows(local_database& local, const table_binding& binding,
+                              std::span<const mirrored_row> rows) {
+  TALLYMESH_TRY(const auto rejected, write_mirror(local, binding, rows));
+  std::vector<row_change> held;
+  for (const auto& [key, cause] : rejected)
+    held.push_back({.key = key, .status = inbox_status::rejected, .problem = cause.problem});
+  return local.append_to_inbox(held);
+}
+
+result<void> claim_mirror_height(local_database& local, const plan& planned,
+                                 std::uint64_t height) {
+  std::vector<std::string> mirrors;
+  for (const auto& binding : planned.tables)
+    if (binding.settings.is_mirror()) mirrors.push_back(binding.settings.chain);
+  if (mirrors.empty()) return {};
+  TALLYMESH_TRY(
+      const bool is_waiting,
+      local.exists("has_inbox_rows_of_tables", {{"targets", local.sql().text_list(mirrors)}}));
+  return local.set_state(
+      {{state_key::claimed_height, is_waiting ? "" : std::to_string(height)}});
 }
 
 result<void> write_history(local_database& local, const plan& planned,
@@ -139,7 +182,9 @@ result<bool> empty_mirrors(local_database& local) {
   TALLYMESH_TRY(const auto keys, sql.foreign_keys(local.session()));
   TALLYMESH_TRY(const auto rights, sql.rights(local.session()));
   auto all = sql.script("clear_history");
-  append(all, store_state(sql, {{state_key::loaded_for, ""}, {state_key::history_for, ""}}));
+  append(all, store_state(sql, {{state_key::loaded_for, ""},
+                                {state_key::history_for, ""},
+                                {state_key::claimed_height, ""}}));
   for (const auto& [name, table] : state.tables)
     append(all,
            store_table_state(sql, name, table, transition(table, table_events::invalidated{})));

@@ -1,7 +1,7 @@
-// Writes mirrors and tally_history, within a transaction. A row that the database rejects, or
-// that cannot be decrypted, is noted in tally_inbox, and the others go on. One thread.
+// Writes mirrors and tally_history, within a transaction. One thread.
 #pragma once
 
+#include "tools/sync/machines/applier.hpp"
 #include "tools/sync/survey.hpp"
 #include "tools/sync/target.hpp"
 
@@ -13,9 +13,23 @@ struct mirrored_row {
   bool is_new = false; ///< the table probably lacks it
 };
 
-/// The rows have different keys. `is_load`: none of them is in the table yet.
-result<void> write_mirror(local_database& local, const table_binding& binding,
-                          std::span<const mirrored_row> rows, bool is_load);
+/// Those that the database rejects, or that cannot be decrypted.
+using rejected_rows = std::map<row_key, applying::violation>;
+
+/// The rows have different keys. It writes those that are not rejected.
+result<rejected_rows> write_mirror(local_database& local, const table_binding& binding,
+                                   std::span<const mirrored_row> rows);
+/// The same for rows of all mirrors.
+result<rejected_rows> write_mirrors(local_database& local, const plan& planned,
+                                    std::map<row_key, mirrored_row> rows);
+/// For rows that the mirror does not have yet. The rejected ones wait in the inbox.
+result<void> load_mirror_rows(local_database& local, const table_binding& binding,
+                              std::span<const mirrored_row> rows);
+
+/// Readers take the height in tally_state for that of all mirrors. So there is none while one
+/// of their rows waits.
+result<void> claim_mirror_height(local_database& local, const plan& planned,
+                                 std::uint64_t height);
 
 /// Adds the changes of tables that keep a history, and removes the values of erased rows.
 result<void> write_history(local_database& local, const plan& planned,

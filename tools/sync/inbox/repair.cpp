@@ -65,14 +65,17 @@ result<void> add_from_local(repair& out, const table_binding& binding, const dif
 
 } // namespace
 
-result<repair> plan_repair(const comparison& compared, side source, const plan& planned,
+result<repair> plan_repair(const comparison& compared, side source,
+                           const std::set<row_key>& selected, const plan& planned,
                            local_database& local, chain_view& chain) {
   const auto& binding = *compared.binding;
   repair out;
   if (source == side::chain ? !binding.receives : !binding.settings.sends()) return out;
   if (planned.log.is_kafka && binding.rules.is_keyless) return out; // only a snapshot can
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
+  const bool takes_all = selected.empty() || selected.contains({binding.settings.chain, ""});
   for (const auto& found : compared.differences) {
+    if (!takes_all && !selected.contains(found.key)) continue;
     const bool is_logged = binding.is_logged(found.key); // L9
     if (is_logged && source == side::local && (!found.key.empty() || !planned.log.is_kafka)) {
       out.logged.insert(

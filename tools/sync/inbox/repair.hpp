@@ -19,8 +19,10 @@ struct repair {
   std::uint64_t rows() const { return inbox.size() + outbox.size() + logged.size(); }
 };
 
-/// Changes nothing. `source`: the side that is right.
-result<repair> plan_repair(const comparison& compared, side source, const plan& planned,
+/// Changes nothing. `source`: the side that is right. `selected`: unless it is empty, only
+/// these rows; one without `hex` stands for its table.
+result<repair> plan_repair(const comparison& compared, side source,
+                           const std::set<row_key>& selected, const plan& planned,
                            local_database& local, chain_view& chain);
 result<void> start_repair(const table_binding& binding, const repair& repairs,
                           const plan& planned, local_database& local);

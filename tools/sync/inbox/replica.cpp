@@ -135,6 +135,17 @@ result<void> replica::begin() {
   return {};
 }
 
+result<void> replica::begin_page() {
+  skips_foreign_keys_ = plan_.acts_as_replica;
+  TALLYMESH_CHECK(local.execute("begin_applying"));
+  return local.run_all({"savepoint tally_page"});
+}
+
+result<void> replica::end_page(bool is_kept) {
+  if (!is_kept) TALLYMESH_CHECK(local.run("rollback to savepoint tally_page"));
+  return local.run_all({"release savepoint tally_page"});
+}
+
 result<const local_table*> replica::describe(const std::string& name) {
   if (!fresh_tables_.contains(name)) {
     TALLYMESH_TRY(auto table, local.describe(name));

@@ -43,6 +43,9 @@ public:
   local_database& local;
 
   result<void> begin();
+  /// Within the transaction, for writes that are checked by themselves, and can be taken back.
+  result<void> begin_page();
+  result<void> end_page(bool is_kept);
   /// The plan can be some seconds old, and a delete must know all columns and foreign keys.
   result<void> read_catalog(const std::set<const table_binding*>& tables);
   /// A table that is not shared.

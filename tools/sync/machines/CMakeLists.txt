@@ -1,4 +1,4 @@
-add_library(tallymesh_sync_machines STATIC applier.cpp brake.cpp entry.cpp guards.cpp
+add_library(tallymesh_sync_machines STATIC applier.cpp batch_order.cpp brake.cpp entry.cpp guards.cpp
   health.cpp held_rows.cpp holds.cpp log_position.cpp
   pgoutput.cpp schedule.cpp sender.cpp streamer.cpp)
 tallymesh_target(tallymesh_sync_machines)

@@ -1,13 +1,17 @@
 #include "tools/sync/machines/applier.hpp"
 
+#include "messages/base/digest.hpp"
+#include "messages/encoding/encoding.hpp"
+
 #include <algorithm>
 
 namespace tallymesh::tally::sync::applying {
 
 namespace {
 
-/// After so many, locked rows wait in the inbox, and the others go on.
-constexpr std::size_t max_lock_attempts = 3;
+/// After so many, the transactions of locked rows wait in the inbox, and the others go on. The
+/// other rows stay locked meanwhile, or a busy application would always have one of them.
+constexpr std::size_t max_lock_attempts = 5;
 /// Each rejected row can take others along that refer to it, so a batch could need many.
 constexpr std::size_t max_write_attempts = 4;
 /// Follows the problem of a row that is cleared.
@@ -33,9 +37,9 @@ bool chain_had(const chain_row& row, const value_map& local) {
 bool is_same_in_inbox(const row_change& left, const row_change& right) {
   const auto stored = [](const row_change& change) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
-                    change.status, change.confirmed, change.problem, change.awaited,
-                    change.origin, change.has_left, change.was_deleted, change.is_emptied,
-                    change.is_beyond_retry, change.anonymised);
+                    change.status, change.confirmed, change.problem, change.origin,
+                    change.has_left, change.was_deleted, change.is_emptied,
+                    change.is_beyond_retry, change.anonymised, change.replaced);
   };
   return stored(left) == stored(right);
 }
@@ -54,9 +58,20 @@ violation cause_of_wait(const row_change& change, violation found) {
 
 /// R7.2: whether the local table lacks the row of this held change, or has another with its
 /// key. The rows of a snapshot have no changed fields.
-bool is_missing(const row_change& change, inbox_status status) {
-  return !change.is_delete()
-         && (change.is_new || (change.fields.empty() && status != inbox_status::waiting));
+bool is_missing(const row_change& change) {
+  return !change.is_delete() && (change.is_new || change.fields.empty());
+}
+
+/// For row_change::replaced. Fields can be added to it in any order.
+std::uint64_t digest_of_values(const value_map& row, const field_names& names) {
+  std::uint64_t all = 0;
+  for (const auto& name : names) {
+    const auto* content = find(row, name);
+    if (content == nullptr || content->is_null()) continue;
+    const auto one = hash(digest_kind::record, encode(value(value_map{{name, *content}})));
+    all ^= std::stoull(one.hex().substr(0, 15), nullptr, 16);
+  }
+  return all;
 }
 
 /// R4.2: an erased row that cannot be deleted loses its shared values instead.
@@ -74,6 +89,59 @@ change_action with_request(change_action earlier, change_action request) {
   return earlier == keep && request != repair ? keep : std::max(earlier, request);
 }
 
+/// Makes one change of two that follow each other.
+void merge_changes(row_change& change, row_change later) {
+  using enum change_action;
+  for (auto& [name, old] : later.before)
+    if (!change.fields.contains(name)) put(change.before, name, std::move(old));
+  // The local row has what the application has written.
+  if (!later.is_own || later.is_new || later.is_delete()) change.fields.merge(later.fields);
+  // Otherwise the local row here is not the one that has lost these fields.
+  if (later.number != 0 || !change.has_left) change.anonymised.merge(later.anonymised);
+  const bool was_erased = change.was_erased || change.action == erase || later.was_erased;
+  // A change of the chain replaces the action. A request only asks to fetch the row.
+  const bool is_request =
+      later.needs_values() && (later.number != 0 || later.transaction.empty());
+  const bool was_delete = change.is_delete();
+  change.action = is_request ? with_request(change.action, later.action)
+                  : later.action == remove && was_erased ? erase
+                                                         : later.action;
+  // After an insert of the application, the local row is no longer the erased one.
+  change.was_erased = was_erased && change.action != erase && !change.gives_up_insert()
+                      && !(later.is_own && later.is_new);
+  change.is_new = change.is_new || (later.is_new && !later.is_own);
+  if (later.action == upsert) change.values = std::move(later.values);
+  // A row that moves onto a deleted one does not bring that back, so its delete stays paused.
+  if (was_delete != change.is_delete()
+      && !(later.ends_rekey && change.status == inbox_status::paused)) {
+    change.confirmed = later.confirmed;
+    if (change.status != inbox_status::behind) change.status = inbox_status::waiting;
+  }
+  if (later.action == erase) change.confirmed = consent::none;
+  if (later.status == inbox_status::paused || later.kind == row_kind::open_transaction)
+    change.status = later.status;
+  if (change.status == inbox_status::paused && (was_erased || later.action == erase))
+    change.status = inbox_status::waiting; // R4.2
+}
+
+row_change merged(std::span<const row_change> steps) {
+  auto change = steps.front();
+  for (const auto& later : steps.subspan(1))
+    merge_changes(change, later);
+  change.was_deleted = std::ranges::any_of(steps, &row_change::is_delete);
+  return change;
+}
+
+/// Whether the change has the values that it leaves in its row, and concerns no other row.
+bool is_self_contained(const row_change& change) {
+  return change.action <= change_action::remove && change.number == 0 && !change.is_own
+         && change.new_key.empty() && !change.ends_rekey && change.anonymised.empty();
+}
+
+inbox_status status_for(const violation& found) {
+  return found.is_referenced ? inbox_status::referenced : inbox_status::rejected;
+}
+
 } // namespace
 
 std::vector<effect> applier::handle(event happened) {
@@ -81,78 +149,153 @@ std::vector<effect> applier::handle(event happened) {
   return std::exchange(effects_, {});
 }
 
+// --- From changes to tasks
+
 void applier::on(batch_received batch) {
-  batch_ = {phase::reading_inbox, batch.now_ms,           std::move(batch.changes),
-            batch.inbox_keys,     std::move(batch.ended), batch.inbox_keys};
-  for (const auto& change : batch_.received)
-    batch_.keys.insert(change.key);
-  if (batch_.keys.empty()) return finish();
-  effects_.emplace_back(read_inbox{batch_.keys});
+  batch_ = {phase::reading_inbox, std::move(batch)};
+  auto& asked = batch_.asked;
+  asked.keys = std::exchange(batch_.input.inbox_keys, {});
+  for (const auto& key : asked.keys)
+    ++asked.counted[key.table];
+  for (const auto& change : batch_.input.changes) {
+    asked.keys.insert(change.key);
+    asked.links.insert(change.parents.begin(), change.parents.end());
+    if (change.action == change_action::remove) ++asked.counted[change.key.table];
+  }
+  std::erase_if(asked.counted,
+                [](const auto& table) { return table.second < min_emptying_deletes; });
+  for (auto& [table, count] : asked.counted)
+    ++count;
+  // Only a page can release a part of a group. Other batches have the whole group, or leave it.
+  if (batch_.input.is_page) asked.moves = read_inbox::reach::all;
+  if (asked.keys.empty()) return finish();
+  effects_.emplace_back(asked);
 }
 
-/// R6.3: both keys of a row that moves must be in one batch. Returns whether some were missing.
+/// A batch needs all that the inbox has for a key, and both keys of a row that moves (R6.3).
+/// Returns whether some were missing.
 bool applier::reads_linked_rows(const inbox_read& inbox) {
-  std::multimap<row_key, row_key> links;
-  for (const auto& [key, origin] : inbox.moves)
-    links.insert({{key, origin}, {origin, key}});
-  if (links.empty()) return false;
-  std::vector<row_key> reached(batch_.keys.begin(), batch_.keys.end());
-  const auto known = reached.size();
-  for (std::size_t i = 0; i < reached.size(); ++i)
-    for (auto [link, end] = links.equal_range(reached[i]); link != end; ++link)
-      if (batch_.keys.insert(link->second).second) reached.push_back(link->second);
-  if (reached.size() > known) effects_.emplace_back(read_inbox{batch_.keys});
-  return reached.size() > known;
+  auto& keys = batch_.asked.keys;
+  const auto known = keys.size();
+  for (const auto& change : inbox.changes)
+    keys.insert(change.key);
+  for (const auto& key : inbox.linked)
+    keys.insert(key);
+  batch_.asked.moves = read_inbox::reach::none;
+  if (keys.size() > known) effects_.emplace_back(batch_.asked);
+  return keys.size() > known;
 }
 
 void applier::on(inbox_read inbox) {
   TALLYMESH_INVARIANT(batch_.now == phase::reading_inbox);
   if (reads_linked_rows(inbox)) return;
-  batch_.paused_tables = std::move(inbox.paused_tables);
-  for (const auto& parent : inbox.parents)
-    for (const auto& link : parent.identities)
-      if (is_missing(parent, parent.status)) batch_.missing_parents[link] = parent.status;
-  // R1.4: a delete can be stored after a request that came while its batch was running.
-  std::stable_partition(inbox.changes.begin(), inbox.changes.end(),
-                        [](const row_change& change) { return change.is_delete(); });
-  for (const auto& change : inbox.changes) {
-    fold(change);
-    batch_.tasks.at(change.key).stored.push_back(change);
+  batch_.asked = {};
+  batch_.table_sizes = std::move(inbox.table_sizes);
+  add_stored(std::move(inbox.changes));
+  auto received = std::exchange(batch_.input.changes, {});
+  for (auto first = received.begin(); first != received.end();) {
+    const auto end = std::find_if(first + 1, received.end(), [&](const row_change& change) {
+      return change.transaction.empty() || change.transaction != first->transaction;
+    });
+    add_received({std::exchange(first, end), end});
   }
-  for (auto& change : std::exchange(batch_.received, {}))
-    if (!change.is_own || batch_.tasks.contains(change.key)) fold(std::move(change));
+  tie_transactions();
   for (auto& [key, row] : batch_.tasks) {
-    if (row.change.status == inbox_status::paused) hold(row, inbox_status::paused); // R4.3
-    // R2.6: the rest of its transaction is only in batches that come from the inbox.
-    const auto* stuck =
-        row.stored.empty() || batch_.inbox_keys.contains(key) ? nullptr : &row.stored.front();
-    if (stuck != nullptr && !stuck->transaction.empty() && !row.has_erasure
-        && (stuck->status == inbox_status::rejected || stuck->status == inbox_status::behind))
-      hold(row, stuck->status, stuck->problem);
-    std::erase_if(row.change.awaited,
-                  [&](const auto& name) { return batch_.ended.contains(name); });
-    if (row.has_erasure || row.change.was_erased) row.change.awaited.clear(); // R4.2
-    if (!row.change.awaited.empty()) hold(row, inbox_status::incomplete);     // R2.7
+    const auto status = row.change.status;
+    const auto is_unreleased = [&](const row_change& stored) {
+      return !batch_.input.is_page && !stored.transaction.empty()
+             && !batch_.input.groups.contains(stored.transaction);
+    };
+    const auto& origin = row.change.origin;
+    const bool may_go_alone =
+        row.is_erased() && (origin.empty() || batch_.tasks.contains(origin));
+    // R2.7, R4.3
+    if (status == inbox_status::incomplete
+        || (status == inbox_status::paused && !row.stored.empty())
+        || (!may_go_alone && std::ranges::any_of(row.stored, is_unreleased)))
+      row.held = status;
+    else if (batch_.input.has_sequel && row.needs_fetch())
+      row.held = status == inbox_status::behind ? inbox_status::waiting : status;
   }
   hold_dependents();
-
-  fetch_rows missing;
-  for (const auto& [key, row] : batch_.tasks) {
-    const bool is_old_delete = row.change.is_delete() && !row.stored.empty();
-    const bool repairs = row.change.action == change_action::repair;
-    const bool has_moved = !row.change.origin.empty();
-    if (row.held ? row.change.needs_values() && !row.change.anonymised.empty()
-                 : row.change.needs_values() || row.catches_up || is_old_delete)
-      missing.rows.push_back({key, row.catches_up || repairs || has_moved, repairs});
-  }
-  if (missing.rows.empty()) return lock();
-  batch_.now = phase::fetching;
-  effects_.emplace_back(std::move(missing));
+  fetch();
 }
 
-void applier::fold(row_change later) {
-  using enum change_action;
-  const auto [place, is_first] = batch_.tasks.try_emplace(later.key, task{later});
+void applier::add_stored(std::vector<row_change> changes) {
+  std::map<std::pair<std::string, row_key>, batch_order::transaction_id> groups;
+  const auto group_of = [&](const row_change& change) {
+    const auto name = batch_.input.is_page ? "" : change.transaction;
+    const auto [group, is_new] =
+        groups.try_emplace({name, name.empty() ? change.key : row_key()});
+    if (is_new) group->second = batch_.transactions.add(name, true);
+    return group->second;
+  };
+  std::ranges::for_each(changes, group_of); // in the order of the inbox
+  // R1.4: a delete can be stored after a request that came while its batch was running.
+  std::stable_partition(changes.begin(), changes.end(),
+                        [](const row_change& change) { return change.is_delete(); });
+  for (auto& change : changes) {
+    fold(change, group_of(change));
+    auto& row = batch_.tasks.at(change.key);
+    row.stored.push_back(std::move(change));
+  }
+}
+
+/// The database has its own transactions already, and an erasure belongs to none (R4.2).
+void applier::add_received(std::span<row_change> transaction) {
+  const auto id = batch_.transactions.add(transaction.front().transaction, false);
+  brake_transaction(transaction, id);
+  for (auto& change : transaction) {
+    if (change.is_own && !batch_.tasks.contains(change.key)) continue;
+    const bool is_member = !change.is_own && change.action != change_action::erase;
+    fold(std::move(change), is_member ? std::optional(id) : std::nullopt);
+  }
+}
+
+std::set<std::string> applier::tables_to_pause(table_changes transaction,
+                                               std::uint64_t time_ms) const {
+  for (auto& [table, change] : transaction)
+    if (const auto size = batch_.table_sizes.find(table); size != batch_.table_sizes.end())
+      change.leaves_empty =
+          size->second >= min_emptying_deletes && size->second <= change.lost();
+  return batch_.input.deletes.tables_to_pause(transaction, options_.max_deletes, time_ms);
+}
+
+/// R4.3: a transaction meets the brake when it arrives, so that it does not matter how long it
+/// then waits for other reasons. The parts of a large one meet it together, in `brake_writes`.
+void applier::brake_transaction(std::span<row_change> transaction,
+                                batch_order::transaction_id id) {
+  const auto is_counted = [&](const row_change& change) {
+    return change.kind == row_kind::local && !change.is_own
+           && !options_.cleaned_tables.contains(change.key.table);
+  };
+  table_changes changes;
+  for (const auto& change : transaction) {
+    if (change.kind == row_kind::open_transaction) return;
+    if (!is_counted(change)) continue;
+    if (change.action == change_action::remove) ++changes[change.key.table].removed;
+    if (change.is_new) ++changes[change.key.table].added;
+  }
+  if (changes.empty()) return;
+  const auto paused = tables_to_pause(changes, transaction.front().time_ms);
+  for (auto& change : transaction) {
+    if (change.action != change_action::remove || !is_counted(change)) continue;
+    if (paused.contains(change.key.table) && change.new_key.empty())
+      change.status = inbox_status::paused;
+    else
+      change.confirmed = consent::many;
+  }
+  if (!paused.empty()) return batch_.transactions.hold(id);
+  batch_.input.deletes.record(changes, transaction.front().time_ms);
+  for (auto& [table, size] : batch_.table_sizes)
+    if (const auto change = changes.find(table); change != changes.end()) {
+      size += change->second.added;
+      size -= std::min(size, change->second.removed);
+    }
+}
+
+void applier::fold(row_change later, std::optional<batch_order::transaction_id> id) {
+  const auto [place, is_first] = batch_.tasks.try_emplace(later.key);
   auto& row = place->second;
   // R4.7: if the row were erased as a whole, it would no longer be on its way to a new key.
   const auto comes_from_here = [&](const auto& other) {
@@ -162,36 +305,46 @@ void applier::fold(row_change later) {
       && std::ranges::any_of(batch_.tasks, comes_from_here))
     return;
   row.order = ++batch_.folded;
-  row.catches_up = row.catches_up || later.action == catch_up;
-  row.has_erasure = row.has_erasure || later.action == erase;
-  if (!later.transaction.empty()) row.transactions.insert(later.transaction);
-  follow_move(row, later);
-  if (is_first) return;
-
-  auto& change = row.change;
-  for (auto& [name, old] : later.before)
-    if (!change.fields.contains(name)) put(change.before, name, std::move(old));
-  change.fields.merge(later.fields);
-  change.awaited.merge(later.awaited);
-  // Otherwise the local row here is not the one that has lost these fields.
-  if (later.number != 0 || !change.has_left) change.anonymised.merge(later.anonymised);
-  const bool was_erased = change.was_erased || change.action == erase || later.was_erased;
-  // A change of the chain has a transaction, and replaces the action. A request has none.
-  const auto action = later.needs_values() && later.transaction.empty()
-                          ? with_request(change.action, later.action)
-                      : later.action == remove && was_erased ? erase
-                                                             : later.action;
-  // After an insert of the application, the local row is no longer the erased one.
-  change.was_erased = was_erased && action != erase && action != keep && action != withdraw
-                      && !(later.is_own && later.is_new);
-  change.is_new = change.is_new || (later.is_new && !later.is_own);
-  if (later.action == upsert) {
-    change.values = std::move(later.values);
-    change.parents = std::move(later.parents);
+  row.catches_up = row.catches_up || later.action == change_action::catch_up;
+  row.has_erasure = row.has_erasure || later.action == change_action::erase;
+  row.is_separable = row.is_separable && is_self_contained(later);
+  if (id) {
+    row.transactions.push_back(*id);
+    auto& changes = batch_.transactions.changes_of(*id);
+    changes.rows.insert(later.key);
+    changes.needs.merge(later.parents); // R7.2
+    if (is_missing(later))
+      changes.provides.insert(later.identities.begin(), later.identities.end());
   }
-  if (std::exchange(change.action, action) == action) return;
-  change.status = inbox_status::waiting;
-  change.confirmed = consent::none;
+  if (!row.is_separable) {
+    row.steps.clear();
+  } else if (!is_first) {
+    if (row.steps.empty()) row.steps.push_back(row.change);
+    row.steps.push_back(later);
+  }
+  row.applied_steps = row.steps.size();
+  if (is_first) {
+    row.change = std::move(later);
+    return follow_move(row, row.change);
+  }
+  if (later.is_own && !later.is_new) follow_own_update(row.change, later);
+  follow_move(row, later);
+  merge_changes(row.change, std::move(later));
+}
+
+/// R4.1: what the local row has of its own update is on the chain, and needs no copy.
+void applier::follow_own_update(row_change& change, const row_change& own) const {
+  for (auto& [name, expected] : change.before) {
+    const auto *old = find(own.before, name), *now = find(own.values, name);
+    if (!own.fields.contains(name) || old == nullptr || now == nullptr) continue;
+    const auto& table = change.key.table;
+    const auto added =
+        options_.counters.contains({table, name}) && !old->is_null() && !now->is_null()
+            ? options_.sum_of(table, name, *now, *old, -1)
+            : std::nullopt;
+    expected =
+        added ? options_.sum_of(table, name, expected, *added, 1).value_or(expected) : *now;
+  }
 }
 
 /// R6.3. `row` has the state before the change, unless that is its first one.
@@ -204,9 +357,7 @@ void applier::follow_move(task& row, const row_change& later) {
   }
   // The application has put another row here, or has removed this one.
   const bool is_replaced = later.is_own && (later.is_new || later.is_delete());
-  if (is_replaced || later.action == change_action::keep
-      || later.action == change_action::withdraw)
-    change.has_left = change.was_deleted = false;
+  if (is_replaced || later.gives_up_insert()) change.has_left = change.was_deleted = false;
   if (is_replaced) change.origin = {};
   if (is_replaced) change.anonymised.clear();
   if (later.is_own) return;
@@ -242,6 +393,49 @@ void applier::follow_move(task& row, const row_change& later) {
   }
 }
 
+void applier::tie_transactions() {
+  auto& transactions = batch_.transactions;
+  for (auto& [key, row] : batch_.tasks) {
+    const auto former = batch_.tasks.find(row.change.origin);
+    if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
+    // R6.3: a row leaves its key and arrives at the new one at once, also in a page or a load.
+    if (row.transactions.empty()) continue;
+    former->second.transactions.push_back(row.transactions.back());
+    transactions.changes_of(row.transactions.back()).rows.insert(former->first);
+  }
+  for (auto& [key, row] : batch_.tasks) {
+    if (row.is_separable) continue;
+    std::ranges::sort(row.transactions);
+    for (std::size_t i = 1; i < row.transactions.size(); ++i)
+      transactions.tie(row.transactions[i - 1], row.transactions[i]);
+    // If a person keeps the deleted row, then the one that was to take its key stays too.
+    for (auto* moved = &row; moved->change.status == inbox_status::paused;) {
+      const auto former = batch_.tasks.find(moved->change.origin);
+      if (former == batch_.tasks.end() || former->second.is_erased()
+          || std::exchange(former->second.change.status, inbox_status::paused)
+                 == inbox_status::paused)
+        break;
+      moved = &former->second;
+    }
+  }
+}
+
+void applier::fetch() {
+  fetch_rows missing;
+  for (const auto& [key, row] : batch_.tasks) {
+    const bool repairs = row.change.action == change_action::repair;
+    const bool has_moved = !row.change.origin.empty();
+    const bool needs_history =
+        row.change.kind == row_kind::local && (row.catches_up || repairs || has_moved);
+    if (row.held ? row.change.needs_values() && !row.change.anonymised.empty()
+                 : row.needs_fetch())
+      missing.rows.push_back({key, needs_history, repairs});
+  }
+  if (missing.rows.empty()) return lock();
+  batch_.now = phase::fetching;
+  effects_.emplace_back(std::move(missing));
+}
+
 void applier::on(rows_fetched answer) {
   TALLYMESH_INVARIANT(batch_.now == phase::fetching);
   for (auto& [key, fetched] : answer.rows) {
@@ -259,75 +453,112 @@ void applier::on(rows_fetched answer) {
   lock();
 }
 
+// --- From tasks to writes
+
 void applier::lock() {
   lock_rows request;
+  bool has_work = false;
   for (auto& [key, row] : batch_.tasks) {
     row.write.reset();
     row.is_anonymised = false;
+    if (row.change.kind == row_kind::mirrored && (!row.held || row.is_erased()))
+      has_work = true;
+    if (row.change.kind != row_kind::local) continue;
+    if (const auto found = batch_.local.find(key);
+        found != batch_.local.end() && found->second.state != local_row::presence::locked)
+      continue;
     if (!row.change.anonymised.empty() && !row.rejects_anonymising) {
       request.keys.insert(key);
       request.anonymised.insert(key);
     }
     if (row.held && !is_cleared(row.change, *row.held)) continue;
     request.keys.insert(key);
-    const bool deletes =
-        row.change.is_delete() || row.fetched.state >= chain_row::presence::deleted;
-    if (deletes || row.change.was_erased || row.change.has_left || !row.change.origin.empty())
+    if (row.change.is_delete() || row.fetched.state >= chain_row::presence::deleted
+        || row.change.action == change_action::withdraw || row.change.was_erased
+        || row.change.was_deleted || row.change.has_left || !row.change.origin.empty())
       request.deleted.insert(key);
-    if (deletes) ++request.deletes[key.table];
   }
-  std::erase_if(request.deletes,
-                [](const auto& table) { return table.second < min_emptying_deletes; });
-  batch_.has_deletes = !request.deleted.empty();
-  if (request.keys.empty()) return finish();
+  batch_.has_deletes =
+      !request.deleted.empty() || (batch_.has_deletes && !batch_.local.empty());
+  if (request.keys.empty() && !has_work) return finish();
   batch_.now = phase::locking;
   effects_.emplace_back(std::move(request));
 }
 
 void applier::on(rows_locked answer) {
   TALLYMESH_INVARIANT(batch_.now == phase::locking);
-  const auto is_locked = [](const auto& row) {
+  const bool has_locked = std::ranges::any_of(answer.rows, [](const auto& row) {
     return row.second.state == local_row::presence::locked;
-  };
-  if (std::ranges::any_of(answer.rows, is_locked)
-      && ++batch_.lock_attempts < max_lock_attempts) {
-    effects_.emplace_back(roll_back{});
-    return lock();
-  }
+  });
   // E3: an entry was given up after the inbox was read, so what it asks for is not folded in.
   for (const auto& [number, key] : answer.inbox)
     if (std::ranges::count(batch_.tasks.at(key).stored, number, &row_change::number) == 0)
       answer.rows.at(key).state = local_row::presence::locked;
-  for (const auto& [key, local] : answer.rows)
-    if (auto& row = batch_.tasks.at(key); !row.held || is_cleared(row.change, *row.held))
-      plan(row, local);
-  carry_moved_rows(answer.rows);
-  pause_mass_deletes(answer.table_sizes);
-  hold_dependents();
-  for (const auto& [key, local] : answer.rows)
-    plan_anonymising(batch_.tasks.at(key), local);
+  answer.rows.merge(batch_.local);
+  batch_.local = std::move(answer.rows);
+  if (has_locked && ++batch_.lock_attempts < max_lock_attempts) return lock();
+  plan_all();
 
-  std::map<std::size_t, row_write> ordered;
+  std::map<std::size_t, const row_write*> ordered;
   for (const auto& [key, row] : batch_.tasks)
-    if (row.write) ordered.emplace(row.order, *row.write);
+    if (row.write) ordered.emplace(row.order, &*row.write);
   if (ordered.empty()) return finish();
   write_rows request;
-  for (auto& [order, write] : ordered)
-    request.writes.push_back(std::move(write));
+  request.writes.reserve(ordered.size());
+  for (const auto& [order, write] : ordered)
+    request.writes.push_back(*write);
   batch_.now = phase::writing;
   effects_.emplace_back(std::move(request));
+}
+
+/// A row that loses its later steps to a held transaction needs another write.
+void applier::plan_all() {
+  bool is_settled = false;
+  do {
+    for (auto& [key, row] : batch_.tasks) {
+      row.write.reset();
+      if (row.change.kind == row_kind::mirrored) plan_mirrored(row);
+      if (row.change.kind == row_kind::local
+          && (!row.held || is_cleared(row.change, *row.held)))
+        plan(row, batch_.local.at(key));
+    }
+    carry_moved_rows();
+    is_settled = !hold_dependents();
+    if (is_settled) brake_writes();
+  } while (!is_settled || hold_dependents());
+  for (const auto& [key, local] : batch_.local)
+    plan_anonymising(batch_.tasks.at(key), local);
+  batch_.local.clear();
+}
+
+/// R1.3. A row that must wait loses its erased values all the same (R4.2).
+void applier::plan_mirrored(task& row) {
+  const auto& change = row.change;
+  if (!row.held && change.needs_values() && !row.fetched.problem.empty())
+    hold(row, inbox_status::rejected, row.fetched.problem);
+  if (row.held && !row.is_erased()) return;
+  const bool is_gone = change.needs_values() ? row.fetched.state != chain_row::presence::present
+                                             : change.is_delete();
+  if (row.held && row.rejects_anonymising) return;
+  if (row.held || is_gone)
+    row.write = {change.key, row_write::kind::remove};
+  else
+    row.write = {change.key, row_write::kind::insert,
+                 change.needs_values() ? row.fetched.values : change.values};
 }
 
 void applier::plan(task& row, const local_row& local) {
   using enum row_write::kind;
   auto& change = row.change;
   const bool is_erasure = change.action == change_action::erase;
+  const bool has_unsent = local.unsent != local_row::outbox::none;
+  if (change.needs_values()) change.values = row.fetched.values;
+  const auto targets = has_unsent ? with_unsent(row, local) : std::nullopt;
   // E3. An erasure waits only if the local row can be a new one (R4.2).
   if (local.state == local_row::presence::locked
-      || (is_erasure ? local.unsent == local_row::outbox::created
-                     : local.unsent != local_row::outbox::none))
+      || (is_erasure ? local.unsent == local_row::outbox::created : has_unsent && !targets))
     return hold(row, inbox_status::waiting);
-  row.has_unsent = local.unsent != local_row::outbox::none;
+  row.has_unsent = has_unsent && is_erasure;
   if (change.is_delete()) {
     if (local.state != local_row::presence::present) return;
     row.write = {change.key, !is_erasure ? remove : row.held ? clear : erase};
@@ -341,10 +572,6 @@ void applier::plan(task& row, const local_row& local) {
     return plan_missing(row, local);
   if (change.needs_values() && !row.fetched.problem.empty())
     return hold(row, inbox_status::rejected, row.fetched.problem);
-  if (change.needs_values()) {
-    change.values = row.fetched.values;
-    change.parents = row.fetched.parents;
-  }
   // The other row may be one that is deleted now, as when only the case of a key changes.
   if (local.state == local_row::presence::ambiguous && !batch_.has_deletes)
     return hold(row, inbox_status::rejected,
@@ -355,11 +582,55 @@ void applier::plan(task& row, const local_row& local) {
   else if (change.has_left || !change.origin.empty())
     row.write = {change.key, displace, change.values};
   else
-    plan_update(row, local);
+    plan_update(row, local, targets ? *targets : change.values);
 }
 
-/// R6.3. If either row is held, `hold_moves` takes the writes back.
-void applier::carry_moved_rows(const std::map<row_key, local_row>& local) {
+/// E3: the chain's values with the unsent additions, and without the other fields that unsent
+/// updates replace. Nothing if they do not commute with the chain's change.
+///
+/// If a partner's change waited for all local ones, a row that both sides keep changing would
+/// never get it. But additions commute, and so do changes of different fields. The result is
+/// derived from the chain's row each time, so no crash can lose or repeat an addition.
+std::optional<value_map> applier::with_unsent(const task& row, const local_row& local) const {
+  const auto& change = row.change;
+  if (local.unsent_entries.empty() || local.state != local_row::presence::present
+      || change.is_delete() || change.was_erased || change.has_left || !change.origin.empty()
+      || (change.needs_values() && row.fetched.state != chain_row::presence::present))
+    return std::nullopt;
+  auto values = change.values;
+  field_names left_alone;
+  for (const auto& update : local.unsent_entries) {
+    if (update.action != entry_action::update || !update.old_key.empty() || !update.before
+        || !update.after || !update.before->problem.empty() || !update.after->problem.empty())
+      return std::nullopt;
+    const auto changed = changed_fields(update);
+    for (auto& [name, content] : values) {
+      const auto* added = find(update.differences, name);
+      const bool is_overwritten = update.overwrites() && !update.table->counters.contains(name);
+      if (added != nullptr) {
+        auto sum = options_.sum_of(change.key.table, name, content, *added, 1);
+        if (!sum || content.is_null()) return std::nullopt;
+        content = std::move(*sum);
+      } else if (changed.contains(name) || is_overwritten) {
+        const auto* sent = find(update.after->values, name);
+        if (change.fields.contains(name) && !has_value(update.before->values, name, content))
+          return std::nullopt;
+        if (sent != nullptr) content = *sent;
+        left_alone.insert(name);
+      }
+    }
+  }
+  // After a discard, the local row can lack what an earlier update has written.
+  for (const auto& name : left_alone)
+    if (change.fields.contains(name) && !has_value(local.values, name, *find(values, name)))
+      return std::nullopt;
+  std::erase_if(values, [&](const auto& field) { return left_alone.contains(field.first); });
+  return values;
+}
+
+/// R6.3. If either row is held, `hold_dependents` takes the writes back.
+void applier::carry_moved_rows() {
+  const auto& local = batch_.local;
   for (auto& [key, row] : batch_.tasks) {
     if (row.write) row.write->has_left = row.change.has_left;
     const auto former = batch_.tasks.find(row.change.origin);
@@ -373,10 +644,19 @@ void applier::carry_moved_rows(const std::map<row_key, local_row>& local) {
   }
 }
 
-void applier::plan_update(task& row, const local_row& local) {
+void applier::plan_update(task& row, const local_row& local, const value_map& targets) {
   const auto& change = row.change;
+  auto sent = local.values; // R4.1: a counter keeps its unsent additions, so they need no copy
+  for (const auto& update : local.unsent_entries)
+    for (const auto& [name, added] : update.differences)
+      if (const auto* sum = find(sent, name))
+        put(sent, name,
+            options_.sum_of(change.key.table, name, *sum, added, -1).value_or(*sum));
+  const auto* stored = row.stored.size() == 1 ? &row.stored.front() : nullptr;
+  const bool is_as_before =
+      stored != nullptr && stored->replaced == digest_of_values(sent, stored->fields);
   row_write write{change.key};
-  for (const auto& [name, target] : change.values) {
+  for (const auto& [name, target] : targets) {
     const auto* present = find(local.values, name);
     if (present != nullptr && *present == target) continue;
     const bool is_outdated = row.catches_up && present != nullptr // R1.5
@@ -387,10 +667,11 @@ void applier::plan_update(task& row, const local_row& local) {
     }
     write.values.emplace_back(name, target);
     // The history does not show the values of a field that a vote has removed.
-    const bool is_of_chain =
-        present != nullptr
-        && (present->is_null()
-            || (!target.is_null() && has_value(change.before, name, *present)));
+    const bool is_of_chain = present != nullptr
+                             && (present->is_null()
+                                 || (!target.is_null()
+                                     && (has_value(change.before, name, *find(sent, name))
+                                         || (is_as_before && stored->fields.contains(name)))));
     if (!is_of_chain) write.copied.insert(name); // R4.1
   }
   if (!write.values.empty()) row.write = std::move(write);
@@ -423,7 +704,7 @@ void applier::plan_anonymising(task& row, const local_row& local) {
 }
 
 /// R1.2: the row stays, unless the chain has deleted it, and either had exactly this row or a
-/// person has asked for a repair.
+/// person has asked for a repair. It also goes if its insert was discarded.
 void applier::plan_missing(task& row, const local_row& local) {
   if (local.state != local_row::presence::present) return;
   const auto state = row.fetched.state;
@@ -432,7 +713,7 @@ void applier::plan_missing(task& row, const local_row& local) {
   const bool withdraws = row.change.action == change_action::withdraw;
   if (withdraws) {
     row.change.confirmed = std::max(row.change.confirmed, consent::many);
-    row.change.origin = {}; // no row arrives here, so the one that has left needs its copy
+    row.change.origin = {}; // R4.1: the row that has left for this key needs a copy
   }
   if (row.change.was_erased
       || (((catches_up && !row.is_inserted_again) || repairs)
@@ -452,27 +733,33 @@ void applier::plan_missing(task& row, const local_row& local) {
 }
 
 bool applier::is_unconfirmed_delete(const task& row) const {
-  return row.write && row.write->action == row_write::kind::remove && !row.write->has_moved
-         && row.change.confirmed == consent::none
-         && !cleaned_tables_.contains(row.change.key.table);
+  return row.write && row.write->action == row_write::kind::remove
+         && row.change.kind == row_kind::local && row.change.confirmed == consent::none
+         && !options_.cleaned_tables.contains(row.change.key.table);
 }
 
-/// R4.3: the tables with the most deletes pause, until the others are within the limit.
-void applier::pause_mass_deletes(const std::map<std::string, std::size_t>& table_sizes) {
-  std::map<std::string, std::size_t> deletes;
-  for (const auto& [key, row] : batch_.tasks)
-    if (is_unconfirmed_delete(row)) ++deletes[key.table];
-  auto paused = batch_.paused_tables;
-  for (const auto& [table, count] : deletes)
-    if (count >= min_emptying_deletes && table_sizes.contains(table)
-        && count >= table_sizes.at(table))
-      paused.insert(table);
-  pause_largest(deletes, max_deletes_ - std::min(max_deletes_, deletes_.recent(batch_.now_ms)),
-                paused);
+/// What the brake has not seen arrive: large transactions, repairs and catch-ups.
+table_changes applier::unbraked_changes() const {
+  table_changes changes;
+  for (const auto& [key, row] : batch_.tasks) {
+    if (is_unconfirmed_delete(row)) ++changes[key.table].removed;
+    if (row.write && row.write->action == row_write::kind::insert) ++changes[key.table].added;
+  }
+  if (!batch_.input.is_page)
+    std::erase_if(changes, [](const auto& table) { return table.second.removed == 0; });
+  return changes;
+}
+
+/// R4.3
+void applier::brake_writes() {
+  if (batch_.input.is_page) return;
+  const auto paused = tables_to_pause(unbraked_changes(), batch_.input.time_ms);
   for (auto& [key, row] : batch_.tasks)
     if (is_unconfirmed_delete(row) && paused.contains(key.table))
       hold(row, inbox_status::paused);
 }
+
+// --- What waits
 
 void applier::on(rows_written answer) {
   TALLYMESH_INVARIANT(batch_.now == phase::writing);
@@ -490,25 +777,43 @@ void applier::on(rows_written answer) {
     return finish();
   }
   effects_.emplace_back(roll_back{});
-  for (auto& [key, found] : answer.violations) { // R2.4, R2.5
-    auto& row = batch_.tasks.at(key);
-    if (row.held && row.write && row.write->action == row_write::kind::update) {
-      row.rejects_anonymising = true;
-      if (row.held != inbox_status::waiting) continue;
-    }
-    if (found.is_referenced) found = cause_of_wait(row.change, std::move(found));
-    hold(row, found.is_referenced ? inbox_status::referenced : inbox_status::rejected,
-         std::move(found.problem));
-    row.change.is_beyond_retry = found.is_beyond_retry;
-  }
+  for (auto& [key, found] : answer.violations) // R2.4, R2.5
+    reject(batch_.tasks.at(key), std::move(found));
   hold_dependents();
-  if (++batch_.write_attempts >= max_write_attempts)
+  if (++batch_.write_attempts >= max_write_attempts) {
     for (auto& [key, row] : batch_.tasks)
-      if ((row.is_untried = !row.held && row.write)) hold(row, inbox_status::waiting);
+      if (!row.held && row.write) {
+        hold(row, inbox_status::waiting);
+        batch_.has_untried = true;
+      }
+    hold_dependents();
+  }
   lock();
 }
 
+void applier::reject(task& row, violation found) {
+  if (row.held && row.write && row.write->action != row_write::kind::clear) {
+    row.rejects_anonymising = true;
+    if (row.held != inbox_status::waiting && row.held != inbox_status::behind) return;
+  }
+  if (found.is_referenced) found = cause_of_wait(row.change, std::move(found));
+  // The table may well take the values that the row had before its last transaction.
+  if (!row.held && !row.steps.empty() && row.applied_steps == row.steps.size()
+      && row.transactions.front() != row.transactions.back()) {
+    row.of_last_step = std::move(found);
+    return batch_.transactions.hold(row.transactions.back());
+  }
+  hold(row, status_for(found), std::move(found.problem));
+  row.change.is_beyond_retry = found.is_beyond_retry;
+}
+
 void applier::hold(task& row, inbox_status status, std::string problem) {
+  if (row.applied_steps < row.steps.size()) row.change = merged(row.steps);
+  row.applied_steps = row.steps.size();
+  // The cause can have been in a step that a later one replaces.
+  if ((status == inbox_status::referenced || status == inbox_status::paused)
+      && !row.change.is_delete())
+    status = inbox_status::waiting;
   row.held = status;
   // A person has agreed to lose the rows that depended on it then, not those that come later.
   if (status == inbox_status::referenced)
@@ -518,138 +823,123 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
   row.write.reset();
 }
 
-void applier::hold_dependents() {
-  do
-    hold_transactions();
-  while (hold_moves() || hold_children());
-}
-
-/// R6.3: a row leaves its key and arrives at the new one at once. An erasure does not wait for
-/// that. Returns whether it has held any.
-bool applier::hold_moves() {
-  std::multimap<task*, task*> links;
-  std::vector<task*> causes;
-  for (auto& [key, row] : batch_.tasks) {
-    const auto former = batch_.tasks.find(row.change.origin);
-    if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
-    links.insert({{&row, &former->second}, {&former->second, &row}});
-    for (auto* linked : {&row, &former->second})
-      if (linked->held) causes.push_back(linked);
-  }
-  const auto known = causes.size();
-  for (std::size_t i = 0; i < causes.size(); ++i)
-    for (auto [link, end] = links.equal_range(causes[i]); link != end; ++link) {
-      auto &cause = *link->first, &row = *link->second;
-      if (row.held || row.has_erasure) continue;
-      const bool is_brief = cause.held == inbox_status::waiting;
-      hold(row, is_brief ? inbox_status::waiting : inbox_status::behind);
-      if (!is_brief) row.change.transaction = cause.change.transaction;
-      causes.push_back(&row);
-    }
-  return causes.size() > known;
-}
-
-/// R7.2. Returns whether it has held any.
-bool applier::hold_children() {
-  std::map<link_id, std::vector<task*>> children;
-  for (auto& [key, row] : batch_.tasks)
-    if (row.write && !row.held && !row.change.is_delete())
-      for (const auto& link : row.change.parents)
-        children[link].push_back(&row);
-  if (children.empty()) return false;
-  std::vector<std::pair<link_id, inbox_status>> missing(batch_.missing_parents.begin(),
-                                                        batch_.missing_parents.end());
-  const auto add_missing = [&](const task& row) {
-    for (const auto& link : row.change.identities)
-      if (row.held && is_missing(row.change, *row.held)) missing.emplace_back(link, *row.held);
-  };
+/// R2.6: a held row holds its transactions, and these hold their other rows. Returns whether a
+/// transaction has begun to wait.
+bool applier::hold_dependents() {
+  auto& transactions = batch_.transactions;
   for (const auto& [key, row] : batch_.tasks)
-    add_missing(row);
-  bool has_held = false;
-  for (std::size_t i = 0; i < missing.size(); ++i)
-    for (auto* child : std::exchange(children[missing[i].first], {})) {
-      if (child->held) continue;
-      hold(*child, missing[i].second == inbox_status::waiting ? inbox_status::waiting
-                                                              : inbox_status::behind);
-      add_missing(*child);
-      has_held = true;
+    if (row.held && !row.transactions.empty()
+        && (row.change.action != change_action::erase || row.change.has_left))
+      transactions.hold(row.transactions.front());
+  if (!transactions.hold_dependents()) return false;
+  for (auto& [key, row] : batch_.tasks) {
+    if (row.held || row.is_erased()) continue;
+    const auto first_held =
+        std::ranges::find_if(row.transactions, [&](auto id) { return transactions.waits(id); });
+    const auto applied = static_cast<std::size_t>(first_held - row.transactions.begin());
+    if (first_held == row.transactions.end()) continue;
+    if (applied == 0) {
+      hold(row, inbox_status::behind);
+    } else if (applied < row.applied_steps) {
+      row.applied_steps = applied;
+      row.change = merged(std::span(row.steps).first(applied));
     }
-  return has_held;
+  }
+  return true;
 }
 
-/// R2.6: a transaction of the chain is applied as a whole, or waits as a whole.
-void applier::hold_transactions() {
-  std::vector<task*> causes;
-  for (auto& [key, row] : batch_.tasks)
-    if (row.held && row.held != inbox_status::waiting && !row.transactions.empty()
-        && !is_cleared(row.change, *row.held))
-      causes.push_back(&row);
-  if (causes.empty()) return;
-  std::map<std::string, std::vector<task*>> members;
-  for (auto& [key, row] : batch_.tasks)
-    for (const auto& name : row.transactions)
-      members[name].push_back(&row);
-  while (!causes.empty()) {
-    auto& cause = *causes.back();
-    causes.pop_back();
-    if (cause.change.transaction.empty())
-      cause.change.transaction = *cause.transactions.begin();
-    for (const auto& name : cause.transactions)
-      for (auto* row : std::exchange(members[name], {})) {
-        if (row->held == inbox_status::waiting || row->change.action == change_action::erase)
-          continue;
-        row->change.transaction = cause.change.transaction;
-        if (row->held) continue;
-        hold(*row, inbox_status::behind);
-        causes.push_back(row);
-      }
+/// Leaves the row in the inbox, or the steps that it has not applied.
+void applier::store_held(task& row, commit& done) {
+  auto change = row.held ? std::move(row.change)
+                         : merged(std::span(row.steps).subspan(row.applied_steps));
+  if (change.status != inbox_status::paused) // R4.3: only a person ends that
+    change.status = row.held.value_or(inbox_status::behind);
+  // A batch that has not come to its writes has not shown that the table would take the row.
+  if (const auto* stored = row.stored.empty() ? nullptr : &row.stored.front();
+      stored != nullptr && batch_.write_attempts == 0 && !batch_.input.is_page
+      && !row.is_erased()
+      && (stored->status == inbox_status::rejected
+          || stored->status == inbox_status::referenced)
+      && (change.status == inbox_status::waiting || change.status == inbox_status::behind)
+      && stored->is_delete() == change.is_delete()) {
+    change.status = stored->status;
+    change.problem = stored->problem;
+    change.is_beyond_retry = stored->is_beyond_retry;
   }
+  if (row.of_last_step && change.status == inbox_status::behind) {
+    change.status = status_for(*row.of_last_step);
+    change.problem = std::move(row.of_last_step->problem);
+    change.is_beyond_retry = row.of_last_step->is_beyond_retry;
+  }
+  if (change.kind == row_kind::mirrored) {
+    change.action = change_action::refresh;
+    change.was_erased = change.was_deleted = false;
+  } else if (change.action <= change_action::refresh && !change.is_delete()) {
+    change.action = row.catches_up ? change_action::catch_up : change_action::refresh;
+  }
+  if (!is_missing(change)) change.identities.clear();
+
+  const bool is_member =
+      !row.transactions.empty() && (change.action != change_action::erase || change.has_left);
+  if (!batch_.input.is_page)
+    change.transaction =
+        is_member
+            ? batch_.transactions.group_of(row.transactions[row.held ? 0 : row.applied_steps])
+            : "";
+  auto new_fields = change.fields;
+  change.replaced = 0;
+  for (auto& stored : row.stored) {
+    std::erase_if(new_fields, [&](const auto& name) { return stored.fields.contains(name); });
+    change.replaced ^= stored.replaced;
+    if (done.merged.contains(stored.transaction))
+      stored.transaction = done.merged.at(stored.transaction);
+  }
+  change.replaced ^= digest_of_values(change.before, new_fields);
+  // A digest must not outlast erased values (R4.2, R4.7).
+  if (row.stored.size() > 1 || row.is_erased() || done.anonymised.contains(change.key))
+    change.replaced = 0;
+  if (row.stored.size() == 1 && !batch_.input.is_page) {
+    auto& stored = row.stored.front();
+    const bool is_restated = std::set{stored.status, change.status}
+                             == std::set{inbox_status::waiting, inbox_status::behind};
+    if (is_restated) stored.status = change.status;
+    // Rewriting it could lose a decision that is made at this moment.
+    if (is_same_in_inbox(stored, change)) {
+      if (is_restated) done.new_statuses[change.status].push_back(stored.number);
+      return row.stored.clear();
+    }
+  }
+  change.values = change.before = {};
+  done.held.push_back(std::move(change));
 }
 
 void applier::finish() {
-  commit done;
-  auto deletes = deletes_;
-  std::map<std::size_t, task*> ordered;
-  for (auto& [key, row] : batch_.tasks)
-    ordered[row.order] = &row;
-  std::map<std::string, std::size_t> groups; // in `untried`
-  for (const auto& [order, pointer] : ordered) {
-    auto& row = *pointer;
+  commit done{.merged = batch_.transactions.merged_groups(),
+              .deletes = std::move(batch_.input.deletes),
+              .has_untried = batch_.has_untried};
+  if (batch_.input.is_page)
+    done.unbraked = unbraked_changes();
+  else if (const auto changes = unbraked_changes(); !changes.empty())
+    done.deletes.record(changes, batch_.input.time_ms);
+  std::map<std::size_t, std::pair<const row_key, task>*> ordered;
+  for (auto& named : batch_.tasks)
+    ordered[named.second.order] = &named;
+  for (const auto& [order, named] : ordered) {
+    auto& [key, row] = *named;
     auto& change = row.change;
-    const auto key = change.key;
-    if (row.is_untried) {
-      const auto next = done.untried.size();
-      const auto group = change.transaction.empty()
-                             ? next
-                             : groups.try_emplace(change.transaction, next).first->second;
-      (group == next ? done.untried.emplace_back() : done.untried[group]).insert(key);
-    }
-    TALLYMESH_INVARIANT(!row.write || !row.held || row.write->action == row_write::kind::clear
-                        || row.is_anonymised);
+    TALLYMESH_INVARIANT(!row.write || !row.held || row.is_erased() || row.is_anonymised
+                        || row.write->action == row_write::kind::clear);
     if (!change.anonymised.empty()) done.anonymised[key] = change.anonymised;
     if (row.is_anonymised) change.anonymised.clear();
-    if (row.has_erasure || change.action == change_action::erase || change.was_erased)
-      done.erased.push_back(key); // R4.2
+    if (change.kind == row_kind::local && row.is_erased()) done.erased.push_back(key); // R4.2
     // R6.2: a change that is on its way can store the erased row again.
     if (row.has_unsent && !row.held) done.held.push_back({key, change_action::refresh});
     if (row.differs) done.differing.insert(key.table);
     done.written += row.write && !row.held ? 1 : 0;
-    if (is_unconfirmed_delete(row)) {
-      deletes.add(batch_.now_ms, 1);
-      done.deletes = deletes;
-    }
-    if (row.held) {
-      change.status = *row.held;
-      if (!change.is_delete() && change.action <= change_action::refresh)
-        change.action = row.catches_up ? change_action::catch_up : change_action::refresh;
-      // Rewriting it could lose a decision that is made at this moment.
-      if (row.stored.size() == 1 && is_same_in_inbox(row.stored.front(), change)) continue;
-      done.held.push_back(std::move(change));
-    }
+    if (row.held || row.applied_steps < row.steps.size()) store_held(row, done);
     for (const auto& stored : row.stored)
       done.resolved.push_back(stored.number);
   }
-  deletes_ = deletes;
   batch_ = {};
   effects_.emplace_back(std::move(done));
 }

@@ -2,10 +2,19 @@
 // effects out (RULES.md). Effects are carried out in order. The last one is either `commit`, or
 // its answer is the next event. After any failure the transaction is rolled back, and the next
 // event is batch_received. Pure; one thread.
+//
+// A transaction is the only unit that waits. The inbox has no values, so it cannot keep two
+// changes of one row apart. Therefore the transactions that wait for each other form a group: a
+// set of keys, which each later transaction joins whole if it touches one of them. A group is
+// released at once, with the values that its rows have at the height of that batch.
 #pragma once
 
+#include "tools/sync/machines/batch_order.hpp"
+#include "tools/sync/machines/brake.hpp"
+#include "tools/sync/machines/entry.hpp"
 #include "tools/sync/machines/inbox.hpp"
 
+#include <functional>
 #include <variant>
 
 namespace tallymesh::tally::sync::applying {
@@ -27,11 +36,14 @@ struct local_row {
   value_map values{}; ///< shared fields; none for a column whose value does not fit its field
   outbox unsent = outbox::none;
   identity anonymised = identity::same; ///< only for lock_rows::anonymised
+  /// Of outbox::changed: all these entries, ascending. None if one of them is discarded, or the
+  /// chain may have had it at that height.
+  std::vector<entry> unsent_entries{};
 };
 
 struct row_write {
   enum class kind {
-    insert,
+    insert, ///< into a mirror also over an existing row
     update,
     replace,  ///< an erased row by a new one, so that its local columns go
     displace, ///< a row by another one, which has moved here or is new
@@ -64,16 +76,20 @@ struct violation {
 struct batch_received {
   std::vector<row_change> changes;
   std::set<row_key> inbox_keys{};
-  std::uint64_t now_ms = 0;
-  std::set<std::string> ended{}; ///< large transactions; `inbox_keys` has all their rows
+  std::set<std::string> groups{}; ///< these may be released; `inbox_keys` has all their rows
+  /// `inbox_keys` are some rows of a large group. Each is applied if it can be, and the caller
+  /// commits only when all of the group are.
+  bool is_page = false;
+  /// More changes follow up to the height of the batch, so a fetched row could have those.
+  bool has_sequel = false;
+  brake deletes{};
+  std::uint64_t time_ms = 0; ///< of the newest block
 };
 
 struct inbox_read {
-  std::vector<row_change> changes;       ///< ascending
-  std::set<std::string> paused_tables{}; ///< with any key
-  std::vector<row_change> parents{}; ///< of other keys: those that these rows could refer to
-  std::vector<std::pair<row_key, row_key>>
-      moves{}; ///< key and origin, of all rows that have one
+  std::vector<row_change> changes; ///< ascending
+  std::set<row_key> linked{};      ///< see read_inbox::moves
+  std::map<std::string, std::uint64_t> table_sizes{};
 };
 
 struct rows_fetched {
@@ -86,8 +102,6 @@ struct rows_locked {
   std::map<row_key, local_row> rows;
   /// Numbers of the inbox for these keys, read after the outbox.
   std::map<std::uint64_t, row_key> inbox{};
-  /// For each table of lock_rows::deletes: its rows, counted up to one more than that.
-  std::map<std::string, std::size_t> table_sizes{};
 };
 
 struct rows_written {
@@ -102,6 +116,11 @@ using event = std::variant<batch_received, inbox_read, rows_fetched, rows_locked
 
 struct read_inbox {
   std::set<row_key> keys;
+  link_ids links{}; ///< also the rows that were stored with one of these `identities`
+  /// The tables that could become empty. Their rows are counted up to this number.
+  std::map<std::string, std::uint64_t> counted{};
+  /// R6.3: how far to follow the rows that move from or to these keys.
+  enum class reach { none, one_step, all } moves = reach::one_step;
 };
 
 /// As they were at the height of the batch.
@@ -114,11 +133,11 @@ struct fetch_rows {
   std::vector<request> rows;
 };
 
-/// Begins the transaction. It locks each row before it looks into the outbox (E3).
+/// Begins the transaction, unless an earlier one has. It locks each row before it looks into
+/// the outbox (E3), and waits for no lock.
 struct lock_rows {
   std::set<row_key> keys;
-  std::set<row_key> deleted{};                  ///< these need an exclusive lock
-  std::map<std::string, std::size_t> deletes{}; ///< tables that could become empty
+  std::set<row_key> deleted{}; ///< these need an exclusive lock
   std::set<row_key> anonymised{};
 };
 
@@ -135,23 +154,33 @@ struct commit {
   std::vector<row_change> held{};        ///< to be appended to it
   std::vector<row_key> erased{};         ///< their copies for undo are to be removed
   std::set<std::string> differing{};     ///< tables that are to be compared (R6.2)
-  std::optional<delete_meter> deletes{};
-  std::size_t written = 0; ///< rows
-  /// The batch had too many violations. These rows of `held` are to be tried one transaction at
-  /// a time.
-  std::vector<std::set<row_key>> untried{};
+  /// Rows of the inbox that only become a cause, or cease to be one. So they keep their age.
+  std::map<inbox_status, std::vector<std::uint64_t>> new_statuses{};
+  std::map<std::string, std::string> merged{}; ///< groups of the inbox, and their new names
+  brake deletes{};
+  table_changes unbraked{}; ///< of a page: what the caller must show to the brake
+  std::size_t written = 0;  ///< rows
+  /// The batch had too many violations. What it has held is to be tried one group at a time.
+  bool has_untried = false;
   std::map<row_key, field_names> anonymised{}; ///< to be removed from the copies for undo
 };
 
 using effect = std::variant<read_inbox, fetch_rows, lock_rows, write_rows, roll_back, commit>;
 
+struct options {
+  std::uint64_t max_deletes = 0;
+  std::set<std::string> cleaned_tables{};                   ///< their deletes never pause
+  std::set<std::pair<std::string, std::string>> counters{}; ///< table and field; we add to them
+  /// Adds the second value of a counter to the first, or subtracts it. Nothing if the sum does
+  /// not fit.
+  std::function<std::optional<value>(const std::string& table, const std::string& field,
+                                     const value&, const value&, int sign)>
+      sum_of{};
+};
+
 class applier {
 public:
-  /// `cleaned_tables`: their deletes never pause.
-  applier(std::uint64_t max_deletes, delete_meter deletes,
-          std::set<std::string> cleaned_tables = {})
-      : max_deletes_(max_deletes), deletes_(deletes),
-        cleaned_tables_(std::move(cleaned_tables)) {}
+  explicit applier(options chosen) : options_(std::move(chosen)) {}
 
   std::vector<effect> handle(event happened);
 
@@ -161,8 +190,14 @@ private:
   /// All that is to be done to one row.
   struct task {
     row_change change;
-    std::vector<row_change> stored{}; ///< its rows of the inbox
-    std::set<std::string> transactions{};
+    std::vector<row_change> stored{};                        ///< its rows of the inbox
+    std::vector<batch_order::transaction_id> transactions{}; ///< of each change, ascending
+    /// Its changes, if there are several, and the first ones can be applied without the others.
+    /// Then `change` has only `applied_steps` of them, unless the row is held.
+    std::vector<row_change> steps{};
+    std::size_t applied_steps = 0;
+    std::optional<violation> of_last_step{};
+    bool is_separable = true;
     std::size_t order = 0; ///< of its last change
     bool catches_up = false;
     bool has_erasure = false;       ///< also if a later change has replaced it
@@ -171,9 +206,19 @@ private:
     chain_row fetched{};
     std::optional<row_write> write{};
     std::optional<inbox_status> held{}; ///< stays for the rest of the batch
-    bool differs = false, is_untried = false;
+    bool differs = false;
     bool is_anonymised = false;       ///< after `write`, no erased value is left
     bool rejects_anonymising = false; ///< the table does, even without the other fields
+
+    bool needs_fetch() const {
+      return change.kind != row_kind::open_transaction
+             && (change.needs_values() || catches_up
+                 || (change.is_delete() && !stored.empty()));
+    }
+    /// R4.2: it waits for no other row.
+    bool is_erased() const {
+      return has_erasure || change.was_erased || change.action == change_action::erase;
+    }
   };
 
   void on(batch_received batch);
@@ -183,41 +228,49 @@ private:
   void on(rows_written answer);
 
   bool reads_linked_rows(const inbox_read& inbox);
-  void fold(row_change later);
+  void add_stored(std::vector<row_change> changes);
+  void add_received(std::span<row_change> transaction);
+  std::set<std::string> tables_to_pause(table_changes transaction, std::uint64_t time_ms) const;
+  void brake_transaction(std::span<row_change> transaction, batch_order::transaction_id id);
+  void fold(row_change later, std::optional<batch_order::transaction_id> id);
+  void follow_own_update(row_change& change, const row_change& own) const;
   void follow_move(task& row, const row_change& later);
-  void carry_moved_rows(const std::map<row_key, local_row>& local);
-  bool hold_moves();
+  void tie_transactions();
+  void fetch();
+
   void lock();
+  void plan_all();
   void plan(task& row, const local_row& local);
-  void plan_update(task& row, const local_row& local);
+  void plan_mirrored(task& row);
+  std::optional<value_map> with_unsent(const task& row, const local_row& local) const;
+  void plan_update(task& row, const local_row& local, const value_map& targets);
   void plan_anonymising(task& row, const local_row& local);
   void plan_missing(task& row, const local_row& local);
+  void carry_moved_rows();
   bool is_unconfirmed_delete(const task& row) const;
-  void pause_mass_deletes(const std::map<std::string, std::size_t>& table_sizes);
+  table_changes unbraked_changes() const;
+  void brake_writes();
+
+  void reject(task& row, violation found);
   void hold(task& row, inbox_status status, std::string problem = {});
-  void hold_dependents();
-  bool hold_children();
-  void hold_transactions();
+  bool hold_dependents();
+  void store_held(task& row, commit& done);
   void finish();
 
-  const std::uint64_t max_deletes_;
-  delete_meter deletes_;
-  const std::set<std::string> cleaned_tables_;
+  const options options_;
   std::vector<effect> effects_;
 
   struct batch_state {
     phase now = phase::idle;
-    std::uint64_t now_ms = 0;
-    std::vector<row_change> received{};
-    std::set<row_key> inbox_keys{};
-    std::set<std::string> ended{};
-    std::set<row_key> keys{}; ///< that the inbox was read for
+    batch_received input{};
+    read_inbox asked{};
+    std::map<std::string, std::uint64_t> table_sizes{};
     std::map<row_key, row_key>
         moving{}; ///< by new key, the origins of rows that have not arrived
     std::map<row_key, task> tasks{};
-    std::map<link_id, inbox_status> missing_parents{}; ///< they are in the inbox
-    std::set<std::string> paused_tables{};
-    bool has_deletes = false;
+    batch_order transactions{};
+    std::map<row_key, local_row> local{}; ///< what the present database transaction has found
+    bool has_deletes = false, has_untried = false;
     std::size_t folded = 0, lock_attempts = 0, write_attempts = 0;
   } batch_;
 };

@@ -21,13 +21,14 @@ constexpr auto names_of(change_action) {
                     "keep",   "withdraw", "catch_up", "repair"};
 }
 
+/// Why a row waits. All but `behind` are causes, for which its whole group waits.
 enum class inbox_status {
   waiting,    ///< for a local change or a lock, or for its turn
   rejected,   ///< by the local table
   paused,     ///< one of too many deletes
   referenced, ///< a delete of a row that other rows depend on
-  behind,     ///< its parent, or another row of its transaction, has one of the other statuses
-  incomplete, ///< a part of a large transaction whose end has not come (R2.7)
+  behind,     ///< only for another row of its group
+  incomplete, ///< of a row_kind::open_transaction whose end has not come
 };
 constexpr auto names_of(inbox_status) {
   return std::array{"waiting", "rejected", "paused", "referenced", "behind", "incomplete"};
@@ -37,14 +38,21 @@ constexpr auto names_of(inbox_status) {
 enum class consent { none, many, cascade };
 constexpr auto names_of(consent) { return std::array{"none", "many", "cascade"}; }
 
+enum class row_kind {
+  local,
+  mirrored,
+  /// R2.7: no row, but a large transaction. Each of its parts changes it, and so does its end.
+  open_transaction,
+};
+
 struct row_change {
   row_key key;
   change_action action = change_action::refresh;
-  field_names fields{};      ///< only these may be written into an existing row (R1.1)
-  bool was_erased = false;   ///< the local row is an earlier one, which the chain has erased
-  std::string transaction{}; ///< changes with the same one are applied together
+  field_names fields{};    ///< only these may be written into an existing row (R1.1)
+  bool was_erased = false; ///< the local row is an earlier one, which the chain has erased
+  /// Changes with the same one are applied together. In the inbox it names the group.
+  std::string transaction{};
 
-  std::set<std::string> awaited{}; ///< the large transactions that it is a part of (R2.7)
   /// R6.3: the row has had this key, so the local row there has its other columns.
   row_key origin{};
   bool has_left = false; ///< the local row here has another key on the chain, or none
@@ -60,8 +68,12 @@ struct row_change {
   std::string problem{};
   bool is_emptied = false;      ///< of a referenced row: it has no shared value any more
   bool is_beyond_retry = false; ///< of a referenced row: no consent lets its delete pass
+  /// R4.1: a digest of the values that `fields` had on the chain before the row began to wait.
+  std::uint64_t replaced = 0;
+  std::uint64_t time_ms = 0; ///< of the block of its first change; also in memory
 
   // Only in memory:
+  row_kind kind = row_kind::local;
   value_map values{};  ///< of an upsert: the shared fields
   value_map before{};  ///< the values that `fields` had on the chain, if they are known
   bool is_own = false; ///< this database has sent it, so the local row has it already
@@ -74,6 +86,9 @@ struct row_change {
 
   bool is_delete() const {
     return action == change_action::remove || action == change_action::erase;
+  }
+  bool gives_up_insert() const {
+    return action == change_action::keep || action == change_action::withdraw;
   }
   bool needs_values() const { return action >= change_action::refresh; }
 };

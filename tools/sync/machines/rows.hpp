@@ -63,7 +63,6 @@ struct chain_row {
   field_names opaque{};            ///< hidden from the account, or encrypted for other nodes
   std::vector<value_map> past{};   ///< earlier values, if they were asked for
   std::string problem{};           ///< why a value cannot be read
-  link_ids parents{};              ///< the rows that it refers to
   bool is_of_this_account = false; ///< which has changed it last
   origin counted = origin::unknown; ///< only if it was asked for
   bool is_erased_later = false;     ///< it existed at the height that was asked for
@@ -101,32 +100,5 @@ struct captured_table {
 
 /// A delete that empties a table of fewer rows does not pause.
 constexpr std::size_t min_emptying_deletes = 10;
-
-/// Counts the deletes that nobody has confirmed, in this interval and the one before. So many
-/// small transactions pause like one large transaction (R4.3).
-struct delete_meter {
-  static constexpr std::uint64_t interval_ms = 300'000;
-  std::uint64_t interval = 0, current = 0, previous = 0;
-
-  std::uint64_t recent(std::uint64_t now_ms) const {
-    const auto now = now_ms / interval_ms;
-    return now <= interval ? current + previous : now == interval + 1 ? current : 0;
-  }
-  void add(std::uint64_t now_ms, std::uint64_t deletes) {
-    if (const auto now = now_ms / interval_ms; now > interval) *this = {now, 0, recent(now_ms)};
-    current += deletes;
-  }
-};
-
-/// Adds the tables with the most deletes to `paused`, until the others have at most `allowed`.
-template <class Table>
-void pause_largest(const std::map<Table, std::size_t>& deletes, std::uint64_t allowed,
-                   std::set<Table>& paused) {
-  std::multimap<std::size_t, Table> by_count;
-  for (const auto& [table, count] : deletes)
-    if (!paused.contains(table)) by_count.emplace(count, table);
-  for (std::uint64_t total = 0; const auto& [count, table] : by_count)
-    if ((total += count) > allowed) paused.insert(table);
-}
 
 } // namespace tallymesh::tally::sync

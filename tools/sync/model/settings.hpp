@@ -74,7 +74,7 @@ struct settings {
   bool allows_unlimited_log = false;
   bool acknowledges_deliveries = false;
   bool is_atomic = true;           ///< false: each change of a row is an operation of its own
-  std::uint64_t max_deletes = 500; ///< see delete_meter
+  std::uint64_t max_deletes = 500; ///< see brake
   std::uint64_t keep_days = 3;     ///< finished entries of the outbox, and copies for undo
   std::uint64_t verify_hours = 24; ///< 0: tables are compared only for a cause
   serial_range range;              ///< of the keys that this database generates

@@ -1,19 +1,11 @@
 #include "tools/sync/model/state.hpp"
 
-#include <sstream>
-
 namespace tallymesh::tally::sync {
 
 namespace {
 
 /// By column.
 using stored_cells = std::map<std::string, database::cell>;
-
-delete_meter meter_in(const std::string& text) {
-  delete_meter deletes;
-  std::istringstream(text) >> deletes.interval >> deletes.current >> deletes.previous;
-  return deletes;
-}
 
 /// Calls `visit` with the name and the member of each column of tally_tables.
 void each_table_member(auto& state, const auto& visit) {
@@ -124,11 +116,6 @@ std::vector<std::string> sync_state::tables_with(table_role role) const {
   return names;
 }
 
-std::string meter_text(const delete_meter& deletes) {
-  return std::to_string(deletes.interval) + " " + std::to_string(deletes.current) + " "
-         + std::to_string(deletes.previous);
-}
-
 sync_state state_in(const std::vector<text_row>& rows) {
   using enum state_key;
   state_values values;
@@ -153,8 +140,7 @@ sync_state state_in(const std::vector<text_row>& rows) {
                    .history_for = values[history_for],
                    .position = values[position],
                    .height = number_in(values[height]),
-                   .deletes_sent = meter_in(values[deletes_sent]),
-                   .deletes_applied = meter_in(values[deletes_applied])};
+                   .deletes_applied = brake::from_text(values[deletes_applied])};
   if (values.contains(identity_location))
     state.identity = {values[identity_name], values[identity_lineage],
                       values[identity_location]};

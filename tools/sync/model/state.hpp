@@ -40,7 +40,7 @@ struct sync_state {
   std::uint64_t height = 0;                    ///< of the mirrors
   std::optional<std::uint64_t> local_height{}; ///< of the others; it can be lower after a load
 
-  delete_meter deletes_sent{}, deletes_applied{};
+  brake deletes_applied{};
   std::map<std::string, table_state> tables{}; ///< by the name in the file
 
   bool is_set_up() const { return !chain.empty(); }
@@ -73,8 +73,8 @@ enum class state_key {
   history_for,
   position,
   height,
+  claimed_height, ///< only for the readers of mirrors; see claim_mirror_height
   local_height,
-  deletes_sent,
   deletes_applied,
   topic_schemas,
   sender_brake,
@@ -88,14 +88,12 @@ constexpr auto names_of(state_key) {
                     "diverged_at",     "promoted_at",      "recoveries",
                     "keeps_lost_rows", "erased_through",   "reused_keys",
                     "loaded_for",      "history_for",      "position",
-                    "height",          "local_height",     "deletes_sent",
+                    "mirror_height",   "height",           "local_height",
                     "deletes_applied", "topic_schemas",    "sender_brake",
                     "last_decision"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;
-
-std::string meter_text(const delete_meter& deletes);
 
 /// From the rows of tally_state; without `tables`.
 sync_state state_in(const std::vector<text_row>& rows);

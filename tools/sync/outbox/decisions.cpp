@@ -180,9 +180,6 @@ result<decided> decide(local_database& local, const entry_decoder* decoder,
       TALLYMESH_CHECK(
           local.execute("release_inbox_rows", {{"status", constant(inbox_status::rejected)}}));
     }
-    if (entries.incomplete) {
-      TALLYMESH_CHECK(add(local.run(local.sql().fill("release_incomplete_rows"))));
-    }
     return entries.chain_deletes ? add(decide_chain_deletes(local, choice)) : result<void>();
   };
   // The applier does not wait for us. So a snapshot makes PostgreSQL decide exactly the deletes

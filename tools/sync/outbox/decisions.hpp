@@ -11,7 +11,6 @@ struct selection {
   bool all = false;                   ///< refused ones and conflicts
   bool local_deletes = false;         ///< paused entries of the outbox
   bool chain_deletes = false;         ///< deletes of the chain that wait for a person
-  bool incomplete = false; ///< rows of the chain that wait for the end of their transaction
   std::string deletes_version{}; ///< if not empty, the deletes of its side must still have it
   /// The refused, conflicting and paused transactions that change one of these. An empty `hex`
   /// stands for all rows of the table.

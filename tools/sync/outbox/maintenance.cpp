@@ -265,7 +265,10 @@ result<void> rewind(local_database& local, const client::session& session,
     values[state_key::position] = id_after(session, height);
   if (state.height > height && !state.keeps_lost_rows)
     values[state_key::keeps_lost_rows] = "suspected";
-  values[state_key::loaded_for] = "";
+  values[state_key::loaded_for] = values[state_key::claimed_height] = "";
+  // R2.7: if the parts of a transaction were lost, no end will come for them.
+  TALLYMESH_CHECK(
+      local.execute("release_inbox_rows", {{"status", constant(inbox_status::incomplete)}}));
   for (const auto& [name, table] : state.tables) {
     TALLYMESH_CHECK(local.change_table(name, table_events::mesh_recovered{height}));
   }

@@ -12,7 +12,7 @@ status in ('paused', 'referenced')
 (status = 'referenced' and is_beyond_retry = 1)
 
 -- name: inbox_columns
-number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, awaited, origin_key, has_left, was_deleted,
+number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, replaced, changed_ms, origin_key, has_left, was_deleted,
   is_emptied, is_beyond_retry, anonymised
 
 -- name: has_inbox_rows
@@ -27,6 +27,12 @@ select {inbox_columns} from {tally_inbox} where row_key in {keys}
 -- name: inbox_rows_of_tables
 select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 
+-- name: has_inbox_rows_of_tables
+select 1 from {tally_inbox} where chain_table in {targets} limit 1
+
+-- name: inbox_rows_of_links
+select {inbox_columns} from {tally_inbox} where link in {links}
+
 -- name: has_unmoved_row
 -- The local row with this key is still the one that the chain has moved or erased.
 select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erased = 1 or action = 'erase') limit 1
@@ -36,8 +42,11 @@ select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erase
 select 1 from {tally_inbox} where row_key = {key} and has_left = 1
   and not exists (select 1 from {tally_inbox} where origin_key = {key}) limit 1
 
+-- name: has_erased_values
+(was_erased = 1 or action = 'erase' or anonymised is not null)
+
 -- name: has_waiting_erasures
-select 1 from {tally_inbox} where (was_erased = 1 or action = 'erase' or anonymised is not null) and not {is_emptied} limit 1
+select 1 from {tally_inbox} where {has_erased_values} and not {is_emptied} limit 1
 
 -- name: local_row_in_inbox
 -- Whether the local row with this key is still to be anonymised, erased or deleted.
@@ -47,17 +56,9 @@ select max(case when anonymised is not null then 1 else 0 end) as is_to_anonymis
 from {tally_inbox} where row_key = {key}
 
 -- name: inbox_moves
--- With a range, the index serves it.
-select row_key, origin_key from {tally_inbox} where origin_key > ''
-
--- name: incomplete_rows
-select {inbox_columns} from {tally_inbox} where status = 'incomplete' and row_key in {keys}
-
--- name: incomplete_transactions
-select distinct transaction_id, awaited from {tally_inbox} where status = 'incomplete'
-
--- name: inbox_keys_of_transactions
-select row_key from {tally_inbox} where transaction_id in {transactions}
+select row_key, origin_key from {tally_inbox} where row_key in {keys} and origin_key is not null
+union all
+select row_key, origin_key from {tally_inbox} where origin_key in {keys}
 
 -- name: inbox_keys
 select row_key from {tally_inbox}
@@ -65,20 +66,66 @@ select row_key from {tally_inbox}
 -- name: inbox_keys_with_status
 select row_key from {tally_inbox} where status = {status}
 
--- name: all_inbox_transactions
-select row_key, transaction_id, action, anonymised from {tally_inbox} where status <> 'incomplete' or anonymised is not null
-order by transaction_id, number
+-- name: waiting_inbox_keys
+select row_key from {tally_inbox} where {is_waiting} or {is_in_waiting_group}
 
--- name: waiting_inbox_transactions
-select row_key, transaction_id, action, anonymised from {tally_inbox}
-where status = 'waiting' or transaction_id in (select transaction_id from {tally_inbox} where status = 'waiting')
-order by transaction_id, number
+-- Groups, which transaction_id names. A row without one waits alone.
+
+-- name: is_waiting
+status = 'waiting'
+
+-- name: is_in_waiting_group
+transaction_id in (select transaction_id from {tally_inbox} where {is_waiting})
+
+-- name: releasable_groups
+select transaction_id, count(*) as row_count from {tally_inbox} where transaction_id is not null and {condition}
+group by transaction_id having sum(case when status in ('incomplete', 'paused') then 1 else 0 end) = 0 order by min(number)
+
+-- name: overdue_groups
+select distinct transaction_id from {tally_inbox} where row_key between {first_key} and {last_key} and changed_ms < {before_ms}
+  and transaction_id is not null
+
+-- name: end_open_transactions
+update {tally_inbox} set status = 'waiting' where status = 'incomplete' and {is_in_inbox_group}
+
+-- name: is_tried_alone
+-- R4.2: an erasure does not wait for its group.
+(transaction_id is null or {has_erased_values})
+
+-- name: is_in_inbox_group
+transaction_id = {group}
+
+-- name: page_of_inbox
+select number, row_key from {tally_inbox} where {condition} and number > {after} and number <= {last} order by number limit {count}
+
+-- name: last_inbox_row
+select max(number) from {tally_inbox} where {condition}
+
+-- name: count_group
+select count(*) from {tally_inbox} where {is_in_inbox_group}
+
+-- name: keys_of_groups
+select row_key, transaction_id from {tally_inbox} where transaction_id in {groups}
+
+-- name: set_inbox_status
+update {tally_inbox} set status = {status} where number in {numbers}
+
+-- name: rename_groups
+update {tally_inbox} set transaction_id = {group} where transaction_id in {groups}
+
+-- name: forget_causes
+update {tally_inbox} set status = 'behind', problem = null where {is_in_inbox_group} and status in {statuses}
+
+-- name: note_cause
+update {tally_inbox} set status = {status}, problem = {problem}, confirmed = {confirmed}, is_beyond_retry = {is_beyond_retry}
+where row_key = {key} and {is_in_inbox_group} and status = 'behind'
+
+-- name: pause_group
+update {tally_inbox} set status = 'paused'
+where {is_in_inbox_group} and action = 'delete' and confirmed = 'none' and chain_table in {targets}
 
 -- name: delete_inbox_rows
 delete from {tally_inbox} where number in {numbers}
-
--- name: delete_inbox_keys
-delete from {tally_inbox} where row_key in {keys}
 
 -- name: delete_inbox_rows_of_other_tables
 delete from {tally_inbox} where chain_table not in {targets}
@@ -87,12 +134,6 @@ delete from {tally_inbox} where chain_table not in {targets}
 
 -- name: release_inbox_rows
 update {tally_inbox} set status = 'waiting' where status = {status}
-
--- name: release_incomplete_rows
-update {tally_inbox} set status = 'waiting', awaited = null where status = 'incomplete'
-
--- name: tables_with_paused_deletes
-select distinct chain_table from {tally_inbox} where status = 'paused'
 
 -- name: tables_with_waiting_deletes
 select distinct chain_table from {tally_inbox} where {waits_for_confirmation}
@@ -129,9 +170,6 @@ select {age_ms} from {tally_inbox} order by number limit 1
 
 -- name: count_inbox_rows
 select status, count(distinct row_key) as row_count from {tally_inbox} group by status
-
--- name: age_of_oldest_incomplete_row
-select {age_ms} from {tally_inbox} where status = 'incomplete' order by number limit 1
 
 -- name: first_inbox_problems
 select row_key, problem from {tally_inbox} where status = {status} order by number limit 20

@@ -223,7 +223,11 @@ status = 'discarded' and coalesce(reason, '') <> 'erased' and (action = 'insert'
 select 1 from {tally_outbox} where {is_discarded_insert} and row_key = {key} limit 1
 
 -- name: own_operation
-operation_id, case action when 'insert' then row_key end as inserted_key
+operation_id, case action when 'insert' then row_key end as inserted_key,
+  case decision when 'overwrite' then 1 else 0 end as is_overwrite, case when {is_unsent} then 1 else 0 end as is_in_flight
+
+-- name: operations_in_flight
+select distinct operation_id from {tally_outbox} where {is_unsent} and operation_id is not null
 
 -- name: is_in_local_table
 -- The local table gets a reversal from the chain, like the change of a partner.

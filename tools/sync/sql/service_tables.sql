@@ -49,10 +49,12 @@ create index tally_held_stage on {tally_held} (stage);
 {create_service_table} {tally_inbox} (
   number {serial_key}, created_at {created_at},
   chain_table varchar(200), row_key {key_text}, action varchar(16), fields {long_text}, was_erased smallint,
-  transaction_id varchar(300), status varchar(16), confirmed varchar(16), problem {long_text},
-  awaited {long_text}, origin_key {key_text}, has_left smallint, was_deleted smallint,
+  transaction_id varchar(200), status varchar(16), confirmed varchar(16), problem {long_text},
+  replaced bigint, changed_ms bigint, link varchar(64), origin_key {key_text}, has_left smallint, was_deleted smallint,
   is_emptied smallint, is_beyond_retry smallint, anonymised {long_text}){table_options};
 create index tally_inbox_origin_key on {tally_inbox} (origin_key);
+create index tally_inbox_link on {tally_inbox} (link);
+create index tally_inbox_group on {tally_inbox} (transaction_id, number);
 create index tally_inbox_status on {tally_inbox} (status, number);
 create index tally_inbox_row_key on {tally_inbox} (row_key);
 

@@ -172,7 +172,7 @@ result<bytes> digest_salt(const storage::ledger& ledger, block_height height) {
 
 result<table_page> read_snapshot(const query_context& context, const std::string& table,
                                  block_height height, const std::optional<std::string>& cursor,
-                                 bool with_last_change) {
+                                 bool with_last_change, std::vector<bytes> keys) {
   TALLYMESH_TRY(const auto* declared, context.readable_table(table));
   const auto binding =
       context.cursor_binding(*declared, "snapshot", as_bytes(std::to_string(height)));
@@ -181,11 +181,7 @@ result<table_page> read_snapshot(const query_context& context, const std::string
   contracts::visible_rows visible(context.rights, *declared, height);
   const row_scan scan(context, *declared, height);
   std::size_t page_bytes = 0;
-  // Pages do not end at other authors' rows: see list_rows.
-  const auto read_bytes = std::min(part_bytes, context.page_bytes);
-  for (auto reads = max_page_reads * (context.page_bytes / read_bytes);
-       reads > 0 && page_bytes < context.page_bytes && context.may_convert_more(); --reads) {
-    TALLYMESH_TRY(auto read, scan.read(after, read_bytes));
+  const auto add = [&](storage::row_page& read) -> result<void> {
     for (auto& each : read.rows) {
       auto row = visible.encoded({each.key, each.created}, each.row);
       if (!row) continue;
@@ -195,9 +191,31 @@ result<table_page> read_snapshot(const query_context& context, const std::string
       page.rows.push_back({std::move(each.key), {row->begin(), row->end()}});
       page_bytes += row->size();
     }
+    return {};
+  };
+  const auto has_room = [&] {
+    return page_bytes < context.page_bytes && context.may_convert_more();
+  };
+  // Pages do not end at other authors' rows: see list_rows.
+  const auto read_bytes = std::min(part_bytes, context.page_bytes);
+  for (auto reads = max_page_reads * (context.page_bytes / read_bytes);
+       keys.empty() && reads > 0 && has_room(); --reads) {
+    TALLYMESH_TRY(auto read, scan.read(after, read_bytes));
+    TALLYMESH_CHECK(add(read));
     after = std::move(read.next);
     if (after.empty()) break;
   }
+  std::ranges::sort(keys);
+  for (const auto& key : keys) {
+    if (key <= after) continue;
+    if (!has_room()) break;
+    auto end = key;
+    end.push_back(0);
+    TALLYMESH_TRY(auto read, scan.read({}, read_bytes, {key, end}));
+    TALLYMESH_CHECK(add(read));
+    after = key;
+  }
+  if (!keys.empty() && after >= keys.back()) after.clear();
   page.next = context.cursor_at(after, binding);
   return page;
 }

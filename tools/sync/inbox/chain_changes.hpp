@@ -1,0 +1,33 @@
+// What the events of the chain mean for the tables of a database: the changes that the applier
+// gets. Pure; any thread.
+#pragma once
+
+#include "tools/sync/machines/inbox.hpp"
+#include "tools/sync/planning/plan.hpp"
+#include "tools/sync/target.hpp"
+
+namespace tallymesh::tally::sync {
+
+inline const std::string transaction_ends_table = "distribution.transaction_ends";
+
+/// Nothing if the key is of an earlier version, and does not fit any more.
+std::optional<row_key> key_of(const table_binding& binding, const json::value& key);
+
+/// Each returns nothing if the event changes no row of the table. `transaction` is the event's
+/// author and operation.
+std::optional<row_change> local_change_in(const table_binding& binding,
+                                          const chain_event& event);
+std::optional<row_change> mirrored_change_in(const table_binding& binding,
+                                             const chain_event& event);
+
+/// Appends the change of this event, with the name of its transaction. R2.7: the changes of a
+/// part get that of their row_kind::open_transaction before them.
+void append_change(std::vector<row_change>& changes, row_change change,
+                   const chain_event& event);
+/// R2.7: nothing unless the event ends a large transaction.
+std::optional<row_change> end_in(const chain_event& event);
+
+/// Whether a large transaction is still open after these changes.
+bool leaves_transaction_open(std::span<const row_change> changes);
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,97 @@
+#include "tools/sync/machines/batch_order.hpp"
+
+#include "messages/base/digest.hpp"
+
+namespace tallymesh::tally::sync::applying {
+
+batch_order::transaction_id batch_order::add(std::string name, bool is_stored) {
+  transactions_.push_back({std::move(name), is_stored});
+  return transactions_.size() - 1;
+}
+
+void batch_order::tie(transaction_id earlier, transaction_id later) {
+  if (earlier < later) transactions_[later].tied.push_back(earlier);
+}
+
+void batch_order::hold(transaction_id id) {
+  if (!std::exchange(transactions_[id].waits, true)) has_new_holds_ = true;
+}
+
+/// Holds spread forward through common rows, and backward through ties. A writer could build a
+/// batch in which they turn around at each transaction. So after a few turns, all transactions
+/// with a common row count as tied, which leaves only the references to follow.
+bool batch_order::hold_dependents() {
+  constexpr int max_exact_turns = 8;
+  if (!has_new_holds_) return false;
+  hold_later_ones();
+  for (int turn = 1; hold_tied_ones(); ++turn) {
+    if (turn == max_exact_turns) {
+      holds connected;
+      std::set<transaction_id> held_groups;
+      for (transaction_id id = 0; id < transactions_.size(); ++id)
+        connected.hold(id, transactions_[id].changes);
+      for (transaction_id id = 0; id < transactions_.size(); ++id)
+        if (waits(id)) held_groups.insert(connected.group_of(id));
+      for (transaction_id id = 0; id < transactions_.size(); ++id)
+        if (held_groups.contains(connected.group_of(id))) hold(id);
+    }
+    hold_later_ones();
+  }
+  name_groups();
+  has_new_holds_ = false;
+  return true;
+}
+
+void batch_order::hold_later_ones() {
+  holds_ = {};
+  for (transaction_id id = 0; id < transactions_.size(); ++id) {
+    auto& next = transactions_[id];
+    next.waits = next.waits || !holds_.blockers_of(next.changes).empty();
+    if (next.waits) holds_.hold(id, next.changes);
+  }
+}
+
+bool batch_order::hold_tied_ones() {
+  bool has_held = false;
+  for (auto id = transactions_.size(); id-- > 0;)
+    for (const auto earlier : transactions_[id].tied)
+      if (waits(id) && !waits(earlier)) has_held = transactions_[earlier].waits = true;
+  return has_held;
+}
+
+/// A group keeps the first name that it has in the inbox, so that few rows are renamed.
+void batch_order::name_groups() {
+  names_.clear();
+  for (transaction_id id = 0; id < transactions_.size(); ++id) {
+    if (!waits(id)) continue;
+    const auto& member = transactions_[id];
+    const auto group = holds_.group_of(id);
+    const auto& first_rows = transactions_[group].changes.rows;
+    const bool is_one_row =
+        member.changes.rows.size() == 1 && member.changes.rows == first_rows;
+    if (member.is_stored ? !member.name.empty() : !is_one_row && !member.changes.rows.empty())
+      names_.try_emplace(
+          group, member.is_stored
+                     ? member.name
+                     : hash(digest_kind::record,
+                            as_bytes(member.name + member.changes.rows.begin()->to_text()))
+                           .hex()
+                           .substr(0, 32));
+  }
+}
+
+std::string batch_order::group_of(transaction_id id) const {
+  const auto named = names_.find(holds_.group_of(id));
+  return named == names_.end() ? "" : named->second;
+}
+
+std::map<std::string, std::string> batch_order::merged_groups() const {
+  std::map<std::string, std::string> merged;
+  for (transaction_id id = 0; id < transactions_.size(); ++id)
+    if (const auto& member = transactions_[id];
+        member.waits && member.is_stored && !member.name.empty() && group_of(id) != member.name)
+      merged[member.name] = group_of(id);
+  return merged;
+}
+
+} // namespace tallymesh::tally::sync::applying
