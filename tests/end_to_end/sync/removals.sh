@@ -642,6 +642,19 @@ mass_deletes_of_a_repair_from_the_chain_pause() {
   db_gives 'select count(*) from items' 20
 }
 
+scenario a_row_selects_the_paused_deletes_of_its_transaction
+a_row_selects_the_paused_deletes_of_its_transaction() {
+  share_twenty_items
+  delete items {1..6} --atomic
+  delete items {7..12} --atomic
+  once 1
+  on 2 retry --row trade.items=8
+  on 0 retry --row trade.items=8 --yes
+  once 1
+  out_satisfies '.paused_from_chain == 6'
+  db_gives 'select count(*), max(id) from items where id < 13' '6|6'
+}
+
 scenario a_repair_can_select_rows sqlite
 a_repair_can_select_rows() {
   share_twenty_items

@@ -41,6 +41,26 @@ result<selected_entries> entries_in(local_database& local, const selection& entr
   return selected;
 }
 
+/// The condition for the rows of the inbox whose deletes are decided. A named row stands for
+/// its group. Nothing if no delete of the chain is selected.
+result<std::optional<sql_arguments>> chain_deletes_in(local_database& local,
+                                                      const selection& entries) {
+  const auto& sql = local.sql();
+  if (entries.chain_deletes) return std::optional(sql_arguments{{"chosen", "true"}});
+  if (entries.rows.empty()) return std::optional<sql_arguments>();
+  std::set<std::string> tables{""}, groups{""};
+  for (const auto& row : entries.rows)
+    if (row.hex.empty()) tables.insert(row.table);
+  const auto named = sql.fill("is_among_inbox_rows", {{"targets", sql.text_list(tables)},
+                                                      {"keys", sql.key_list(entries.rows)}});
+  TALLYMESH_TRY(const auto found, local.select("groups_of_inbox_rows", {{"named", named}}));
+  for (const auto& row : found)
+    groups.insert(row["transaction_id"]);
+  return std::optional(sql_arguments{
+      {"chosen",
+       sql.fill("is_with_inbox_rows", {{"named", named}, {"groups", sql.text_list(groups)}})}});
+}
+
 /// What a decision concerns.
 struct decision_scope {
   selected_entries selected;
@@ -57,8 +77,9 @@ result<decision_scope> scope_of(local_database& local, const entry_decoder* deco
   auto& rows = found.removed;
   if (choice != decision::discard) {
     TALLYMESH_TRY(rows.on_chain, local.number("count_selected_deletes", arguments));
-    if (!entries.chain_deletes) return found;
-    TALLYMESH_TRY(const auto counts, local.select("count_waiting_deletes"));
+    TALLYMESH_TRY(const auto chosen, chain_deletes_in(local, entries));
+    if (!chosen) return found;
+    TALLYMESH_TRY(const auto counts, local.select("count_waiting_deletes", *chosen));
     rows.local = counts.at(0).number("deletes");
     rows.referenced = counts.at(0).number("referenced");
     return found;
@@ -103,8 +124,8 @@ result<std::uint64_t> decide_entries(local_database& local, const decision_scope
   return count + deletes;
 }
 
-result<void> note_kept_rows(local_database& local) {
-  TALLYMESH_TRY(const auto targets, local.select("tables_with_waiting_deletes"));
+result<void> note_kept_rows(local_database& local, const sql_arguments& chosen) {
+  TALLYMESH_TRY(const auto targets, local.select("tables_with_waiting_deletes", chosen));
   TALLYMESH_TRY(const auto state, local.state());
   for (const auto& name : state.tables_with(table_role::application))
     for (const auto& target : targets)
@@ -115,14 +136,17 @@ result<void> note_kept_rows(local_database& local) {
   return {};
 }
 
-result<std::uint64_t> decide_chain_deletes(local_database& local, decision choice) {
+result<std::uint64_t> decide_chain_deletes(local_database& local, const selection& entries,
+                                           decision choice) {
+  TALLYMESH_TRY(const auto chosen, chain_deletes_in(local, entries));
+  if (!chosen) return 0;
   const auto& sql = local.sql();
   const bool discards = choice == decision::discard;
-  TALLYMESH_CHECK(discards ? note_kept_rows(local) : result<void>());
-  TALLYMESH_TRY(const auto count, local.run(discards ? sql.fill("discard_waiting_deletes")
-                                                     : sql.fill("confirm_waiting_deletes")));
-  TALLYMESH_CHECK(
-      local.execute("release_inbox_rows", {{"status", constant(inbox_status::behind)}}));
+  TALLYMESH_CHECK(discards ? note_kept_rows(local, *chosen) : result<void>());
+  TALLYMESH_TRY(const auto count,
+                local.run(discards ? sql.fill("discard_waiting_deletes", *chosen)
+                                   : sql.fill("confirm_waiting_deletes", *chosen)));
+  if (discards && count > 0) TALLYMESH_CHECK(local.execute("release_chosen_rows", *chosen));
   return count;
 }
 
@@ -180,7 +204,7 @@ result<decided> decide(local_database& local, const entry_decoder* decoder,
       TALLYMESH_CHECK(
           local.execute("release_inbox_rows", {{"status", constant(inbox_status::rejected)}}));
     }
-    return entries.chain_deletes ? add(decide_chain_deletes(local, choice)) : result<void>();
+    return add(decide_chain_deletes(local, entries, choice));
   };
   // The applier does not wait for us. So a snapshot makes PostgreSQL decide exactly the deletes
   // of the chain that it has counted.

@@ -135,20 +135,32 @@ delete from {tally_inbox} where chain_table not in {targets}
 -- name: release_inbox_rows
 update {tally_inbox} set status = 'waiting' where status = {status}
 
+-- name: is_among_inbox_rows
+(chain_table in {targets} or row_key in {keys})
+
+-- name: groups_of_inbox_rows
+select distinct transaction_id from {tally_inbox} where {named} and transaction_id is not null
+
+-- name: is_with_inbox_rows
+({named} or transaction_id in {groups})
+
 -- name: tables_with_waiting_deletes
-select distinct chain_table from {tally_inbox} where {waits_for_confirmation}
+select distinct chain_table from {tally_inbox} where {waits_for_confirmation} and {chosen}
 
 -- name: discard_waiting_deletes
-delete from {tally_inbox} where {waits_for_confirmation} and (action <> 'erase' or {is_emptied})
+delete from {tally_inbox} where {waits_for_confirmation} and (action <> 'erase' or {is_emptied}) and {chosen}
+
+-- name: release_chosen_rows
+update {tally_inbox} set status = 'waiting' where status = 'behind' and {chosen}
 
 -- name: confirm_waiting_deletes
 -- MySQL assigns from left to right.
 update {tally_inbox} set confirmed = case when status = 'paused' then 'many' else 'cascade' end, status = 'waiting'
-where {waits_for_confirmation} and not {is_beyond_retry}
+where {waits_for_confirmation} and not {is_beyond_retry} and {chosen}
 
 -- name: count_waiting_deletes
 select count(*) as deletes, sum(case when status = 'referenced' then 1 else 0 end) as referenced
-from {tally_inbox} where {waits_for_confirmation} and not {is_beyond_retry}
+from {tally_inbox} where {waits_for_confirmation} and not {is_beyond_retry} and {chosen}
 
 -- name: count_referenced_rows
 select sum(case when action = 'erase' then 1 else 0 end) as erased, sum(case when {is_emptied} then 1 else 0 end) as emptied,
