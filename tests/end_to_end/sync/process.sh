@@ -36,6 +36,15 @@ only_changes_of_shared_tables_make_a_stopped_process_late() {
   on 0 status
 }
 
+scenario the_limit_of_the_lag_holds_for_a_change_that_waits_behind_nothing sqlite
+the_limit_of_the_lag_holds_for_a_change_that_waits_behind_nothing() {
+  create_items
+  share_items 1
+  db "update items set name = 'mine'; update tally_outbox set status = 'waiting', created_at = '2001-01-01' where status = 'pending'"
+  on 1 status
+  out_has 'changes that wait behind others: 1'
+}
+
 scenario status_notices_a_crash_at_once
 status_notices_a_crash_at_once() {
   create_items

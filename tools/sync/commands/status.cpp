@@ -31,6 +31,10 @@ std::vector<named_wait> status::waits() const {
        waiting_at_other_host},
   };
   std::erase_if(all, [](const named_wait& wait) { return wait.count == 0; });
+  // With no cause that a person could end, these must go on by themselves.
+  if (count(entry_status::waiting) > 0 && !holds_local_changes())
+    all.push_back({"behind", "changes that wait behind others", count(entry_status::waiting),
+                   itself, oldest_waiting_ms});
   // Whatever a row of the inbox waits for, the limit of the lag applies to it.
   if (inbox_rows > 0)
     all.push_back(
@@ -81,6 +85,11 @@ static result<void> read_outbox(local_database& local, bool with_finished, statu
   TALLYMESH_TRY(
       now.oldest_pending_ms,
       local.number("age_of_oldest_entry", {{"status", constant(next)}, {"count", "1"}}));
+  if (now.count(entry_status::waiting) > 0) {
+    TALLYMESH_TRY(now.oldest_waiting_ms,
+                  local.number("age_of_oldest_entry",
+                               {{"status", constant(entry_status::waiting)}, {"count", "1"}}));
+  }
   TALLYMESH_TRY(const auto stuck, local.select("first_failed_entries"));
   for (const auto& row : stuck)
     now.stuck.push_back(

@@ -49,7 +49,7 @@ struct status {
   bool is_loaded = true;                           ///< otherwise all tables are unverified
   std::vector<std::string> notes;                  ///< guarantees that it cannot give
   std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read
-  std::uint64_t oldest_inbox_ms = 0;
+  std::uint64_t oldest_waiting_ms = 0, oldest_inbox_ms = 0;
   std::uint64_t waiting_at_other_host = 0; ///< whose file of the state is not ours
 
   void add(const source::backlog& unsent) {
