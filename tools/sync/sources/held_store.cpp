@@ -228,11 +228,12 @@ result<void> held_store::drop_staged() {
 
 result<void> held_store::start_over(bool has_lost_rows) {
   TALLYMESH_CHECK(drop_staged());
-  TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+  const auto drop_rows = [&]() -> result<void> {
     TALLYMESH_CHECK(ours_.execute("drop_doubtful_rows",
                                   {{"condition", has_lost_rows ? "is_erased = 0" : "true"}}));
     return ours_.set_state({{state_key::held_digest, has_lost_rows ? "lost" : nothing_held}});
-  }));
+  };
+  TALLYMESH_CHECK(ours_.transaction(drop_rows));
   return ours_.execute("forget_old_pages");
 }
 
@@ -318,24 +319,25 @@ result<void> held_store::apply_erasures(chain_view& chain) {
     for (const auto& [key, orders] : erasures_)
       keys.insert(key);
   bool has_erased = false;
-  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) -> result<void> {
+  const auto erase_among = [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
                   ours_.select("held_rows_from_keys", {{"keys", ours_.sql().key_list(part)}}));
     for (const auto& stored : rows) {
       const auto key = row_key::from_text(stored["row_key"]);
+      const auto held_at = stored.number("height");
       auto row = held_row_in(stored);
-      TALLYMESH_TRY(const bool has_changed,
-                    erase_values(chain, key, row, stored.number("height")));
-      if (!has_changed) continue;
-      has_erased = true;
-      TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+      TALLYMESH_TRY(const bool has_changed, erase_values(chain, key, row, held_at));
+      const auto replace_row = [&]() -> result<void> {
         TALLYMESH_CHECK(ours_.execute("delete_held_rows",
                                       {{"keys", ours_.sql().key_list(std::array{key})}}));
-        return insert({{key, row}}, "kept", std::max(through, stored.number("height")));
-      }));
+        return insert({{key, row}}, "kept", std::max(through, held_at));
+      };
+      if (has_changed) TALLYMESH_CHECK(ours_.transaction(replace_row));
+      has_erased = has_erased || has_changed;
     }
     return {};
-  }));
+  };
+  TALLYMESH_CHECK(in_parts(keys, erase_among));
   return has_erased ? ours_.execute("forget_old_pages") : result<void>();
 }
 
