@@ -60,6 +60,7 @@ result<void> log_cursor::begin(pgoutput::commit_mark commit) {
   TALLYMESH_CHECK(pass(commit.lsn));
   reading_ = commit;
   counted_ = 0;
+  first_text_.clear();
   return {};
 }
 
@@ -98,8 +99,14 @@ void log_cursor::jump_to_snapshot(std::uint64_t lsn) {
   awaits_last_commit_ = false;
 }
 
-log_position log_cursor::position_in_transaction() const {
-  return {position_.source, reading_.lsn, counted_, reading_, position_.snapshot_lsn};
+/// Each change has one, so only its second word is written anew.
+std::string log_cursor::text_after_change() {
+  if (first_text_.empty())
+    first_text_ =
+        log_position{position_.source, reading_.lsn, 0, reading_, position_.snapshot_lsn}
+            .to_text();
+  auto text = first_text_;
+  return text.replace(text.find(' ') + 1, 1, std::to_string(counted_));
 }
 
 } // namespace tallymesh::tally::sync

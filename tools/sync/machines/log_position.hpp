@@ -74,8 +74,8 @@ public:
 
   /// After the last transaction.
   const log_position& position() const { return position_; }
-  /// After the change that was counted last.
-  log_position position_in_transaction() const;
+  /// The position after the change that was counted last.
+  std::string text_after_change();
   std::uint64_t passed_lsn() const { return passed_lsn_; }
   bool is_in_transaction() const { return reading_.lsn != 0; }
 
@@ -85,6 +85,7 @@ private:
   bool awaits_last_commit_;
   pgoutput::commit_mark reading_{}; ///< the transaction that has begun
   std::uint64_t counted_ = 0;       ///< of its changes
+  std::string first_text_;          ///< the position before its first change
 };
 
 } // namespace tallymesh::tally::sync

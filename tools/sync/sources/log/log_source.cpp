@@ -201,7 +201,7 @@ public:
   }
   result<void> read_table(const table_binding& binding, bool,
                           const page_visitor& visit) override {
-    return snapshot_->rows->read_where(binding, "true", visit);
+    return snapshot_->rows->read_table(binding, visit);
   }
   result<void> check_repair() override { return snapshot_->rows->yield_to_locks(); }
 
@@ -377,7 +377,7 @@ private:
     if (state == log_cursor::change_state::sent)
       change.treatment = streaming::treatment::skip;
     else
-      change.reached[streaming::main_stream] = cursor_->position_in_transaction().to_text();
+      change.reached[streaming::main_stream] = cursor_->text_after_change();
     return sink.add(std::move(change));
   }
 

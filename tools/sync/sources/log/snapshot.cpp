@@ -31,48 +31,58 @@ result<void> log_snapshot::yield_to_locks() {
                     "a statement needs a lock; the repair continues after it");
 }
 
-result<void> log_snapshot::read_where(const table_binding& binding,
-                                      const std::string& condition,
-                                      const change_source::page_visitor& visit) {
-  const auto& sql = reader_.sql();
+result<std::string> log_snapshot::query_of(const table_binding& binding,
+                                           const std::string& condition,
+                                           const std::string& order) {
   TALLYMESH_CHECK(lock(binding));
   const auto columns = join(binding.fields, [](const field_binding& shared) {
     return shared.column.name.empty() ? "null" : identifier(shared.column.name);
   });
-  TALLYMESH_CHECK(reader_.execute(
-      "open_cursor",
-      {{"query", sql.fill("read_columns", {{"columns", columns},
-                                           {"table", binding.table.sql_name},
-                                           {"condition", condition},
-                                           {"order", load_order(sql, binding)}})}}));
+  return reader_.sql().fill("read_columns", {{"columns", columns},
+                                             {"table", binding.table.sql_name},
+                                             {"condition", condition},
+                                             {"order", order}});
+}
+
+static row_image image_in(const table_binding& binding, database::session::row row) {
+  return binding.read_columns(
+      [&](std::size_t field) { return table_binding::column_text(row.values[field]); });
+}
+
+result<void> log_snapshot::read_table(const table_binding& binding,
+                                      const change_source::page_visitor& visit) {
+  TALLYMESH_TRY(const auto query,
+                query_of(binding, "true", load_order(reader_.sql(), binding)));
+  TALLYMESH_CHECK(reader_.execute("open_cursor", {{"query", query}}));
   for (;;) {
     std::vector<row_image> page;
     TALLYMESH_CHECK(reader_.each_row("fetch_from_cursor", {}, [&](database::session::row row) {
-      page.push_back(binding.read_columns(
-          [&](std::size_t field) { return table_binding::column_text(row.values[field]); }));
+      page.push_back(image_in(binding, row));
     }));
     if (page.empty()) return reader_.execute("close_cursor");
     TALLYMESH_CHECK(visit(std::move(page)));
   }
 }
 
+/// For a cursor, an order or many keys, the server would rather read the whole table each time.
 result<std::map<row_key, streaming::logged_change>>
 log_snapshot::read_held(const table_binding& binding, const streaming::held_rows& rows) {
-  constexpr std::size_t keys_at_once = 250;
+  constexpr std::size_t keys_at_once = 50;
   const auto& sql = reader_.sql();
   std::vector<std::string> conditions;
   for (const auto& [key, row] : rows)
     if (const auto values = key_values(*binding.declared, key))
       conditions.push_back(sql.with_literals(binding.key_condition(sql, *values)));
   std::map<row_key, streaming::logged_change> found;
-  const auto note_page = [&](std::vector<row_image> page) {
-    for (auto& row : page)
-      if (auto key = row.key; rows.contains(key)) // the database can take two keys for equal
-        found[std::move(key)] = store_of(binding, std::move(row), false);
-    return result<void>();
+  const auto note_row = [&](database::session::row row) {
+    auto image = image_in(binding, row);
+    if (auto key = image.key; rows.contains(key)) // the database can take two keys for equal
+      found[std::move(key)] = store_of(binding, std::move(image), false);
   };
-  const auto read_part = [&](const auto& part) {
-    return read_where(binding, join(part, std::identity(), " or "), note_page);
+  const auto read_part = [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto query, query_of(binding, join(part, std::identity(), " or "), {}));
+    TALLYMESH_CHECK(reader_.session().execute(query, note_row));
+    return {};
   };
   TALLYMESH_CHECK(in_parts(conditions, read_part, keys_at_once));
   return found;

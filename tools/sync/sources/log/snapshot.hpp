@@ -15,7 +15,7 @@ public:
   /// As in change_source.
   result<std::map<row_key, streaming::logged_change>>
   read_held(const table_binding& binding, const streaming::held_rows& rows);
-  result<void> read_where(const table_binding& binding, const std::string& condition,
+  result<void> read_table(const table_binding& binding,
                           const change_source::page_visitor& visit);
   /// All queries of the application would wait behind an ALTER TABLE that waits for us.
   result<void> yield_to_locks();
@@ -24,6 +24,8 @@ private:
   log_snapshot(const plan& planned, local_database reader)
       : plan_(&planned), reader_(std::move(reader)) {}
   result<void> lock(const table_binding& binding);
+  result<std::string> query_of(const table_binding& binding, const std::string& condition,
+                               const std::string& order);
 
   const plan* plan_;
   local_database reader_;
