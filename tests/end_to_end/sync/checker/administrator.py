@@ -84,6 +84,9 @@ class Administrator:
             raise Violation(Violation.EQUAL, f'`status` advises a command line that is invalid: {result.stdout}')
         if words == ['verify', site.file]:  # it lists the differences, and has advice of its own
             self._follow(site, result.stdout)
+        else:  # a comparison that has found nothing may now find something
+            for advice in [advice for advice in self.tries if advice[1] == ('verify', site.file)]:
+                del self.tries[advice]
         return True
 
     def _tell_history(self, site, words):
