@@ -126,6 +126,24 @@ BOOST_AUTO_TEST_CASE(a_load_is_halved_if_too_large_and_goes_row_by_row_if_refuse
   BOOST_TEST(operations_of_round(receipt::outcome::done) == 4u);
 }
 
+BOOST_AUTO_TEST_CASE(small_transactions_pause_when_their_table_has_lost_too_many_rows) {
+  using namespace sending;
+  auto all = entries_of({"Aa", "Bb", "Cc", "Dd", "Ee"});
+  for (auto& change : all)
+    change.action = entry_action::remove;
+  all[2].action = entry_action::insert;
+  for (auto& change : all)
+    (change.is_delete() ? change.before : change.after) = row_image{change.key, {}};
+  sender machine(options{.instance = "000000", .max_deletes = 2});
+  machine.handle(round_started{});
+
+  const auto stored = std::get<persist>(machine.handle(window_read{all}).front());
+
+  for (const auto& update : stored.updates)
+    BOOST_TEST((update.status == entry_status::paused) == (update.changed->number == 5));
+  BOOST_TEST(!stored.brake.value().tables_to_pause({{"t", {.removed = 1}}}, 2, 0).empty());
+}
+
 BOOST_AUTO_TEST_CASE(a_number_that_is_used_again_after_a_restore_gives_another_merged_id) {
   auto all = entries_of({"Ax", "Bx"});
   const unit merged{&all[0], &all[1]};
