@@ -142,10 +142,15 @@ class Conflicts(Synchronisation):
 
     def test_theirs_is_kept(self):
         self.start_conflict("B")
+        database.execute("update people set city = '青岛' where id = 'B'")
+        wait_for(lambda: "_with1" in mesh.get("/v1/syncs")[0]["entries"][0]["version"])
+        browser.go("overview")
+        browser.go("syncs")
         click(KEEP_THEIRS)
+        browser.find("dialog", "以此为基础的 1 个后续事务也将一并放弃")
         confirm()
-        wait_for(lambda: in_database("B", "plan") == ("家庭版",))
-        self.assertEqual(on_chain("B", "plan"), ("家庭版",))
+        wait_for(lambda: in_database("B", "plan", "city") == ("家庭版", "济南"))
+        self.assertEqual(on_chain("B", "plan", "city"), ("家庭版", "济南"))
 
     def test_ours_can_be_sent_again_when_the_partner_has_taken_its_change_back(self):
         self.start_conflict("U")

@@ -938,8 +938,9 @@ void tallymesh::tally::add_sync(command& program) {
                       "tally sync retry sync.toml --deletes"});
   sync::add_decision(
       parent, sync::decision::discard,
-      "Give up changes, or deletes that wait.\nA table that goes both ways gets the values of "
-      "the chain back. Rows that the chain never had stay.",
+      "Give up transactions and those that build on them, or deletes that wait.\nA table that "
+      "goes both ways gets the values of the chain back, and loses the rows that they have "
+      "added.",
       {"tally sync discard sync.toml 17", "tally sync discard sync.toml --deletes"});
   sync::add_schema_changes(parent);
   sync::add_undo(parent);
