@@ -294,7 +294,6 @@ a_large_transaction_arrives_whole() {
   transact "$(store_step orders "$(new_order 5 7)")" "$(store_step orders "$(new_order behind 1)")"
   at_partner once 1
   at_partner db_gives 'select id from orders' other
-  limit_deletes 5000
   on 0 discard "$(first_stuck)" --yes
   once 1 # another writer has changed a row that it would take back
   on 0 discard "$(first_stuck)" --yes
@@ -311,7 +310,6 @@ an_expired_transaction_is_named_until_it_is_taken_back() {
   soon state_is '.expired_transactions | length == 1'
   at_partner once 1
   out_satisfies '.expired_transactions[0].account == "erp@hq"'
-  limit_deletes 5000
   on 0 discard "$(first_stuck)" --yes
   once
   both_give 'select id from orders' other

@@ -131,6 +131,7 @@ private:
     --depth_;
     for (auto* reader : {&partner(), &mirror()})
       if (!reader->is_locked()) check_reader(*reader);
+    if (story_ == story::discards && !writer().is_locked()) check_reader(writer());
     for (auto* reader : {&writer(), &partner()})
       if (story_ == story::counters && !reader->is_locked()) check_totals(*reader);
   }

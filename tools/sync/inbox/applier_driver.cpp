@@ -596,6 +596,11 @@ applier_driver::changes_in(std::span<const chain_event> events,
       // E3: it can take back what a partner has changed here while it was unsent.
       change->is_own = !own->second.is_overwrite || change->is_new || change->is_delete();
     }
+    // R2.8: a person has already confirmed what a reversal removes.
+    if (event.part_of && event.author == chain_.self.account
+        && change->action == change_action::remove && !change->is_own
+        && created_ms_of(event.operation, binding->instance))
+      change->confirmed = consent::many;
     append_change(changes, std::move(*change), event);
   }
   return changes;

@@ -116,18 +116,6 @@ std::optional<row_change> mirrored_change_in(const table_binding& binding,
   return change;
 }
 
-/// With the owner, so that nobody ends the transaction of another account.
-static row_change open_transaction(const std::string& owner, const std::string& id,
-                                   std::string transaction, inbox_status status,
-                                   std::uint64_t time_ms) {
-  const auto name = hash(digest_kind::record, as_bytes(owner + " " + id)).hex().substr(0, 32);
-  return {.key = {transaction_ends_table, name},
-          .transaction = std::move(transaction),
-          .status = status,
-          .time_ms = time_ms,
-          .kind = row_kind::open_transaction};
-}
-
 void append_change(std::vector<row_change>& changes, row_change change,
                    const chain_event& event) {
   change.time_ms = static_cast<std::uint64_t>(event.time_ms);

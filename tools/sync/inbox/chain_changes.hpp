@@ -8,8 +8,6 @@
 
 namespace tallymesh::tally::sync {
 
-inline const std::string transaction_ends_table = "distribution.transaction_ends";
-
 /// Nothing if the key is of an earlier version, and does not fit any more.
 std::optional<row_key> key_of(const table_binding& binding, const json::value& key);
 

@@ -2,6 +2,7 @@
 // that must wait, without their values. Value types; any thread.
 #pragma once
 
+#include "messages/base/digest.hpp"
 #include "tools/sync/machines/rows.hpp"
 
 namespace tallymesh::tally::sync {
@@ -92,5 +93,20 @@ struct row_change {
   }
   bool needs_values() const { return action >= change_action::refresh; }
 };
+
+inline const std::string transaction_ends_table = "distribution.transaction_ends";
+
+/// R2.7: the change that ties `transaction` to the large one with this id. Its key includes the
+/// owner, so that nobody ends the transaction of another account.
+inline row_change open_transaction(const std::string& owner, const std::string& id,
+                                   std::string transaction, inbox_status status,
+                                   std::uint64_t time_ms) {
+  const auto name = hash(digest_kind::record, as_bytes(owner + " " + id)).hex().substr(0, 32);
+  return {.key = {transaction_ends_table, name},
+          .transaction = std::move(transaction),
+          .status = status,
+          .time_ms = time_ms,
+          .kind = row_kind::open_transaction};
+}
 
 } // namespace tallymesh::tally::sync

@@ -649,6 +649,9 @@ void sender::give_up(const entry& change) {
     return;
   const auto fields = changed_fields(change);
   const bool is_erased = round_.erased.contains(&change);
+  const auto name = change.is_given_up() && options_.is_atomic && !change.transaction.empty()
+                        ? "discarded " + change.transaction
+                        : "";
   each_key(change, [&](const row_key& key) {
     const bool has_created =
         key == change.key && (!change.old_key.empty() || (change.is_new_row() && !is_erased));
@@ -656,7 +659,7 @@ void sender::give_up(const entry& change) {
                         : change.adds_row() && change.decision == decision::discard
                             ? change_action::withdraw
                             : change_action::keep;
-    round_.unsaved.inbox.push_back({key, action, fields});
+    round_.unsaved.inbox.push_back({key, action, fields, false, name});
   });
 }
 

@@ -574,6 +574,18 @@ result<void> sender_driver::store(const sending::persist& request) {
   }
   if (request.stage) TALLYMESH_CHECK(splits_.set_stage(*split_, *request.stage));
   TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
+  // The rows of the sent parts come back only with their reversals. So that local readers see
+  // no half of the transaction, the other rows wait for its end too.
+  if (const auto given_up = std::ranges::find_if(
+          request.inbox, [](const row_change& change) { return !change.transaction.empty(); });
+      given_up != request.inbox.end() && split_
+      && split_->stage == sending::split_stage::started) {
+    const auto open = open_transaction(
+        chain_.self.account, whole_of({.transaction = split_->transaction}, instance_),
+        given_up->transaction, inbox_status::incomplete,
+        static_cast<std::uint64_t>(wall_clock_ms()));
+    TALLYMESH_CHECK(local_.append_to_inbox({&open, 1}));
+  }
   for (const auto& binding : plan_.tables) {
     // The applier notices this for the others.
     if ((!binding.receives || binding.rules.is_keyless) && discarded.contains(&binding.rules))
