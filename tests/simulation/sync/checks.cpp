@@ -352,6 +352,8 @@ std::vector<const version*> world::applicable_versions(const database& db, row_i
 bool world::lacks_change(const database& db, const records& rows, const version& change) {
   const auto row = change.row;
   const auto facts = lookup(db.data.facts, row).value_or(row_facts());
+  // A repair follows single rows, such as those that a person has kept against a delete.
+  if (facts.is_repaired) return false;
   if (change.height <= facts.settled || !db.receives(row) || facts.is_excused
       || facts.given_up.any() || chain_.erased_at[row] > 0
       || chain_.has_lost_erased_row(row, 0))

@@ -225,10 +225,17 @@ private:
       if (parts.fields.emplace_back(table_.find(name)->type).is_encrypted)
         return "is encrypted";
     }
-    if (names.size() > contracts::max_key_fields || is_wide_index(parts, numbers))
+    // Only the chain can decide between two writers who insert the same unique value. If it
+    // took both rows, each database would reject that of the other one forever.
+    const bool is_needed = is_unique && catalog_.has_several_writers;
+    const bool is_wide = is_wide_index(parts, numbers);
+    if (names.size() > contracts::max_key_fields || (is_wide && !is_needed))
       return "would refuse long values";
     if (table_.indexes.size() + table_.unique.size() == contracts::max_indexes)
       return "would be the ninth";
+    if (is_wide)
+      table_.comments.push_back("The unique index on " + joined(names)
+                                + " refuses values of more than about 250 bytes.");
     (is_unique ? table_.unique : table_.indexes).push_back(names);
     return {};
   }

@@ -38,6 +38,7 @@ struct column_choices {
 struct catalog_view {
   database::product product;
   std::vector<foreign_key> foreign_keys;
+  bool has_several_writers = false; ///< other databases will insert into these tables too
 };
 
 /// For a contract or a table. Empty if the name is not written in Latin letters.

@@ -482,7 +482,8 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
     return make_error(errc::bad_config,
                       "--writers has values, so name their column with --owner");
   TALLYMESH_TRY(auto keys, local.sql().foreign_keys(local.session()));
-  const catalog_view catalog{local.session().kind(), std::move(keys)};
+  const catalog_view catalog{local.session().kind(), std::move(keys),
+                             rights.writers.size() > 1};
   std::erase_if(file.local_tables, [&](const auto& name) { return options.tables.has(name); });
   TALLYMESH_TRY(const auto names, unlisted_tables(file, local));
   table_notes notes(catalog, rights, choices, file.reads_log());
