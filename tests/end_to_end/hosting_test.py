@@ -192,6 +192,11 @@ HIDDEN = f"hidden[- ](note|key|name|cause|card)|/hidden|{b'hidden'.hex()}"
 DENIED, FILTERED, REFUSED = {403, 404}, {200}, "refused"
 
 
+def snapshot_of_order(party):
+    key = f"{party}\0A\0".encode()  # see "Key encoding" in contracts/internals.md
+    return f"/v1/tables/shop.orders/snapshot?keys={key.hex()}"
+
+
 def attacks_on(victim):
     """By route: its requests, each with what it must get. A FILTERED response may not have the word `hidden`, or a secret of the victim."""
     party, receipt, hook = victim.party, victim.receipt, f"/v1/webhooks/{victim.webhook}"
@@ -233,7 +238,7 @@ def attacks_on(victim):
         "listChanges": get(FILTERED, f"{table}/changes?calls=true", "/v1/tables/shop.cards/changes?calls=true"),
         "getTableAccess": get(FILTERED, f"{table}/access?account=admin@{party}"),
         "getRowAccess": get(FILTERED, f"{row}/access?account=admin@{party}"),
-        "readSnapshot": get(FILTERED, f"{table}/snapshot", "/v1/tables/shop.cards/snapshot"),
+        "readSnapshot": get(FILTERED, f"{table}/snapshot", "/v1/tables/shop.cards/snapshot", snapshot_of_order(party)),
         "compareTable": [({400, 403}, "POST", f"{table}/comparison", b"")],  # `tally reconcile` below sends a real one
         "reportComparison": [(FILTERED, "POST", f"{table}/comparison/result", {"rows": 0, "differences": 0})],
         "search": get(FILTERED, *(f"/v1/search?q={text}" for text in (party, f"{party},A", "C", "hid", receipt["id"]))),
@@ -311,6 +316,7 @@ class Isolation(unittest.TestCase):
                    if (request[0] == "GET" or route == "sendSoapMessage" and "Store" not in request[2]) and re.search(HIDDEN, host.admin.send(*request)[1])}
         self.assertLessEqual(set("sendSoapMessage traceOperation listRows getRow getRowHistory listChanges readSnapshot search listDiscrepancies getDiscrepancy "
                                  "discloseValue listDeliveries streamEvents listEvents listWebhooks listSyncs getMetrics".split()), showing)
+        self.assertRegex(host.admin.send("GET", snapshot_of_order(host.party))[1], HIDDEN)
 
     def test_a_hosted_party_gets_nothing_of_its_host_or_its_neighbour(self):
         mall = admin_of("mall")
