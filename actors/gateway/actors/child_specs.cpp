@@ -191,7 +191,8 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.expiries = [context] { return context->expiries.get()(); };
   node.usage = [context] { return context->usage.report(*context->mesh(), wall_clock_ms()); };
   node.syncs = {context, &context->syncs};
-  node.saved_syncs = std::make_shared<sync_memory>(context->config.data_directory / "syncs.json", node.syncs);
+  node.saved_syncs =
+      std::make_shared<sync_memory>(context->config.data_directory / "syncs.json", node.syncs);
   node.links = context->links;
   node.height = [context] { return context->registry.height(); };
   node.stale_for = [context] { return context->stale_for(); };

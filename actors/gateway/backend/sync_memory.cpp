@@ -35,8 +35,8 @@ sync_memory::sync_memory(std::filesystem::path file,
   const auto text = configs::read_bounded(file_, max_file_bytes);
   const auto stored = text ? api::parse<std::vector<stored_sync>>(*text) : text.error();
   for (const auto& each : stored ? *stored : std::vector<stored_sync>()) {
-    const auto age = std::clamp(milliseconds(wall_clock_ms() - each.reported_ms), silence,
-                                longest_age);
+    const auto age =
+        std::clamp(milliseconds(wall_clock_ms() - each.reported_ms), silence, longest_age);
     node::sync_state sync{.name = each.name,
                           .account = each.account,
                           .state = each.state,

@@ -22,14 +22,15 @@ public:
   /// Whether the file must be written after this report: if it says something new about the
   /// process, and otherwise once a minute.
   bool is_due(const node::sync_state& report);
-  /// Writes what the registry has. Errors: storage; overloaded, if others keep the disk busy. The next report is then due.
+  /// Writes what the registry has. Errors: storage; overloaded, if others keep the disk busy.
+  /// The next report is then due.
   result<void> save();
 
 private:
   const std::filesystem::path file_;
   const std::shared_ptr<node::sync_registry> registry_;
   std::timed_mutex writing_;
-  std::mutex lock_; ///< guards the rest
+  std::mutex lock_;                                                  ///< guards the rest
   std::map<std::pair<std::string, std::string>, std::string> saved_; ///< see summary_of
   std::chrono::steady_clock::time_point saved_at_;
 };
