@@ -186,7 +186,7 @@ a_logged_transaction_waits_behind_one_with_the_same_row() {
   once 1
   app_gives 'select quantity from items order by id' 100.00 100.00 100.00 1.00
 
-  rm sync.state* && mv older sync.state
+  rm sync.state* && cp older sync.state
   on 1 status
   once 1
   out_satisfies '.refused == 1 and .waiting == 3'
@@ -194,6 +194,10 @@ a_logged_transaction_waits_behind_one_with_the_same_row() {
   once 1
   app_gives 'select quantity from items order by id' 65.00 130.00 105.00 1.00
   chain_gives 'select count(distinct _operation) from history(app.items) where quantity in (65, 130, 105)' 1
+
+  rm sync.state* && mv older sync.state # it does not know of the discard
+  once 1
+  out_satisfies '.refused == 1'
 }
 
 # The transaction is too large for memory, and its deletes come last.

@@ -256,6 +256,9 @@ private:
       for (const auto id : ids_in(before, writes))
         writers[id].push_back(serial);
     }
+    // A row that has come and gone within one repair never reaches the mirror. So while that
+    // repair waits there, a new row under the same key need not.
+    const bool is_waiting = !mirror_.query("select 1 from tally_inbox").empty();
     std::set<int> included;
     for (const auto& [id, serial] : shown)
       included.insert(serial);
@@ -272,7 +275,10 @@ private:
         };
         while (!shown.contains(id) && has_row() && end != serials.end())
           ++end;
-        included.insert(serials.begin(), end);
+        auto begin = is_waiting && end != serials.begin() ? std::prev(end) : serials.begin();
+        while (begin != serials.begin() && states[*std::prev(begin)].contains(id))
+          --begin;
+        included.insert(begin, end);
         if (has_row()) expected[id] = *std::prev(end);
       }
     }

@@ -197,7 +197,7 @@ result<std::string> held_store::stage(const streaming::held_update& update,
       return ours_.execute("stage_removal_of_groups", {{"groups", number_list(part)}});
     }));
     TALLYMESH_CHECK(insert(update.rows, "added", height));
-    TALLYMESH_TRY(const bool holds_rows, has_rows());
+    TALLYMESH_TRY(const bool holds_rows, ours_.exists("has_any_held_row"));
     staged = holds_rows ? hash(digest_kind::record, as_bytes(content)).hex().substr(0, 32)
                         : nothing_held;
     return ours_.set_state(

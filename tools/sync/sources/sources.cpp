@@ -63,6 +63,9 @@ result<source::backlog> read_log_backlog(const plan& planned, local_database& lo
         if (found.changes++ == 0)
           found.oldest_ms = now_ms - std::min(now_ms, unsent.transaction.commit.time_ms());
       }));
+  // What it has not read can have changes, which are at most that old.
+  if (const auto cut_ms = log.cut_at_ms(); cut_ms && found.changes == 0)
+    found = {1, now_ms - std::min(now_ms, *cut_ms)};
   return found;
 }
 

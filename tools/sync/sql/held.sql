@@ -12,6 +12,10 @@ select name, value from {tally_state} where name in ('held_digest', 'staged_dige
 -- name: has_held_rows
 select 1 from {tally_held} where stage <> 'removed' and {is_in_effect} limit 1
 
+-- name: has_any_held_row
+-- Also a discarded one is part of the digest, because only this table shows that the chain lacks it.
+select 1 from {tally_held} where stage <> 'removed' limit 1
+
 -- name: held_rows_with_keys
 -- A staged row comes after the one that it replaces.
 select * from {tally_held} where row_key in {keys} and {condition} order by stage desc

@@ -62,6 +62,7 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
                       },
                       [](const auto&) {}};
   result<void> decoded;
+  std::uint64_t messages = 0;
   TALLYMESH_CHECK(local_.each_row(
       "peek_at_slot",
       {{"copy", sql.quoted(copy_)},
@@ -69,12 +70,14 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
        {"count", max_messages ? std::to_string(*max_messages) : "null"},
        {"publications", sql.quoted(join(plan_.log.publications, std::identity(), ","))}},
       [&](database::session::row row) {
+        ++messages;
         const auto encoded = from_hex(*row["message"]).value_or(bytes());
         if (const auto message = pgoutput::decode(as_text(encoded)))
           std::visit(take, *message);
         else
           decoded = message.error();
       }));
+  if (max_messages && messages >= *max_messages) cut_at_ms_ = transaction.commit.time_ms();
   return decoded;
 }
 

@@ -30,11 +30,14 @@ public:
   result<void> read(chain_view& chain, std::uint64_t height,
                     std::optional<std::uint64_t> max_messages,
                     const std::function<void(unsent_change)>& visit);
+  /// If `read` has stopped before the end of the log: the time of the last commit that it saw.
+  std::optional<std::uint64_t> cut_at_ms() const { return cut_at_ms_; }
 
 private:
   const plan& plan_;
   local_database& local_;
   std::string copy_;
+  std::optional<std::uint64_t> cut_at_ms_;
 };
 
 } // namespace tallymesh::tally::sync
