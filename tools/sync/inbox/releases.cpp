@@ -72,13 +72,13 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
   };
   const auto alone =
       sql.fill("is_tried_alone") + (only_waiting ? " and " + sql.fill("is_waiting") : "");
-  TALLYMESH_CHECK(
-      each_inbox_page(alone, batch_rows, [&](std::set<row_key> keys) -> result<bool> {
-        TALLYMESH_CHECK(flush());
-        rows = keys.size();
-        single_rows = std::move(keys);
-        return true;
-      }));
+  const auto add_page = [&](std::set<row_key> keys) -> result<bool> {
+    TALLYMESH_CHECK(flush());
+    rows = keys.size();
+    single_rows = std::move(keys);
+    return true;
+  };
+  TALLYMESH_CHECK(each_inbox_page(alone, batch_rows, add_page));
   for (const auto& group : groups) {
     if (group.number("row_count") > max_page_rows) continue;
     if (rows >= batch_rows) TALLYMESH_CHECK(flush());
@@ -219,7 +219,7 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
   if (applied && *applied) return progress.written;
   const auto undone = local_.run("rollback");
   if (!applied || !undone) return applied ? undone.error() : applied.error();
-  TALLYMESH_CHECK(local_.transaction([&]() -> result<void> {
+  const auto note_causes = [&]() -> result<void> {
     const auto name = sql.text(group);
     std::vector refuted{name_of(inbox_status::waiting)};
     if (!progress.must_wait)
@@ -240,7 +240,8 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
                                       {"is_beyond_retry", cause.is_beyond_retry ? "1" : "0"}}));
     }
     return {};
-  }));
+  };
+  TALLYMESH_CHECK(local_.transaction(note_causes));
   return 0;
 }
 
