@@ -222,7 +222,8 @@ void world::check_counters(database& db, const unit& entries, const records& bef
       else
         replaced.insert(write.to);
 
-    } else if (write.from != write.to || !write.before->cells[stock])
+    } else if (write.from != write.to || !write.before->cells[stock]
+               || !write.after->cells[stock])
       replaced.insert({write.from, write.to});
   }
   for (const auto& [row, sum] : added) {

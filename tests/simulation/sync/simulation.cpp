@@ -383,6 +383,8 @@ void world::bypass_capture(database& db) {
 // --- People
 
 void world::decide_entries(database& db, bool discards_all) {
+  // A command decides a whole transaction at once, so no discard comes between its entries.
+  std::vector<std::uint64_t> discards;
   std::map<std::string, decision>
       choices; // by operation or split transaction; "" for all paused deletes
   for (auto& [number, row] : db.data.outbox) {
@@ -405,8 +407,7 @@ void world::decide_entries(database& db, bool discards_all) {
     if (choice == decision::none) continue;
     db.is_round_outdated = true;
     if (choice == decision::discard || change.is_given_up()) {
-      note(db.name, "person discards", "entry", number);
-      discard(db, number, decision::discard);
+      discards.push_back(number);
       continue;
     }
     if (is_paused && !change.is_delete()) { // it has only waited with its transaction
@@ -431,6 +432,11 @@ void world::decide_entries(database& db, bool discards_all) {
     change.height = 0;
     db.release_waiting();
   }
+  for (const auto number : discards)
+    if (db.data.outbox.at(number).is_stuck()) {
+      note(db.name, "person discards", "entry", number);
+      discard(db, number, decision::discard);
+    }
 }
 
 void world::decide_deletes(database& db, bool confirms) {
