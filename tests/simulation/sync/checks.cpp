@@ -542,7 +542,10 @@ void world::check_row(database& db, row_id row, const record& old) {
                                 }),
             added != 0 ? "R7.1" : "R1.1", db, row, "gets a value that the chain does not have");
     // A counter gets the local additions in another order than the chain. They are not lost.
+    auto base = old; // the additions stay, even if they are discarded while the batch runs
+    base.cells[field] -= added;
     const bool is_of_chain = was == 0 || chain_had(column_set().set(field))
+                             || chain_.had(row, base, column_set().set(field))
                              || (field == stock && !facts.given_up[field] && !facts.is_excused);
     require(
         is_news([&](auto& change) { return change.changes(field); }) || facts.given_up[field]
