@@ -585,7 +585,14 @@ void world::check_batch(database& db, const records& before) {
       return table_of(row.first) != table
              || (!db.data.facts[row.first].may_delete && chain_.erased_at[row.first] == 0);
     };
-    require(size_of(before, table) < min_emptying_deletes || size_of(db.data.rows, table) > 0
+    // The brake judges transactions, and a batch can have many.
+    std::map<std::string, std::size_t> deletes;
+    std::size_t largest = 0;
+    for (const auto& [row, content] : before)
+      if (const auto* last = chain_.version_at(row, db.batch.height);
+          last && table_of(row) == table)
+        largest = std::max(largest, ++deletes[last->operation]);
+    require(largest < min_emptying_deletes || size_of(db.data.rows, table) > 0
                 || !std::ranges::all_of(before, is_unconfirmed),
             "R4.3", db, 0, "a table is emptied without confirmation");
   }
