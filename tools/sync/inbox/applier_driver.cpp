@@ -383,8 +383,13 @@ result<void> applier_driver::advance(std::chrono::milliseconds wait) {
   TALLYMESH_TRY(const auto written, retry_inbox(!retries_all));
   // A long inbox must not take much of the time, unless it shrinks.
   const auto pause = written > 0 ? clock::duration() : 10 * (clock::now() - started);
-  next_waiting_ =
-      clock::now() + std::max<clock::duration>(retries_all ? clock::duration() : pause, 100ms);
+  next_waiting_ = clock::now() + 100ms;
+  if (!retries_all && pause > 100ms) { // If none waits now, a decision must not have to wait.
+    TALLYMESH_TRY(const bool still_waits,
+                  local_.exists("has_inbox_rows_with_status",
+                                {{"status", constant(inbox_status::waiting)}}));
+    if (still_waits) next_waiting_ = clock::now() + pause;
+  }
   if (!retries_all) return {};
   retry_time_ = clock::now() - started;
   next_retry_ = std::max(next_retry_, clock::now() + pause);
