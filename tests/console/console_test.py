@@ -204,7 +204,7 @@ class Requests(unittest.TestCase):
     def test_dashboard_and_alerts_use_metrics_that_exist(self):
         served = set(re.findall(r"TYPE tallymesh_(\w+)", mesh.request("GET", "/metrics", mesh.bearer()).read().decode()))
         # These appear only with webhooks, recorded comparisons and synchronisations.
-        served |= set(re.findall(r'family\("((?:webhook|reconcile|sync)_\w+)', (ROOT / "actors/gateway/rest/metrics.cpp").read_text()))
+        served |= set(re.findall(r'family\(\s*"((?:webhook|reconcile|sync)_\w+)', (ROOT / "actors/gateway/rest/metrics.cpp").read_text()))
         for name in ("alerts.yml", "dashboard.json"):
             used = set(re.findall(r"tallymesh_(\w+)", (ROOT / "configs/monitoring" / name).read_text()))
             self.assertEqual(used - served, set())
