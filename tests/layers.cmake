@@ -24,7 +24,7 @@ set(layers
   tools/sql/values tools/sql/language tools/sql/tables tools/sql
   tools/job
   tools/sync/machines tools/sync/dialects tools/sync/model tools/sync/planning tools/sync/debezium tools/sync/kafka
-  tools/sync tools/sync/outbox tools/sync/log tools/sync/topics
+  tools/sync tools/sync/outbox tools/sync/sources
   tools/sync/inbox tools/sync/adoption tools/sync/files tools/sync/publishing tools/sync/commands
   tools/tally tools/tally/commands
   tools/admin tools/admin/shell tools/admin/commands
@@ -38,6 +38,8 @@ set(forbidden
   "^actors/gateway/(xml|console)/.* includes actors/gateway/soap/"
   "^actors/gateway/console/.* includes actors/gateway/xml/"
   "^tools/sync/machines/.* includes (actors|storage|configs|contracts|tools/(cli|common|tables))"
+  "^tools/sync/sources/log/.* includes tools/sync/(outbox|sources/topics)/"
+  "^tools/sync/sources/topics/.* includes tools/sync/(outbox|sources/log)/"
   "^tools/(admin|lab)/.* includes actors/gateway/"
   "^tools/(common|tables|sql|job|sync|tally)/.* includes (actors|storage)/"
   "^tools/(sync|tally|admin|lab)/.* includes tools/job/"
