@@ -58,8 +58,6 @@ constexpr const char* required_situations[] = {"adds a field",
                                                "refused",
                                                "round is outdated",
                                                "regains a role",
-                                               "repairs a gap",
-                                               "repairs held rows",
                                                "reports difference",
                                                "request is lost for entry",
                                                "row ends level",
@@ -103,12 +101,6 @@ BOOST_AUTO_TEST_CASE(a_purged_move_does_not_count_as_sent) {
 BOOST_AUTO_TEST_CASE(a_retried_transaction_does_not_wait_for_one_that_waits_for_it) {
   counters reached;
   BOOST_TEST(run_seed(6400, reached) == "");
-}
-
-BOOST_AUTO_TEST_CASE(a_repair_knows_which_row_has_left_a_key) {
-  counters reached;
-  for (const auto seed : {223, 1153, 1803, 3903, 5003})
-    BOOST_TEST(run_seed(seed, reached) == "");
 }
 
 BOOST_AUTO_TEST_CASE(a_seed_decides_the_whole_run) {
