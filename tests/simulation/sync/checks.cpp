@@ -542,11 +542,13 @@ void world::check_row(database& db, row_id row, const record& old) {
                                 }),
             added != 0 ? "R7.1" : "R1.1", db, row, "gets a value that the chain does not have");
     // A counter gets the local additions in another order than the chain. They are not lost.
-    auto base = old; // the additions stay, even if they are discarded while the batch runs
+    // They also stay if they are discarded while the batch runs.
+    const bool loses_additions = db.batch.with_discarded_additions.contains(row);
+    auto base = old;
     base.cells[field] -= added;
     const bool is_of_chain = was == 0 || chain_had(column_set().set(field))
                              || chain_.had(row, base, column_set().set(field))
-                             || (field == stock && !facts.given_up[field] && !facts.is_excused);
+                             || (field == stock && !loses_additions && !facts.is_excused);
     require(
         is_news([&](auto& change) { return change.changes(field); }) || facts.given_up[field]
             || facts.is_repaired || (facts.may_catch_up && is_of_chain),

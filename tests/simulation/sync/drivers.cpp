@@ -498,6 +498,7 @@ applying::rows_locked world::lock(database& db, const applying::lock_rows& reque
                         content ? fields_of(row, *content, db.shared) : value_map(),
                         db.unsent(row, db.batch.height)};
     db.batch.additions[row] = additions_of(unexecuted(db, row));
+    if (db.data.facts[row].given_up[stock]) db.batch.with_discarded_additions.insert(row);
     auto& found = answer.rows[key];
     if (found.unsent != applying::local_row::outbox::changed || !content) continue;
     bool is_known = true;
@@ -506,7 +507,9 @@ applying::rows_locked world::lock(database& db, const applying::lock_rows& reque
                  && !unsent->stored.is_reversal && !unsent->stored.is_in_doubt
                  && !unsent->is_outcome_unknown;
       const auto receipt = lookup(chain_.receipts, unsent->stored.operation);
-      if (!receipt || receipt->result != sending::receipt::outcome::done
+      // The driver looks for the operation in its blocks only while the entry has no outcome.
+      if (unsent->status > entry_status::loading || !receipt
+          || receipt->result != sending::receipt::outcome::done
           || receipt->height > db.batch.height)
         found.unsent_entries.push_back(entry_of(db, *unsent));
     }

@@ -218,6 +218,7 @@ struct batch_info {
   bool catches_up = false;
   std::map<row_id, int>
       additions{}; ///< for the checks: the unsent ones, when the row was locked
+  std::set<row_id> with_discarded_additions{}; ///< at that time
 };
 
 struct database : settings {

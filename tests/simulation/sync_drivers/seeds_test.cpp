@@ -227,7 +227,8 @@ private:
     if (application.commit(sql)) note("commits", application.name + " " + sql);
   }
 
-  /// A change of the grade can be in conflict. Then the sum that it has moved is 0.
+  /// Each side changes the grade of another row. A conflict would end in a discard, which takes
+  /// the later additions with it.
   void move_sum(organisation& application) {
     const auto from = pick(3), to = (from + 1 + pick(2)) % 3;
     const auto sum = chance(10) ? 0 : 1 + pick(1000);
@@ -237,7 +238,7 @@ private:
     };
     const auto sql = sum > 0 ? add_to(from, -sum) + add_to(to, sum)
                              : "update totals set grade = " + std::to_string(pick(10))
-                                   + " where id = " + std::to_string(from + 1) + ";";
+                                   + " where id = " + (&application == &writer() ? "1;" : "2;");
     if (!application.commit(sql)) return;
     note("commits", application.name + " " + sql);
     totals_[from] -= sum;

@@ -635,6 +635,8 @@ void applier::carry_moved_rows() {
     if (row.write) row.write->has_left = row.change.has_left;
     const auto former = batch_.tasks.find(row.change.origin);
     if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
+    // R4.1: no row arrives at a key that is deleted, so the one that has left needs its copy.
+    if (row.write && row.write->action == row_write::kind::remove) continue;
     auto& left = former->second.write;
     const auto source = local.find(former->first);
     if (left) left->has_moved = row.held || row.write;
