@@ -646,7 +646,7 @@ result<applying::commit> applier_driver::apply(applying::batch_received batch,
   batch.time_ms = time_ms_;
   batch_ = {std::move(settings)};
   for (applying::event next = std::move(batch);;)
-    for (auto& effect : machine_.handle(std::move(next))) {
+    for (auto& effect : machine_.handle(std::exchange(next, {}))) {
       auto answered = std::visit([&](auto& request) { return carry_out(request); }, effect);
       if (!answered) {
         std::ignore = local_.run("rollback");

@@ -1,6 +1,6 @@
 // Pauses a transaction by which tables would lose too many rows (R4.3). It counts the rows that
-// a table really loses, so rows that are added make up for those that were removed. Every source
-// and target decides that here. Value types; any thread.
+// a table really loses, so rows that are added make up for those that were removed. Every
+// source and target decides that here. Value types; any thread.
 #pragma once
 
 #include "tools/sync/machines/rows.hpp"
