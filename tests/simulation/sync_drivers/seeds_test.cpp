@@ -440,7 +440,9 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
   for (const auto& [situation, count] : reached)
     BOOST_TEST_MESSAGE(situation << ": " << count);
   if (seeds < 50) return;
-  run(295, reached).play(); // few seeds have an entry in doubt, and each turn needs one
+  // Few seeds take sent parts back, or have an entry in doubt. So each turn has these.
+  for (const auto seed : {82u, 295u})
+    run(seed, reached).play();
   for (const auto* situation : {"discards dependents", "doubts", "erases under earlier keys",
                                 "is restored", "takes back", "waits for an end mark"})
     BOOST_TEST(reached[situation] > 0u, situation << " was never reached");

@@ -1,5 +1,6 @@
 #include "tools/sync/commands/supervision.hpp"
 
+#include "messages/base/ascii.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/sync/commands/status.hpp"
 #include "tools/sync/statement_watch.hpp"
