@@ -30,13 +30,13 @@ sync_memory::sync_memory(std::filesystem::path file,
     : file_(std::move(file)), registry_(std::move(registry)) {
   using namespace std::chrono;
   constexpr std::size_t max_file_bytes = 4 << 20;
-  constexpr milliseconds silence = seconds(61), longest_age = days(3650);
+  constexpr milliseconds min_age = seconds(61), max_age = days(3650);
   if (!registry_->all().empty()) return; // only the gateway has restarted
   const auto text = configs::read_bounded(file_, max_file_bytes);
   const auto stored = text ? api::parse<std::vector<stored_sync>>(*text) : text.error();
   for (const auto& each : stored ? *stored : std::vector<stored_sync>()) {
     const auto age =
-        std::clamp(milliseconds(wall_clock_ms() - each.reported_ms), silence, longest_age);
+        std::clamp(milliseconds(wall_clock_ms() - each.reported_ms), min_age, max_age);
     node::sync_state sync{.name = each.name,
                           .account = each.account,
                           .state = each.state,
