@@ -63,7 +63,9 @@ bool sync_memory::is_due(const node::sync_state& report) {
 
 result<void> sync_memory::save() {
   if (file_.empty()) return {};
-  const std::unique_lock writer(writing_, std::chrono::seconds(1));
+  // With the steady clock this would be pthread_mutex_clocklock, which ThreadSanitizer misses.
+  const std::unique_lock writer(writing_,
+                                std::chrono::system_clock::now() + std::chrono::seconds(1));
   if (!writer) return make_error(errc::overloaded, "another report is being saved; try again");
   std::vector<stored_sync> stored;
   decltype(saved_) summaries;
