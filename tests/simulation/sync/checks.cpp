@@ -85,7 +85,6 @@ void world::check_whole(database& db, const unit& entries) {
   const auto is_sent = [&](const outbox_row* row) {
     return row->stored.operation == operation;
   };
-  const auto only_adds = [&](const outbox_row* row) { return row->write.only_adds(db.listed); };
   for (const auto& [committed, own] : transactions) {
     if (std::ranges::none_of(own, is_sent)) continue;
     for (const auto* row : own)
@@ -98,16 +97,9 @@ void world::check_whole(database& db, const unit& entries) {
       // What was given up before this transaction has committed, it does not build on.
       const auto is_missing = [&, now = committed](const outbox_row* other) {
         if (other->given_up_at) return other->given_up_at > now && !other->stored.is_reversal;
-        // A known limit; see README.md.
-        if (db.has_full_window && merged_ids_.contains(other->stored.operation)) return false;
         return other->status < entry_status::done && !is_sent(other);
       };
       if (std::ranges::none_of(earlier, is_missing)) continue;
-      // R7.1: transactions that only add can be in flight together.
-      if (std::ranges::all_of(own, only_adds) && std::ranges::all_of(earlier, only_adds)
-          && (earlier.back()->status == entry_status::pending
-              || sent_transactions_.contains(committed)))
-        continue;
       for (const auto* other : earlier)
         for (const auto* row : own)
           require(row->status >= entry_status::done || !share_row(*other, *row)
@@ -115,8 +107,6 @@ void world::check_whole(database& db, const unit& entries) {
                   "order", db, any_key(row->write), "is sent without an earlier transaction");
     }
   }
-  for (const auto& [committed, own] : transactions)
-    if (std::ranges::any_of(own, is_sent)) sent_transactions_.insert(committed);
 }
 
 /// At the end, the chain has each transaction, or has nothing of it. Only an erasure, or a
@@ -169,18 +159,14 @@ void world::check_order(database& db, const entry& change) {
     if (earlier.status == entry_status::done || earlier.stored.operation == change.operation
         || (change.is_reversal && earlier.committed != sent.committed))
       continue;
-    // A known limit; see README.md.
-    if (db.has_full_window && merged_ids_.contains(earlier.stored.operation)) continue;
     if (earlier.status == entry_status::discarded || earlier.given_up_at) {
       require(number != write.parent_entry || earlier.given_up_at < sent.committed, "R7.2", db,
               row, "is sent although its parent was discarded");
       continue;
     }
     require(number != write.parent_entry, "R7.2", db, row, "is sent before its parent");
-    if (!share_row(earlier, sent)) continue;
-    require(write.only_adds(db.listed) && earlier.write.only_adds(db.listed), "order", db, row,
+    require(!share_row(earlier, sent), "order", db, row,
             "has a change that is sent before an earlier one has its outcome");
-    note(db.name, "sends additions together", row);
   }
 }
 

@@ -157,6 +157,7 @@ sending::window_read world::read(database& db, const sending::read_window& reque
     const auto& change = row.stored;
     if (db.is_held(row) && !window.split) window.held.push_back({number, footprint_of(change)});
     if (row.status != request.status
+        || (!request.operation.empty() && change.operation != request.operation)
         || (window.split ? change.transaction != db.round_split : change.is_split))
       continue;
     if (window.entries.size() < request.max_entries)
@@ -167,7 +168,6 @@ sending::window_read world::read(database& db, const sending::read_window& reque
   }
   window.unfinished.erase("");
   window.is_cut = window.entries.size() == request.max_entries;
-  db.has_full_window = window.entries.size() == db.options.max_window;
   return window;
 }
 

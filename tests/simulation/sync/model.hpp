@@ -239,7 +239,6 @@ struct database : settings {
   std::uint64_t round_height = 0;
   std::string round_split;        ///< the transaction whose parts are in the window
   bool is_round_outdated = false; ///< a person has decided since it began
-  bool has_full_window = false;   ///< of the largest size
   batch_info batch;
   transaction applying;
   std::optional<std::deque<ordered_request>> log; ///< instead of outbox, sender and applier
@@ -377,7 +376,6 @@ private:
   std::set<int> received_; ///< in an operation that has succeeded
 
   std::set<std::string> merged_ids_;
-  std::set<int> sent_transactions_; ///< by outbox_row::committed
 
   std::map<std::string, std::uint64_t> prepared_at_; ///< by operation, the height of its round
   std::map<row_id, int> totals_;                     ///< of a ledger: the sum of all additions

@@ -95,7 +95,7 @@ BOOST_AUTO_TEST_CASE(nothing_overtakes_a_merged_operation_that_has_no_outcome) {
 
   const auto cut =
       first_effect({.entries = {all[0], all[1]}, .is_cut = true, .unfinished = {"merged"}});
-  BOOST_TEST(std::holds_alternative<sending::end_round>(cut));
+  BOOST_TEST(std::get<sending::read_window>(cut).operation == "merged");
   const auto sent = std::get<sending::submit>(first_effect({all})).operations;
   BOOST_TEST_REQUIRE(sent.size() == 1u);
   BOOST_TEST(sent.front().entries.front()->operation == "merged");
@@ -152,27 +152,21 @@ BOOST_AUTO_TEST_CASE(a_number_that_is_used_again_after_a_restore_gives_another_m
   BOOST_TEST(merged_id_of(merged, "000000") != before_restore);
 }
 
-BOOST_AUTO_TEST_CASE(an_addition_does_not_pass_a_transaction_that_has_a_condition) {
-  auto all = entries_of({"Ax", "Ay", "Bx"});
-  all[0].is_addition = all[2].is_addition = true;
-  BOOST_TEST(scheduled(all) == "12+ 3.");
-  all[1].before = all[1].after = row_image(); // it changes nothing
-  BOOST_TEST(scheduled(all) == "12+ 3+");
+BOOST_AUTO_TEST_CASE(an_addition_does_not_pass_an_earlier_one_that_may_be_refused) {
+  auto all = entries_of({"Ax", "Ay", "Bx", "Bz"});
+  for (auto& change : all)
+    change.is_addition = true;
+  BOOST_TEST(scheduled(all) == "12+ 34.");
 }
 
-BOOST_AUTO_TEST_CASE(an_addition_is_merged_only_if_it_would_have_to_wait) {
+BOOST_AUTO_TEST_CASE(additions_to_a_hot_row_are_merged_also_if_their_table_overwrites) {
+  const captured_table table{.on_conflict = conflict_rule::local};
   auto all = entries_of({"Ax", "Bx", "Cx", "Dx", "Ex"});
-  all[4].is_addition = true;
-  BOOST_TEST(scheduled(all) == "12345*");
-  all[0].is_addition = true;
-  BOOST_TEST(scheduled(all) == "1+ 2. 3. 4. 5.");
-}
-
-BOOST_AUTO_TEST_CASE(additions_wait_only_for_other_kinds_of_changes) {
-  auto all = entries_of({"Ax", "Bx", "Cx", "Dx", "Ex"});
-  for (const int i : {0, 1, 2, 4})
-    all[i].is_addition = true;
-  BOOST_TEST(scheduled(all) == "1+ 2+ 3+ 4. 5.");
+  for (auto& change : all) {
+    change.table = &table;
+    change.is_addition = change.number < 5;
+  }
+  BOOST_TEST(scheduled(all) == "1234* 5.");
 }
 
 BOOST_AUTO_TEST_CASE(a_child_waits_for_the_outcome_of_its_parent) {

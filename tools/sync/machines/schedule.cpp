@@ -62,17 +62,6 @@ namespace {
 
 constexpr std::size_t max_merged_entries = 500, max_merged_bytes = 96 * 1024;
 
-/// R7.1: whether it changes nothing but counters, so that no condition can fail.
-bool only_adds(const unit& entries) {
-  const auto has_no_condition = [](const entry* change) {
-    return change->is_addition
-           || (change->before && change->after && change->old_key.empty()
-               && change->before->values == change->after->values);
-  };
-  return std::ranges::any_of(entries, &entry::is_addition)
-         && std::ranges::all_of(entries, has_no_condition);
-}
-
 /// Which units must have their outcome before which others are sent.
 class dependencies {
 public:
@@ -103,17 +92,13 @@ private:
     std::size_t parent = 0, max_rounds = 1; ///< of its component
   };
 
-  /// The last unit that has written a row, and those that have added to it since.
-  struct row_users {
-    std::optional<std::size_t> writer;
-    std::vector<std::size_t> adders;
-  };
-
   void add(std::size_t place) {
     nodes_[place].parent = place;
-    const bool commutes = only_adds(units_[place]);
     for (const auto* change : units_[place]) {
-      each_key(*change, [&](const row_key& key) { use_row(place, rows_[key], commutes); });
+      each_key(*change, [&](const row_key& key) {
+        follow(place,
+               std::exchange(last_writers_.try_emplace(key, place).first->second, place));
+      });
       for (const auto& link : change->needs)
         for (const auto provider : providers_[link])
           if (!is_same_load(*units_[provider].front(), *change)) follow(place, provider);
@@ -129,14 +114,6 @@ private:
   static bool is_same_load(const entry& left, const entry& right) {
     return left.action == entry_action::load && right.action == entry_action::load
            && left.table == right.table;
-  }
-
-  void use_row(std::size_t place, row_users& users, bool commutes) {
-    if (users.writer) follow(place, *users.writer);
-    if (commutes) return users.adders.push_back(place);
-    for (const auto adder : std::exchange(users.adders, {}))
-      follow(place, adder);
-    users.writer = place;
   }
 
   void follow(std::size_t place, std::size_t earlier) {
@@ -156,7 +133,7 @@ private:
 
   const std::vector<unit>& units_;
   std::vector<node> nodes_;
-  std::map<row_key, row_users> rows_;
+  std::map<row_key, std::size_t> last_writers_;
   std::unordered_map<link_id, std::vector<std::size_t>> providers_;
   std::optional<std::size_t> last_ordered_;
 };
@@ -195,13 +172,10 @@ private:
     // It could take a unique value before another row has given it up.
     const bool must_wait = is_frozen || (is_ordered && has_deferred_);
     auto& hot = groups_[graph_.component(place)];
-    const bool is_free = follows_only(place, std::nullopt);
-    // Additions have no condition, so only their own id makes them idempotent after a restore.
-    // In a merged operation, they depend on E6, which can need a person.
-    if (!must_wait && graph_.is_hot(place) && !(is_free && only_adds(entries))
-        && may_merge(entries, hot) && follows_only(place, hot.place))
+    if (!must_wait && graph_.is_hot(place) && may_merge(entries, hot)
+        && follows_only(place, hot.place))
       return merge(entries, hot);
-    if (!must_wait && is_free) {
+    if (!must_wait && follows_only(place, std::nullopt)) {
       hot.is_closed = hot.is_closed || (is_ordered && hot.place);
       return put(entries, turn::now);
     }
@@ -244,8 +218,9 @@ private:
       };
       return change->is_captured && change->operation.empty() && !change->is_in_doubt
              && change->decision == decision::none && change->action > entry_action::backfill
-             && (change->old_key.empty() || change->is_split) && !change->overwrites()
-             && !change->problem && is_readable(change->before) && is_readable(change->after)
+             && (change->old_key.empty() || change->is_split)
+             && (!change->overwrites() || change->is_addition) && !change->problem
+             && is_readable(change->before) && is_readable(change->after)
              && !earlier_.unmerged.contains(change->number);
     };
     return !hot.is_closed && std::ranges::all_of(entries, is_plain)

@@ -156,6 +156,16 @@ void sender::on(window_read window) {
     selected_ = entry_status::pending;
     return on(round_started{});
   }
+  // An operation can be sent again only whole. If it is merged, transactions that depend on it
+  // can be before the cut, and would overtake it. So it gets a round of its own.
+  const auto is_cut_off = [&](const entry& change) {
+    return window.unfinished.contains(change.operation);
+  };
+  if (const auto cut = std::ranges::find_if(window.entries, is_cut_off);
+      cut != window.entries.end()) {
+    effects_.emplace_back(read_window{selected_, max_unit_steps + 1, false, cut->operation});
+    return;
+  }
   round_.entries = std::move(window.entries);
   auto transactions = transactions_of(round_.entries, window.barrier);
   carry_out_discards(transactions);
@@ -241,9 +251,7 @@ std::optional<std::vector<unit>> sender::whole_units(std::vector<unit> transacti
       [](const entry& change) { return change.is_captured && change.operation.empty(); });
   const auto is_whole = [&](const unit& entries) {
     const auto& first = *entries.front();
-    if (!window.is_cut) return true;
-    if (!first.operation.empty()) return !window.unfinished.contains(first.operation);
-    return first.is_split
+    return !window.is_cut || !first.operation.empty() || first.is_split
            || (!window.unfinished.contains(first.transaction)
                && (options_.knows_transactions || last_counted == round_.entries.rend()
                    || entries.back() != &*last_counted));
@@ -264,9 +272,6 @@ std::optional<std::vector<unit>> sender::whole_units(std::vector<unit> transacti
     const bool is_sent = !first.operation.empty(), is_complete = is_whole(entries);
     const bool is_too_large =
         !is_sent && (entries.size() > max_unit_steps || &entries == largest);
-    // R7.3: units that depend on it can be before the cut. The next window is larger.
-    if (!is_complete && is_merged(entries, options_.instance) && window_ < options_.max_window)
-      return std::nullopt;
     if (is_too_large && options_.is_atomic && !(is_complete && has_overlapping_moves(entries)))
       round_.unsaved.splits.push_back(&first);
     else if (!is_sent && first.is_split)

@@ -102,6 +102,7 @@ struct read_window {
   entry_status status = entry_status::pending;
   std::size_t max_entries = 0;
   bool passes_barrier = false; ///< nothing is left before it
+  std::string operation{};     ///< unless it is empty, only the entries with this id
 };
 
 /// Asks for the newest state of the chain.

@@ -113,6 +113,12 @@ result<void> sender_driver::read_entries(sending::window_read& window,
   TALLYMESH_CHECK(local_.each_row(
       "read_window",
       {{"condition", condition},
+       {"operation_condition",
+        request.operation.empty()
+            ? "true"
+            : local_.sql().fill(
+                "is_in_operations",
+                {{"operations", local_.sql().text_list(std::array{request.operation})}})},
        {"status", constant(request.status)},
        {"count", request.max_entries}},
       [&](database::session::row values) {
