@@ -247,6 +247,44 @@ private:
   std::string violation_;
 };
 
+BOOST_AUTO_TEST_CASE(a_transaction_that_is_fetched_late_is_not_merged_with_the_next) {
+  merger reader({"db.0"}, std::vector<merger::partition_start>{{0}, {0}, {merger::markers}});
+  const auto table = std::make_shared<table_description>();
+  std::array<std::int64_t, 3> offsets{};
+  std::string merged;
+  const auto fetch = [&](std::size_t partition, event content) {
+    reader.add(partition, {.offset = offsets[partition]++, .written_ms = 1},
+               std::move(content));
+    for (std::size_t i = 0; i < offsets.size(); ++i)
+      reader.reach_end(i, offsets[i]);
+    while (const auto next = reader.next())
+      if (next->type == merged_event::kind::change)
+        merged += next->content.transaction;
+      else if (!merged.empty() && !merged.ends_with('.'))
+        merged += '.';
+  };
+  const auto change_of = [&](std::uint64_t number) {
+    return event{.type = kind::update,
+                 .table = table,
+                 .position = {number, number},
+                 .transaction = std::to_string(number)};
+  };
+  const auto end_of = [](const char* id) {
+    event end{.type = kind::end, .transaction = id};
+    end.counts["db.0"] = 1;
+    return end;
+  };
+
+  fetch(2, {.type = kind::begin, .transaction = "1"});
+  fetch(2, end_of("1"));
+  fetch(2, {.type = kind::begin, .transaction = "2"});
+  fetch(0, change_of(2));
+  fetch(1, change_of(1));
+  fetch(2, end_of("2"));
+
+  BOOST_TEST(merged == "1.2.");
+}
+
 BOOST_AUTO_TEST_CASE(each_transaction_arrives_once_and_whole) {
   BOOST_TEST(model(1105).run() == ""); // the rest of a transaction is read before its begin
   BOOST_TEST(model(2375).run() == ""); // its events are all read, but not all merged

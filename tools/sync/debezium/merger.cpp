@@ -423,6 +423,19 @@ merger::partition_state* merger::first_in_order() {
   return first;
 }
 
+/// Partitions are fetched at their own pace, so an earlier transaction can still be on its way.
+/// It would be merged with this one, and then wait whenever this one does. The markers show the
+/// order of the commits, so a transaction waits until its own are the next, but only as long as
+/// a record can be in transit.
+bool merger::is_next_to_begin(const queued_event& first) const {
+  const auto& id = first.content.transaction;
+  const auto names_it = [&](const partition_state& partition) {
+    return !partition.marker_queue.empty() && partition.marker_queue.front().transaction == id;
+  };
+  return !has_markers_ || id.empty() || std::ranges::any_of(partitions_, names_it)
+         || is_settled_after(first.written_ms);
+}
+
 /// Counts the event as merged.
 void merger::open_transaction(const partition_state& partition, const queued_event& taken) {
   const auto& content = taken.content;
@@ -584,7 +597,8 @@ std::optional<merged_event> merger::next() {
     if (auto committed = commit()) return committed;
   if (!has_all_partitions) return std::nullopt;
   if (auto ended = is_between ? end_snapshot() : std::nullopt) return ended;
-  if (first == nullptr) return std::nullopt;
+  if (first == nullptr || (is_between && !is_next_to_begin(first->events.front())))
+    return std::nullopt;
   const auto& content = first->events.front().content;
   if (content.type == event_kind::truncate) return merge_truncate(*first);
   if (content.changes_key

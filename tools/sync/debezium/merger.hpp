@@ -146,6 +146,7 @@ private:
   std::optional<merged_event> end_snapshot();
 
   partition_state* first_in_order();
+  bool is_next_to_begin(const queued_event& first) const;
   void open_transaction(const partition_state& partition, const queued_event& taken);
   void take(partition_state& partition, merged_event& out);
   std::optional<merged_event> merge_truncate(partition_state& partition);
