@@ -67,13 +67,13 @@ add_library(tallymesh_sync STATIC
   inbox/keyless.cpp
   inbox/mirror_writer.cpp
   inbox/releases.cpp
-  inbox/repair.cpp
   inbox/replica.cpp
   inbox/row_writer.cpp
   inbox/undo.cpp
   local_database.cpp
   operation_text.cpp
   outbox/anonymising.cpp
+  outbox/corrections.cpp
   outbox/decisions.cpp
   outbox/dependents.cpp
   outbox/entries.cpp
@@ -86,9 +86,9 @@ add_library(tallymesh_sync STATIC
   survey.cpp
 )
 tallymesh_target(tallymesh_sync)
-target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka tallymesh_sync_sources)
+target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka)
 
-# The sources that read a log, and what sends their transactions. It and the library above use each other.
+# The sources that read a log, what sends their transactions, and what verifies the tables of all sources.
 add_library(tallymesh_sync_sources STATIC
   sources/changes.cpp
   sources/held_store.cpp
@@ -106,6 +106,8 @@ add_library(tallymesh_sync_sources STATIC
   sources/topics/event_changes.cpp
   sources/topics/positions.cpp
   sources/topics/topic_source.cpp
+  verification/repair.cpp
+  verification/verification.cpp
 )
 tallymesh_target(tallymesh_sync_sources)
 target_link_libraries(tallymesh_sync_sources PUBLIC tallymesh_sync)
@@ -133,5 +135,5 @@ tallymesh_subprogram(sync SOURCES
   commands/supervision.cpp
   commands/topic_target.cpp
   publishing/publisher.cpp
-  LINK tallymesh_sync_files Threads::Threads)
+  LINK tallymesh_sync_files tallymesh_sync_sources Threads::Threads)
 tallymesh_allocator(tally_sync)

@@ -392,6 +392,21 @@ deleted_offsets_are_reported_and_repaired() {
   items_are '1|missed' '2|row2'
 }
 
+scenario an_older_state_does_not_hide_that_a_table_is_unverified sqlite
+an_older_state_does_not_hide_that_a_table_is_unverified() {
+  share_topic 3
+  mkdir backup
+  cp ./*.state* backup
+  emit d 3
+  for _ in {1..7}; do printf '\t{"schema":{},"payload":{"op":"m","source":{},"text":"%900000s"}}\n' ''; done | produce erp.main.items 1
+  once 1
+  rm ./*.state*
+  cp backup/* .
+  on 1 status
+  once 1
+  out_satisfies '.unverified | has("items")'
+}
+
 scenario a_snapshot_without_its_start_deletes_nothing sqlite
 a_snapshot_without_its_start_deletes_nothing() {
   share_topic 16

@@ -375,6 +375,33 @@ a_discard_takes_the_transactions_that_build_on_it() {
   db_gives "select count(*) from tally_undo where action = 'delete'" 1
 }
 
+scenario a_corrected_row_frees_its_transaction
+a_corrected_row_frees_its_transaction() {
+  share_accounts
+  transfer 1 2 30 "insert into orders (id, amount) values ('large', 1000);"
+  once 1
+  on 2 retry "$(first_stuck)" --corrected
+  transfer 2 3 5
+  once 1
+  transfer 4 5 1 'update orders set amount = 10;'
+  on 1 status
+  take_advice 0 'the application has corrected the row' "$(first_stuck)"
+  once
+  both_give 'select balance from accounts order by id' 70 125 105 99 101
+  both_give 'select id from orders where amount = 10' large
+  expect 0 "$tally" history table trade.accounts -o json
+  out_satisfies '[.changes[].height] | unique | length == 2' # the load, and all three transactions
+
+  transfer 1 2 1 'update orders set amount = 2000;'
+  transfer 1 2 1 "insert into orders (id, amount) values ('gone', 3000);"
+  once 1
+  db 'delete from orders'
+  for _ in updated inserted; do on 0 retry "$(first_stuck)" --corrected && once_any; done
+  once
+  both_give 'select balance from accounts where id = 1' 68
+  both_give 'select count(*) from orders' 0
+}
+
 scenario the_chain_wins_only_over_whole_transactions postgresql mariadb
 the_chain_wins_only_over_whole_transactions() {
   share_accounts --on-conflict chain
@@ -428,6 +455,41 @@ a_large_transaction_waits_and_pauses_whole() {
   once
   both_give 'select count(*) from items' 1200
   both_give 'select count(*) from accounts' 2
+}
+
+scenario a_locked_parent_holds_up_only_the_transactions_that_need_it postgresql mariadb
+a_locked_parent_holds_up_only_the_transactions_that_need_it() {
+  db 'create table items (id int primary key, parent int, foreign key (parent) references items (id)); insert into items values (1, null)'
+  init 0 --both-ways items=trade.items
+  once
+  open_session 'begin; select id from items where id = 1 for update;'
+  start
+  transact "$(store_step items '{"id":2,"parent":1}')" "$(store_step items '{"id":3}')"
+  put items '{"id":4}'
+  soon db_is 'select id from items order by id' "$(lines 1 4)"
+  state_is '.rejected == 0' || fail 'a lock is taken for a rejection'
+  echo 'rollback;' >&4
+  soon db_is 'select count(*) from items' 4
+  stop
+}
+
+scenario a_row_that_is_never_free_gets_its_change postgresql mariadb
+a_row_that_is_never_free_gets_its_change() {
+  local hold='select pg_sleep(0.2)' sessions=()
+  is postgresql || hold='select sleep(0.2)'
+  create_items
+  share_items 1 --both-ways
+  for _ in 1 2; do
+    until [ -e enough ]; do db "begin; update items set cost = cost + 1; $hold; commit" > /dev/null; done &
+    sessions+=($!) background+=($!)
+  done
+  start
+  soon db_is 'select count(*) from items where cost > 103' 1
+  put items '{"id":1,"quantity":5}'
+  soon db_is 'select quantity from items' 5
+  stop
+  touch enough
+  wait "${sessions[0]}" && wait "${sessions[1]}" || fail 'a statement of the application has failed'
 }
 
 scenario replacing_rows_pauses_nothing

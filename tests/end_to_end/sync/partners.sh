@@ -303,6 +303,24 @@ a_large_transaction_arrives_whole() {
   at_partner db_gives 'select id from orders order by id' 5 behind other
 }
 
+scenario a_transaction_that_cannot_be_taken_back_is_completed
+a_transaction_that_cannot_be_taken_back_is_completed() {
+  db 'create table items (id int primary key, name varchar(20))' # the chain has more fields
+  db "insert into items $(series 800) select i + 800 * k, 'item' from s, (select 0 k union select 1 union select 2) t"
+  init 0 --capture items=trade.items
+  limit_deletes 10000
+  once
+  put items '{"id":1,"quantity":7}' '{"id":1200,"name":"theirs"}'
+  db 'delete from items where id < 2400'
+  once 1
+  on 2 discard "$(first_stuck)"
+  grep -q 'gives up only 1 change .* cannot be taken back' "$scratch/err" || fail "$(cat "$scratch/err")"
+  on 0 discard "$(first_stuck)" --yes
+  once_any
+  chain_gives 'select id from trade.items order by id' 1200 2400
+  chain_gives 'select count(*) from distribution.open_transactions' 0
+}
+
 scenario an_expired_transaction_is_named_until_it_is_taken_back
 an_expired_transaction_is_named_until_it_is_taken_back() {
   expect 0 "$tally" call distribution set_transaction_deadline seconds=1
@@ -351,8 +369,16 @@ overlapping_transactions_do_not_hold_a_row_forever() {
   db_gives 'select count(*) from mirrored' 0
   db "update tally_inbox set changed_ms = changed_ms - 21 * 60000 where status <> 'incomplete'"
   put orders "$(new_order other 1)"
-  once
+  once 1
   db_gives 'select id from mirrored order by id' hot other
+  out_satisfies 'any(.waits[]; .name == "overlapping")'
+  db_gives "select count(*) from tally_state where name = 'height'" 0
+  send_part b "$(new_order last 1)"
+  once 1
+  out_satisfies 'any(.waits[]; .name == "overlapping")'
+  end_parts b
+  once
+  db_gives 'select id from mirrored order by id' hot last other
 }
 
 scenario a_mirror_claims_no_height_until_the_chain_ends_a_transaction

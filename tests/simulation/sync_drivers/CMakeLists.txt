@@ -1,3 +1,3 @@
 tallymesh_test(simulation_sync_drivers LABEL simulation SOURCES mesh.cpp organisation.cpp seeds_test.cpp anonymising_test.cpp
   log_test.cpp scripted_log.cpp
-  LINK tallymesh_sync tallymesh_node PkgConfig::sqlite3 Boost::json OpenSSL::SSL OpenSSL::Crypto)
+  LINK tallymesh_sync_sources tallymesh_node PkgConfig::sqlite3 Boost::json OpenSSL::SSL OpenSSL::Crypto)

@@ -203,8 +203,14 @@ draft_changes(const settings& file, const contracts::contract& contract,
               const schema_choices& choices, bool takes_new_tables) {
   TALLYMESH_TRY(auto state, local.state());
   TALLYMESH_TRY(auto keys, local.sql().foreign_keys(local.session()));
-  const version_drafter drafter{
-      account, choices, std::move(state), {local.session().kind(), std::move(keys)}};
+  const bool has_several_writers =
+      std::ranges::any_of(contract.tables, [&](const auto& declared) {
+        return has_other_writers(declared, account.party);
+      });
+  const version_drafter drafter{account,
+                                choices,
+                                std::move(state),
+                                {local.session().kind(), std::move(keys), has_several_writers}};
   std::vector<table_draft> tables, unchanged;
   name_list taken, owners; // the columns that say who writes a row
   if (!choices.owner.empty()) owners.push_back(choices.owner);

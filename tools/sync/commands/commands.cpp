@@ -43,6 +43,10 @@ result<void> confirm_deletes(const removals& rows, std::uint64_t dependents, boo
     parts.push_back("up to " + counted(rows.added_rows, "row", "rows")
                     + " that the discarded changes have added to this database");
   std::vector<std::string> effects;
+  if (rows.omitted > 0)
+    effects.push_back("gives up only " + counted(rows.omitted, "change", "changes")
+                      + " of a large transaction and sends all its others, because the chain "
+                        "already has parts that cannot be taken back");
   if (rows.dependents > 0)
     effects.push_back("also discards " + dependents_text(rows.dependents));
   if (rows.sent_parts > 0)
@@ -355,8 +359,8 @@ void add_status(command& parent) {
 struct decision_options {
   std::vector<std::string> numbers, rows;
   std::string side;
-  bool all = false, deletes = false, overwrites = false, keeps_local = false, lost = false,
-       is_confirmed = false;
+  bool all = false, deletes = false, overwrites = false, keeps_local = false,
+       is_corrected = false, lost = false, is_confirmed = false;
 };
 
 /// "CONTRACT.TABLE", or with "=KEY" as `status` shows keys.
@@ -470,9 +474,32 @@ result<std::uint64_t> decide_held_rows(local_database& ours, selection& rows,
   return count;
 }
 
+outcome send_corrected(const settings& file, const decision_options& options,
+                       const invocation& args) {
+  if (options.overwrites || options.keeps_local || options.deletes
+      || options.numbers.size() != 1)
+    return make_error(errc::bad_config, "use --corrected only with the number of one entry");
+  if (file.reads_log())
+    return make_error(
+        errc::bad_config,
+        "--corrected is for triggers; from a log, a corrected row goes on by itself");
+  TALLYMESH_TRY(const auto entries, selection_of(options));
+  TALLYMESH_TRY(auto both, examined::open(file));
+  TALLYMESH_TRY(const auto done,
+                retry_corrected(both.local, {both.planned, both.chain}, entries));
+  const auto later = done.removed.dependents;
+  if (args.json())
+    print_json(json::object{{"entries", done.changes}, {"dependents", later}});
+  else
+    std::cout << "`tally sync run` will retry " << counted(done.changes, "change", "changes")
+              << (later > 0 ? ", together with " + dependents_text(later) : "") << '\n';
+  return exit_code::ok;
+}
+
 outcome carry_out(const settings& file, const decision_options& options, decision choice,
                   const invocation& args) {
   if (options.lost) return discard_lost(file, options, args);
+  if (options.is_corrected) return send_corrected(file, options, args);
   TALLYMESH_TRY(auto entries, selection_of(options));
   TALLYMESH_TRY(auto local, local_database::open(file));
   // The other decisions also work while the node cannot be reached.
@@ -520,7 +547,11 @@ outcome carry_out(const settings& file, const decision_options& options, decisio
   else
     std::cout << "`tally sync run` will " << name_of(choice) << ' '
               << counted(count, "change", "changes")
-              << (later > 0 ? ", including those of " + dependents_text(later) : "") << '\n';
+              << (later > 0 ? ", including those of " + dependents_text(later) : "")
+              << (done.removed.omitted > 0 ? ", and send the rest of the transaction, whose "
+                                             "first parts cannot be taken back"
+                                           : "")
+              << '\n';
   return exit_code::ok;
 }
 
@@ -545,6 +576,9 @@ void add_decision(command& parent, decision choice, std::string description,
         "--lost", options->lost,
         "What mirrors, files or topics have kept of the blocks that a recovery has lost");
   if (choice == decision::retry) {
+    added.flag("--corrected", options->is_corrected,
+               "The application has corrected the row: send its newest values, in one "
+               "transaction with all that wait behind it");
     added.flag("--keep-local", options->keeps_local,
                "In a conflict, let the changed fields win; the chain keeps the other fields");
     added.flag("--overwrite", options->overwrites,

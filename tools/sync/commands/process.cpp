@@ -8,12 +8,12 @@
 #include "tools/sync/commands/supervision.hpp"
 #include "tools/sync/files/exporter.hpp"
 #include "tools/sync/inbox/applier_driver.hpp"
-#include "tools/sync/inbox/comparison.hpp"
 #include "tools/sync/inbox/keyless.hpp"
 #include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/publishing/publisher.hpp"
 #include "tools/sync/sources/sources.hpp"
+#include "tools/sync/verification/verification.hpp"
 
 #include <atomic>
 #include <future>

@@ -358,6 +358,9 @@ void print_status(const settings& file, const status& now, const health_evidence
         {"retry", " NUMBER --overwrite", "all fields of the local row win"},
         {"discard", " NUMBER", "give the change up"}};
     if (now.count(entry_status::conflict) == 0) commands.erase(commands.begin() + 1);
+    if (now.count(entry_status::refused) > 0 && !file.reads_log())
+      commands.insert(commands.begin() + 1, {"retry", " NUMBER --corrected",
+                                             "the application has corrected the row"});
     print_commands(file, "for each entry:", commands);
   }
   if (const auto count = now.count(entry_status::paused); count > 0)

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "tools/sync/commands/status.hpp"
-#include "tools/sync/inbox/repair.hpp"
 #include "tools/sync/inbox/undo.hpp"
+#include "tools/sync/verification/repair.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -19,6 +19,8 @@ std::vector<named_wait> status::waits() const {
       {"conflict", "changes in conflict", count(entry_status::conflict)},
       {"paused", "paused deletes of this database", count(entry_status::paused)},
       {"expired", "transactions that have missed their deadline", expired.size()},
+      {"overlapping", "open transactions that are applied in part, because others overlap them",
+       applied_in_part},
 
       {"rejected", "rows that the database rejects", count(inbox_status::rejected)},
       {"paused_from_chain", "paused deletes of the chain", count(inbox_status::paused)},
@@ -116,6 +118,8 @@ static result<void> read_inbox(local_database& local, status& now) {
       now.inbox[*state] = row.number("row_count");
   TALLYMESH_TRY(now.oldest_inbox_ms,
                 counts.empty() ? 0 : local.number("age_of_oldest_inbox_row"));
+  TALLYMESH_TRY(now.applied_in_part,
+                counts.empty() ? 0 : local.number("count_applied_in_part"));
   if (now.count(inbox_status::paused) + now.count(inbox_status::referenced) > 0) {
     TALLYMESH_TRY(now.chain_deletes, read_waiting_deletes(local, false));
   }

@@ -46,6 +46,7 @@ struct status {
   bool keeps_lost_rows = false;                    ///< see sync_state
   std::map<std::string, std::string> idle_writers; ///< of other organisations
   std::vector<expired_transaction> expired;
+  std::uint64_t applied_in_part = 0;               ///< R2.7: transactions that have not expired
   bool is_loaded = true;                           ///< otherwise all tables are unverified
   std::vector<std::string> notes;                  ///< guarantees that it cannot give
   std::optional<std::uint64_t> retained_log_bytes; ///< none: the log is not read

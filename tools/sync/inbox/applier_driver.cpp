@@ -348,9 +348,9 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
 /// R1.5
 result<void> applier_driver::catch_up(const table_binding& binding,
                                       const progress_report& count) {
-  TALLYMESH_TRY(const auto compared, compare(binding, plan_, local_, chain_,
-                                             {.report = [&](std::uint64_t) { return count(0); },
-                                              .with_logged = false}));
+  TALLYMESH_TRY(const auto compared,
+                compare(binding, plan_, local_, chain_,
+                        {.report = [&](std::uint64_t) { return count(0); }}));
   if (compared.differences.empty() && compared.skipped.empty())
     return local_.change_table(binding.settings.local, table_events::caught_up{});
   std::vector<row_change> requests;
@@ -380,9 +380,11 @@ result<void> applier_driver::advance(std::chrono::milliseconds wait) {
   if (started < next_waiting_) return {};
   const bool retries_all = started >= next_retry_;
   if (retries_all) next_retry_ = started + 30s;
+  replica_.take_lost_time();
   TALLYMESH_TRY(const auto written, retry_inbox(!retries_all));
+  const auto spent = clock::now() - started - replica_.take_lost_time();
   // A long inbox must not take much of the time, unless it shrinks.
-  const auto pause = written > 0 ? clock::duration() : 10 * (clock::now() - started);
+  const auto pause = written > 0 ? clock::duration() : 10 * spent;
   next_waiting_ = clock::now() + 100ms;
   if (!retries_all && pause > 100ms) { // If none waits now, a decision must not have to wait.
     TALLYMESH_TRY(const bool still_waits,
@@ -391,7 +393,7 @@ result<void> applier_driver::advance(std::chrono::milliseconds wait) {
     if (still_waits) next_waiting_ = clock::now() + pause;
   }
   if (!retries_all) return {};
-  retry_time_ = clock::now() - started;
+  retry_time_ = spent;
   next_retry_ = std::max(next_retry_, clock::now() + pause);
   return {};
 }
@@ -859,7 +861,12 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
 
 applier_driver::answer applier_driver::carry_out(const applying::lock_rows& request) {
   if (batch_.was_locked) std::this_thread::sleep_for(lock_pause);
+  const bool has_no_lock = !batch_.is_in_transaction && !batch_.is_nested;
   TALLYMESH_CHECK(begin_batch());
+  // While sessions of the application queue for a row, it is never free, so we must queue too.
+  // We do that only while we hold no lock, and so cannot deadlock with them.
+  if (has_no_lock && request.keys.contains(busy_row_) && replica_.may_wait())
+    TALLYMESH_CHECK(wait_for_row(replica_, plan_, std::exchange(busy_row_, {})));
   applying::rows_locked found;
   if (request.keys.empty()) return found;
   TALLYMESH_TRY(found.rows, lock_local_rows(local_, plan_, request));
@@ -867,7 +874,10 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   batch_.was_locked = false;
   for (auto& [key, row] : found.rows) {
     if (unsent.contains(key)) row.unsent = unsent.at(key);
-    batch_.was_locked = batch_.was_locked || row.state == applying::local_row::presence::locked;
+    if (row.state == applying::local_row::presence::locked) {
+      batch_.was_locked = true;
+      busy_row_ = key;
+    }
   }
   TALLYMESH_CHECK(add_unsent_entries(found.rows));
   for (const auto& key : request.anonymised) {

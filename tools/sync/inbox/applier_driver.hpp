@@ -146,6 +146,7 @@ private:
   std::map<std::string, std::uint64_t> in_flight_;
   bool has_untried_ = false; ///< see applying::commit
   clock::time_point next_waiting_, next_retry_, last_sign_of_life_ = clock::now();
+  row_key busy_row_;             ///< the last one that was found locked
   clock::duration retry_time_{}; ///< of the last time that all of the inbox was tried
 
   struct batch_state : batch_settings {

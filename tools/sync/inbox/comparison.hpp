@@ -2,6 +2,7 @@
 // each local row in memory. Errors are those of the database and the gateway. One thread.
 #pragma once
 
+#include "tools/sync/logged_table.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
@@ -34,22 +35,11 @@ struct comparison_options {
   bool accepts = false;   ///< the differences that it finds are not reported any more
   /// Gets the number of rows so far. Returns false to stop, with the error expired.
   std::function<bool(std::uint64_t)> report{};
-  bool with_logged = true; ///< false leaves out the rows that are sent from the log
+  logged_table* log = nullptr; ///< null leaves out the rows that are sent from a log
 };
 
 result<comparison> compare(const table_binding& binding, const plan& planned,
                            local_database& local, chain_view& chain,
                            const comparison_options& options);
-
-/// R6.1: the same, and the table then counts as verified, or as different.
-result<comparison> compare_and_record(const table_binding& binding, const plan& planned,
-                                      local_database& local, chain_view& chain,
-                                      const comparison_options& options);
-
-/// The tables that are to be compared now. `retry_ms`: after one has differed, or, if
-/// changes are stuck, has had rows that could not be compared.
-std::vector<const table_binding*> tables_to_compare(const settings& file, const plan& planned,
-                                                    const sync_state& state,
-                                                    std::uint64_t retry_ms, bool is_stuck);
 
 } // namespace tallymesh::tally::sync

@@ -130,7 +130,7 @@ result<void> claim_mirror_height(local_database& local, const plan& planned,
   if (mirrors.empty()) return {};
   TALLYMESH_TRY(
       const bool is_waiting,
-      local.exists("has_inbox_rows_of_tables", {{"targets", local.sql().text_list(mirrors)}}));
+      local.exists("has_incomplete_tables", {{"targets", local.sql().text_list(mirrors)}}));
   return local.set_state(
       {{state_key::claimed_height, is_waiting ? "" : std::to_string(height)}});
 }

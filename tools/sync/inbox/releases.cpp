@@ -24,7 +24,8 @@ result<void> applier_driver::drain_inbox() {
 /// open the next one on a row before the last one has ended. Then the chain never has a state
 /// with only whole transactions, and the group would wait forever. So it waits for ends only
 /// twice that long. This is the time of the chain, because our own outage must not shorten the
-/// wait.
+/// wait. An open transaction then leaves the group, but keeps its row until it is applied to
+/// its end. As long as that row exists, `status` fails, and mirrors claim no height.
 result<void> applier_driver::end_overdue_groups() {
   constexpr std::uint64_t max_wait_ms = 20 * 60'000;
   if (newest_change_ms_ < max_wait_ms) return {};
@@ -35,7 +36,7 @@ result<void> applier_driver::end_overdue_groups() {
                                        {"last_key", sql.text(transaction_ends_table + ":g")},
                                        {"before_ms", newest_change_ms_ - max_wait_ms}}));
   for (const auto& group : groups) {
-    TALLYMESH_CHECK(local_.execute("end_open_transactions",
+    TALLYMESH_CHECK(local_.execute("detach_open_transactions",
                                    {{"group", sql.text(group["transaction_id"])}}));
   }
   return {};

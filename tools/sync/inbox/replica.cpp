@@ -135,6 +135,33 @@ result<void> replica::begin() {
   return {};
 }
 
+result<void> replica::with_limited_waits(const std::function<result<void>()>& work) {
+  const bool waits = may_wait();
+  if (!waits) TALLYMESH_CHECK(local.execute("refuse_locks"));
+  on_lock_ = waits ? lock_policy::wait : lock_policy::refuse;
+  const auto done = work();
+  if (std::exchange(on_lock_, lock_policy::fail) == lock_policy::wait) return done;
+  const auto restored = local.execute("wait_for_locks");
+  return done ? restored : done;
+}
+
+result<std::optional<std::string>> replica::attempt(const std::function<result<void>()>& work) {
+  constexpr std::chrono::seconds pause(30);
+  const auto began = clock::now();
+  TALLYMESH_TRY(auto reason, local.attempt([&]() -> result<void> {
+    auto done = work();
+    if (done || on_lock_ == lock_policy::fail || done.error().code != errc::overloaded)
+      return done;
+    return make_error(errc::refused, locked_problem);
+  }));
+  if (reason != locked_problem || on_lock_ != lock_policy::wait) return reason;
+  lost_time_ += clock::now() - began;
+  next_wait_ = clock::now() + pause;
+  on_lock_ = lock_policy::refuse;
+  TALLYMESH_CHECK(local.execute("refuse_locks"));
+  return reason;
+}
+
 result<void> replica::begin_page() {
   skips_foreign_keys_ = plan_.acts_as_replica;
   TALLYMESH_CHECK(local.execute("begin_applying"));
@@ -456,7 +483,7 @@ result<std::vector<entry>> replica::take_captured() {
 }
 
 result<std::vector<std::string>>
-in_passes(local_database& local, std::vector<std::size_t>& items,
+in_passes(replica& transaction, std::vector<std::size_t>& items,
           const std::function<result<void>(std::size_t)>& write) {
   constexpr int max_passes = 12;
   std::vector<std::string> reasons;
@@ -464,7 +491,7 @@ in_passes(local_database& local, std::vector<std::size_t>& items,
     const auto tried = std::exchange(items, {});
     reasons.clear();
     for (const auto item : tried) {
-      TALLYMESH_TRY(auto reason, local.attempt([&] { return write(item); }));
+      TALLYMESH_TRY(auto reason, transaction.attempt([&] { return write(item); }));
       if (!reason) continue;
       items.push_back(item);
       reasons.push_back(std::move(*reason));

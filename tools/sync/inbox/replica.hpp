@@ -35,8 +35,12 @@ std::string exact_json(const exact_row& row);
 /// Errors: malformed.
 result<exact_row> exact_row_in(std::string_view json);
 
+inline const std::string locked_problem = "it needs a row that the application has locked";
+
 class replica {
 public:
+  using clock = std::chrono::steady_clock;
+
   /// Both must outlive it.
   replica(local_database& database, const plan& planned) : local(database), plan_(planned) {}
 
@@ -46,6 +50,16 @@ public:
   /// Within the transaction, for writes that are checked by themselves, and can be taken back.
   result<void> begin_page();
   result<void> end_page(bool is_kept);
+  /// A write can need more than its own row: a parent, a child, or a unique value. Most such
+  /// locks end soon, so it waits for them. But a wait that runs out has delayed all other rows,
+  /// so for a while none follows. Within `work`, a lock fails only its `attempt`, with
+  /// `locked_problem`.
+  result<void> with_limited_waits(const std::function<result<void>()>& work);
+  /// See local_database::attempt.
+  result<std::optional<std::string>> attempt(const std::function<result<void>()>& work);
+  bool may_wait() const { return clock::now() >= next_wait_; }
+  /// Of the waits that have run out since the last call.
+  clock::duration take_lost_time() { return std::exchange(lost_time_, {}); }
   /// The plan can be some seconds old, and a delete must know all columns and foreign keys.
   result<void> read_catalog(const std::set<const table_binding*>& tables);
   /// A table that is not shared.
@@ -113,6 +127,9 @@ private:
                            const database::session::row_visitor& visit);
 
   const plan& plan_;
+  enum class lock_policy { fail, wait, refuse } on_lock_ = lock_policy::fail;
+  clock::time_point next_wait_;
+  clock::duration lost_time_{};
   bool skips_foreign_keys_ = false, is_capturing_ = false, has_triggers_ = false;
   struct collected_writes {
     statements all;
@@ -132,7 +149,7 @@ private:
 /// can need a row that comes later. Leaves those that still fail in `items`, and returns the
 /// reasons.
 result<std::vector<std::string>>
-in_passes(local_database& local, std::vector<std::size_t>& items,
+in_passes(replica& transaction, std::vector<std::size_t>& items,
           const std::function<result<void>(std::size_t)>& write);
 
 } // namespace tallymesh::tally::sync

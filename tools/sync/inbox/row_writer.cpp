@@ -144,7 +144,8 @@ public:
     for (const auto& write : writes) {
       TALLYMESH_CHECK(add_goal(write));
       cascaded_ = 0;
-      TALLYMESH_TRY(const auto reason, local_.attempt([&] { return prepare(goals_.back()); }));
+      TALLYMESH_TRY(const auto reason,
+                    replica_.attempt([&] { return prepare(goals_.back()); }));
       total += reason ? 0 : cascaded_;
     }
     return total;
@@ -231,7 +232,9 @@ private:
     blame(row, violation{is_referenced, std::move(problem)});
   }
   void blame(const goal& row, violation found) {
-    found.is_referenced = found.is_referenced && deleted_.contains(row.cause);
+    found.is_locked = found.problem.ends_with(locked_problem);
+    found.is_referenced =
+        found.is_referenced && !found.is_locked && deleted_.contains(row.cause);
     violations_.try_emplace(row.cause, std::move(found));
   }
 
@@ -310,14 +313,14 @@ private:
 
   /// Blames the rows for which `work` is refused. It must be idempotent.
   result<void> for_each_goal(const std::function<result<void>(goal&)>& work) {
-    TALLYMESH_TRY(const auto failure, local_.attempt([&]() -> result<void> {
+    TALLYMESH_TRY(const auto failure, replica_.attempt([&]() -> result<void> {
       for (auto& row : goals_) {
         TALLYMESH_CHECK(work(row));
       }
       return {};
     }));
     for (std::size_t i = 0; failure && i < goals_.size(); ++i) {
-      TALLYMESH_TRY(auto reason, local_.attempt([&] { return work(goals_[i]); }));
+      TALLYMESH_TRY(auto reason, replica_.attempt([&] { return work(goals_[i]); }));
       if (reason) blame(goals_[i], std::move(*reason), true);
     }
     return {};
@@ -529,7 +532,7 @@ private:
     TALLYMESH_CHECK(take_out(renumbered));
     if (!fires_triggers_) { // most batches need no second look
       const auto before = goals_;
-      TALLYMESH_TRY(const auto reason, local_.attempt([&]() -> result<void> {
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&]() -> result<void> {
         for (const auto i : left) {
           auto& row = goals_[i];
           TALLYMESH_CHECK(replica_.collect_writes(row.values && row.referrers.empty()
@@ -542,13 +545,13 @@ private:
       goals_ = before;
     }
     const auto write_one = [&](std::size_t i) { return write(goals_[i]); };
-    TALLYMESH_TRY(auto reasons, in_passes(local_, left, write_one));
+    TALLYMESH_TRY(auto reasons, in_passes(replica_, left, write_one));
     // Rows that wait for each other. Each remedy is tried only on those that are still left.
     for (const auto remedy : {&row_writer::vacate_unique_values, &row_writer::cut_references,
                               &row_writer::take_out}) {
       if (left.size() < 2) break;
       TALLYMESH_CHECK((this->*remedy)(left));
-      TALLYMESH_TRY(reasons, in_passes(local_, left, write_one));
+      TALLYMESH_TRY(reasons, in_passes(replica_, left, write_one));
     }
     for (std::size_t i = 0; i < left.size(); ++i) {
       TALLYMESH_TRY(const auto dependents, dependents_of(goals_[left[i]], false));
@@ -565,7 +568,7 @@ private:
     old.followers.clear();
     row.is_taken_out = true;
     row.exists = false;
-    TALLYMESH_TRY(auto reason, local_.attempt([&] { return write(old); }));
+    TALLYMESH_TRY(auto reason, replica_.attempt([&] { return write(old); }));
     if (reason) blame(row, "another row takes its key, but " + *reason);
     return {};
   }
@@ -674,7 +677,7 @@ private:
   /// Returns whether the column has taken one.
   result<bool> set_placeholder(const goal& row, const local_column& column) {
     for (const auto& content : placeholders(column, ++placeholder_serial_)) {
-      TALLYMESH_TRY(const auto reason, local_.attempt([&] {
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
         return replica_.update(table_of(row), {{column.name, content}}, row.condition);
       }));
       if (!reason) return true;
@@ -699,7 +702,7 @@ private:
       if (row.binding->fires_triggers
           || (!replica_.skips_foreign_keys() && std::ranges::any_of(keys, acts)))
         return {};
-      TALLYMESH_TRY(const auto reason, local_.attempt([&] {
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
         return replica_.remove_alone(table_of(row), row.condition);
       }));
       row.is_taken_out = !reason;
@@ -766,7 +769,7 @@ private:
               key.child_table == row.binding->table.sql_name && column != nullptr
               && column->is_nullable && (!row.values || cells.contains(part.child)))
             cells[part.child] = {};
-      TALLYMESH_TRY(const auto reason, local_.attempt([&] {
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
         return row.values ? replica_.insert(table_of(row), cells)
                           : replica_.update(table_of(row), cells, row.condition);
       }));
@@ -804,7 +807,7 @@ private:
         row.old_row.merge(found.front());
         return replica_.remove_alone(table_of(row), row.condition);
       };
-      TALLYMESH_TRY(const auto reason, local_.attempt(read_and_remove));
+      TALLYMESH_TRY(const auto reason, replica_.attempt(read_and_remove));
       row.is_taken_out = !reason;
       row.exists = !row.is_taken_out;
     }
@@ -877,7 +880,7 @@ private:
     std::vector<row_key> keys;
     for (const auto& row : goals_)
       keys.push_back(row.key);
-    TALLYMESH_CHECK(local_.attempt([&]() -> result<void> {
+    TALLYMESH_CHECK(replica_.attempt([&]() -> result<void> {
       TALLYMESH_TRY(written_rows_, read_together(local_, plan_, keys, ""));
       return {};
     }));
@@ -894,7 +897,7 @@ private:
         if (problem.empty()) continue;
         std::optional<std::string> reason = std::move(problem);
         if (fires_triggers_ && correction < max_corrections) {
-          TALLYMESH_TRY(reason, local_.attempt([&] { return write(goals_[i]); }));
+          TALLYMESH_TRY(reason, replica_.attempt([&] { return write(goals_[i]); }));
           goals_[i].is_checked = false;
           has_corrected = true;
         }
@@ -938,7 +941,7 @@ private:
                        + join(
                            part, [](const goal* row) { return row->condition; }, " or ")
                        + ")";
-      TALLYMESH_TRY(const auto failure, local_.attempt([&]() -> result<void> {
+      TALLYMESH_TRY(const auto failure, replica_.attempt([&]() -> result<void> {
         TALLYMESH_TRY(const auto problem,
                       replica_.violated_constraint(replica_.table_of(binding), any, nullptr));
         return problem.empty() ? result<void>() : rejected(problem);
@@ -966,7 +969,7 @@ private:
     if (!violations_.empty()) return {};
     // Only constraint triggers are left, and their error names no row.
     TALLYMESH_TRY(const auto reason,
-                  local_.attempt([&] { return local_.execute("check_constraints"); }));
+                  replica_.attempt([&] { return local_.execute("check_constraints"); }));
     for (const auto& row : goals_)
       if (reason && (row.binding->fires_triggers || !fires_triggers_)) blame(row, *reason);
     if (reason && violations_.empty()) return rejected(*reason);
@@ -1058,10 +1061,29 @@ result<std::map<row_key, local_row>> lock_local_rows(local_database& local, cons
   return rows;
 }
 
+result<void> wait_for_row(replica& transaction, const plan& planned, const row_key& key) {
+  auto& local = transaction.local;
+  const auto lock = [&]() -> result<void> {
+    TALLYMESH_CHECK(read_local_row(local, *planned.receiver_of(key.table), key,
+                                   local.sql().fill("wait_for_row")));
+    return {};
+  };
+  return transaction.with_limited_waits([&]() -> result<void> {
+    TALLYMESH_CHECK(transaction.attempt(lock));
+    return {};
+  });
+}
+
 result<applying::rows_written> write_local_rows(replica& transaction, const plan& planned,
                                                 std::span<const row_write> writes,
                                                 std::uint64_t height) {
-  return row_writer(transaction, planned, height).run(writes);
+  applying::rows_written written;
+  const auto write = [&]() -> result<void> {
+    TALLYMESH_TRY(written, row_writer(transaction, planned, height).run(writes));
+    return {};
+  };
+  TALLYMESH_CHECK(writes.empty() ? write() : transaction.with_limited_waits(write));
+  return written;
 }
 
 result<std::uint64_t> count_dependents(local_database& local, const plan& planned) {

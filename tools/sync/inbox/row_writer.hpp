@@ -6,9 +6,12 @@
 
 namespace tallymesh::tally::sync {
 
-/// The same for all rows of the request, without these errors.
+/// Waits for no lock. A row that another transaction has locked is reported as such.
 result<std::map<row_key, applying::local_row>>
 lock_local_rows(local_database& local, const plan& planned, const applying::lock_rows& request);
+
+/// Tries to lock it, and waits as long as replica::with_limited_waits allows.
+result<void> wait_for_row(replica& transaction, const plan& planned, const row_key& key);
 
 /// R2.2 to R2.5, and R4.1. Also takes back what earlier statements of the transaction have made
 /// triggers write. `height`: of the copies.

@@ -20,7 +20,7 @@ public:
     TALLYMESH_CHECK(replica_.begin());
     std::vector<std::size_t> left(copies.size());
     std::iota(left.begin(), left.end(), 0);
-    TALLYMESH_TRY(const auto reasons, in_passes(local_, left, [&](std::size_t i) {
+    TALLYMESH_TRY(const auto reasons, in_passes(replica_, left, [&](std::size_t i) {
                     return restore_one(copies[i]);
                   }));
     restored_copies out{copies.size() - left.size()};

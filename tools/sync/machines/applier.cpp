@@ -139,6 +139,7 @@ bool is_self_contained(const row_change& change) {
 }
 
 inbox_status status_for(const violation& found) {
+  if (found.is_locked) return inbox_status::waiting;
   return found.is_referenced ? inbox_status::referenced : inbox_status::rejected;
 }
 

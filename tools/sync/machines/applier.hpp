@@ -68,6 +68,7 @@ struct violation {
   bool is_referenced = false; ///< other rows depend on the row that is to be deleted
   std::string problem;
   bool is_beyond_retry = false; ///< no consent lets the delete pass
+  bool is_locked = false; ///< the write needs a row or a value that another transaction holds
 };
 
 // --- Events

@@ -35,7 +35,8 @@ constexpr auto names_of(inbox_status) {
   return std::array{"waiting", "rejected", "paused", "referenced", "behind", "incomplete"};
 }
 
-/// What a person has allowed a delete to do.
+/// What a person has allowed a delete to do. A row_kind::open_transaction has `many` if some of
+/// its parts were applied without its end (R2.7).
 enum class consent { none, many, cascade };
 constexpr auto names_of(consent) { return std::array{"none", "many", "cascade"}; }
 

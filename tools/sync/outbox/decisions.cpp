@@ -1,6 +1,7 @@
 #include "tools/sync/outbox/decisions.hpp"
 
 #include "messages/base/digest.hpp"
+#include "tools/sync/outbox/corrections.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -93,6 +94,7 @@ result<decision_scope> scope_of(local_database& local, const entry_decoder* deco
   rows.dependents = found.discarded.size() - found.outbox->selected().size();
   rows.added_rows = totals.added_rows;
   rows.sent_parts = totals.sent_parts;
+  rows.omitted = totals.omitted;
   return found;
 }
 
@@ -212,6 +214,32 @@ result<decided> decide(local_database& local, const entry_decoder* decoder,
   return done;
 }
 
+result<decided> retry_corrected(local_database& local, const entry_decoder& decoder,
+                                const selection& entries) {
+  decided done;
+  const auto retry = [&]() -> result<void> {
+    TALLYMESH_CHECK(note_decision(local));
+    TALLYMESH_TRY(const auto selected, entries_in(local, entries));
+    // The condition names operations, whose entries can be dropped meanwhile.
+    TALLYMESH_TRY(const auto rows,
+                  local.select("numbers_of_entries", {{"condition", selected.failed}}));
+    std::vector<std::uint64_t> numbers;
+    for (const auto& row : rows)
+      numbers.push_back(row.number("number"));
+    TALLYMESH_TRY(done.removed.dependents, take_corrections(local, decoder, selected.failed));
+    done.changes = numbers.size();
+    TALLYMESH_CHECK(in_parts(numbers, [&](const auto& part) {
+      return local.execute("decide_entries",
+                           {{"condition", local.sql().fill("is_failed_with_numbers",
+                                                           {{"numbers", number_list(part)}})},
+                            {"decision", constant(decision::retry)}});
+    }));
+    return local.execute("release_waiting");
+  };
+  TALLYMESH_CHECK(local.transaction(retry));
+  return done;
+}
+
 std::string entry_version(const std::string& attempts, const std::string& operation_id) {
   return "v" + attempts + "-" + operation_id;
 }
@@ -240,8 +268,12 @@ result<bool> decide_version(local_database& local, const entry_decoder* decoder,
                             std::uint64_t max_dependents) {
   TALLYMESH_TRY(const auto operation, operation_of_version(local, number, version));
   if (!operation) return false;
-  return decide_if_failed(local, decoder,
-                          {.numbers = {number}, .max_dependents = max_dependents}, choice);
+  const selection entries{.numbers = {number}, .max_dependents = max_dependents};
+  if (const auto removed = removals_by(local, decoder, entries, choice);
+      removed && removed->omitted > 0)
+    return make_error(errc::refused, "the chain has parts of this transaction that cannot be "
+                                     "taken back; use `tally sync discard`");
+  return decide_if_failed(local, decoder, entries, choice);
 }
 
 /// If it ends halfway, the entries are only retried, and a person decides again.

@@ -36,7 +36,7 @@ struct removals {
   std::uint64_t on_chain = 0, local = 0;
   std::uint64_t referenced = 0; ///< of `local`: other rows depend on these
   // Of a discard; see unfinished_transactions:
-  std::uint64_t dependents = 0, added_rows = 0, sent_parts = 0;
+  std::uint64_t dependents = 0, added_rows = 0, sent_parts = 0, omitted = 0;
 
   bool operator==(const removals&) const = default;
 };
@@ -56,6 +56,10 @@ struct decided {
 result<decided> decide(local_database& local, const entry_decoder* decoder,
                        const selection& entries, decision choice,
                        const std::optional<removals>& confirmed);
+/// Retries the failed transactions together with their corrections; see corrections.hpp. In the
+/// result, `dependents` are the later transactions that go along.
+result<decided> retry_corrected(local_database& local, const entry_decoder& decoder,
+                                const selection& entries);
 /// Makes a round of the sender that has begun before it store nothing. Within a transaction,
 /// the sender waits for its end.
 result<void> note_decision(local_database& local);
@@ -65,7 +69,7 @@ result<void> note_decision(local_database& local);
 std::string entry_version(const std::string& attempts, const std::string& operation_id);
 
 /// Like `decide`, but only if the entry still has this version, so it is idempotent. Returns
-/// whether it had.
+/// whether it had. Errors: also refused, if the rest of its transaction would go on (R2.8).
 result<bool> decide_version(local_database& local, const entry_decoder* decoder,
                             std::uint64_t number, const std::string& version, decision choice,
                             std::uint64_t max_dependents);

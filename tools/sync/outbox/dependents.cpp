@@ -1,5 +1,7 @@
 #include "tools/sync/outbox/dependents.hpp"
 
+#include "tools/sync/outbox/split_transactions.hpp"
+
 namespace tallymesh::tally::sync {
 
 result<entry> entry_decoder::decode(const outbox_row& row) const {
@@ -13,8 +15,9 @@ result<entry> entry_decoder::decode(const outbox_row& row) const {
 class unfinished_transactions::reader {
 public:
   reader(unfinished_transactions& out, const plan& planned, bool knows_transactions,
-         std::size_t passes)
-      : out_(out), plan_(planned), knows_transactions_(knows_transactions), passes_(passes) {}
+         std::set<std::string> irreversible, std::size_t passes)
+      : out_(out), plan_(planned), knows_transactions_(knows_transactions),
+        irreversible_(std::move(irreversible)), passes_(passes) {}
 
   void begin_pass(std::size_t pass) {
     pass_ = pass;
@@ -26,6 +29,8 @@ public:
     const bool is_in_flight = status == entry_status::pending && !change.operation.empty();
     if (is_in_flight && !change.is_split) return; // it has waited for nothing
     if (status == entry_status::pending && change.is_given_up()) return;
+    const bool is_failed = status == entry_status::refused || status == entry_status::conflict;
+    if (is_irreversible(change) && !is_failed) return;
     const auto id = transaction_of(change);
     auto share = footprint_of(change);
     const auto is_of_other_pass = [&](const std::string& text) {
@@ -42,8 +47,13 @@ public:
   }
 
 private:
+  bool is_irreversible(const entry& change) const {
+    return change.is_split && !change.is_reversal && irreversible_.contains(change.transaction);
+  }
+
   holds::transaction_id transaction_of(const entry& change) {
-    const bool is_alone = change.transaction.empty() || change.is_reversal || !plan_.is_atomic;
+    const bool is_alone = change.transaction.empty() || change.is_reversal || !plan_.is_atomic
+                          || is_irreversible(change);
     const auto by = !change.operation.empty() && (!change.is_split || change.is_reversal)
                         ? grouping::operation
                     : is_alone           ? grouping::number
@@ -68,16 +78,25 @@ private:
     whole.last = change.number;
     ++(status == entry_status::done ? whole.sum.sent_parts : whole.sum.entries);
     whole.sum.added_rows += adds_row;
+    whole.sum.omitted += is_irreversible(change);
+    if (status == entry_status::paused)
+      whole.why_not_joinable = "has paused deletes; decide on these first";
+    else if (!change.is_captured)
+      whole.why_not_joinable = "was written into the outbox by an application or a repair";
+    else if (change.is_split && (status == entry_status::done || !change.operation.empty()))
+      whole.why_not_joinable = "has begun to go in parts";
     // Where transactions are not known, a group may have changes that have nothing to do with
     // it.
     whole.yields = whole.yields && table != nullptr
                    && table->on_conflict == conflict_rule::chain && !adds_row
-                   && !change.is_reversal && (knows_transactions_ || whole.sum.entries == 1);
+                   && !change.is_reversal && whole.sum.omitted == 0
+                   && (knows_transactions_ || whole.sum.entries == 1);
   }
 
   unfinished_transactions& out_;
   const plan& plan_;
   const bool knows_transactions_;
+  const std::set<std::string> irreversible_;
   const std::size_t passes_;
   std::size_t pass_ = 0;
   transaction_namer namer_;
@@ -94,8 +113,12 @@ result<unfinished_transactions> unfinished_transactions::read(local_database& lo
                                 {"sent_parts", has_parts ? sql.fill("is_sent_part") : "false"}};
   TALLYMESH_TRY(const auto count, local.number("count_open_entries", arguments));
   const auto passes = 1 + count / entries_per_pass;
+  TALLYMESH_TRY(auto irreversible,
+                has_parts ? split_transactions(local, decoder.planned, {}).irreversible()
+                          : std::set<std::string>());
   unfinished_transactions found;
-  reader entries(found, decoder.planned, sql.traits.knows_transactions, passes);
+  reader entries(found, decoder.planned, sql.traits.knows_transactions, std::move(irreversible),
+                 passes);
   for (std::size_t pass = 0; pass < passes; ++pass) {
     entries.begin_pass(pass);
     result<void> decoded;
@@ -134,7 +157,7 @@ unfinished_transactions::totals_of(const ids& transactions) const {
   for (const auto id : transactions) {
     const auto& sum = all_.at(id).sum;
     all = {all.entries + sum.entries, all.added_rows + sum.added_rows,
-           all.sent_parts + sum.sent_parts};
+           all.sent_parts + sum.sent_parts, all.omitted + sum.omitted};
   }
   return all;
 }
@@ -150,6 +173,29 @@ unfinished_transactions::ids unfinished_transactions::yielding() const {
 
 result<void> unfinished_transactions::discard(local_database& local, const ids& transactions,
                                               decision choice) const {
+  std::vector<std::uint64_t> omitted;
+  std::ranges::copy_if(transactions, std::back_inserter(omitted),
+                       [&](auto id) { return all_.at(id).sum.omitted > 0; });
+  TALLYMESH_CHECK(in_parts(omitted, [&](const auto& part) {
+    return local.execute("leave_transaction", {{"numbers", number_list(part)}});
+  }));
+  return update(local, transactions, "discard_entries", {{"decision", constant(choice)}});
+}
+
+result<void> unfinished_transactions::join(local_database& local,
+                                           const ids& transactions) const {
+  for (const auto id : transactions)
+    if (const auto* why = all_.at(id).why_not_joinable)
+      return make_error(errc::refused,
+                        "they cannot be sent together, because the transaction of entry "
+                            + std::to_string(id) + " " + why);
+  return update(local, transactions, "join_entries",
+                {{"transaction", local.sql().text("joined " + client::new_operation_id())}});
+}
+
+result<void> unfinished_transactions::update(local_database& local, const ids& transactions,
+                                             std::string_view section,
+                                             const sql_arguments& arguments) const {
   const auto& sql = local.sql();
   std::vector<std::uint64_t> numbers;
   std::map<grouping, std::vector<std::string>> names;
@@ -164,9 +210,10 @@ result<void> unfinished_transactions::discard(local_database& local, const ids& 
           "name_counted_entries",
           {{"transaction", sql.text(whole.name)}, {"first", id}, {"last", whole.last}}));
   }
-  const auto mark = [&](std::string_view condition, const sql_arguments& arguments) {
-    return local.execute("discard_entries", {{"members", sql.fill(condition, arguments)},
-                                             {"decision", constant(choice)}});
+  const auto mark = [&](std::string_view condition, const sql_arguments& members) {
+    auto all = arguments;
+    all.emplace_back("members", sql.fill(condition, members));
+    return local.execute(section, all);
   };
   TALLYMESH_CHECK(in_parts(numbers, [&](const auto& part) {
     return mark("has_numbers", {{"numbers", number_list(part)}});

@@ -1,6 +1,9 @@
 // Which unfinished transactions of the outbox build on which others. A later change has the
 // values of the earlier ones in its rows, so a discard must take it too. Errors are those of
 // the database and the gateway. One thread.
+//
+// A transaction whose sent parts cannot be taken back can only be completed. So each of its
+// failed entries counts as a transaction of its own, which a person can give up by name (R2.8).
 #pragma once
 
 #include "tools/sync/outbox/entries.hpp"
@@ -24,6 +27,7 @@ public:
     std::uint64_t entries = 0;
     std::uint64_t added_rows = 0; ///< a discard removes at most so many local rows
     std::uint64_t sent_parts = 0; ///< it takes back so many changes on the chain
+    std::uint64_t omitted = 0;    ///< entries whose transactions go on without them
   };
 
   /// `selection`: a condition for entries, each of which stands for its transaction.
@@ -41,6 +45,9 @@ public:
 
   /// Within a transaction. The sender carries it out.
   result<void> discard(local_database& local, const ids& transactions, decision choice) const;
+  /// Within a transaction. Makes one of them, which must include all their dependents. Errors:
+  /// also refused, if one is paused, partly sent, or not captured.
+  result<void> join(local_database& local, const ids& transactions) const;
 
 private:
   /// What its entries have in common in the outbox.
@@ -51,10 +58,15 @@ private:
     std::uint64_t last = 0;
     bool is_counted = false; ///< the outbox does not have its name yet; see transaction_namer
     bool yields = true;
+    const char* why_not_joinable = nullptr;
     totals sum{};
     std::size_t first_pass = 0;
   };
   class reader;
+
+  /// Runs the section with `arguments`, and with conditions for their entries as `members`.
+  result<void> update(local_database& local, const ids& transactions, std::string_view section,
+                      const sql_arguments& arguments) const;
 
   holds order_;
   std::map<holds::transaction_id, transaction> all_; ///< by the number of the first entry

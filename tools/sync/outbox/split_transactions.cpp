@@ -33,6 +33,30 @@ result<std::optional<end_mark>> split_transactions::next() {
   return std::optional<end_mark>();
 }
 
+/// A reversal needs the whole old row, and a key. So there is none for an entry that an
+/// application or a repair has written, for a table without a key (R7.5), and for a delete that
+/// removes fields without a column. Unsent parts count too, so that the answer stays the same
+/// while a person decides.
+result<std::set<std::string>> split_transactions::irreversible() {
+  const auto& sql = local_.sql();
+  std::set<std::string> with_key{""}, with_all_fields{""}, found;
+  for (const auto& binding : plan_.tables) {
+    if (!binding.rules.is_keyless) with_key.insert(binding.settings.local);
+    if (binding.rules.unmapped.empty()) with_all_fields.insert(binding.settings.local);
+  }
+  TALLYMESH_TRY(const auto all, marks());
+  for (const auto& mark : all) {
+    const sql_arguments arguments{{"parts", is_part_of(mark)},
+                                  {"with_key", sql.text_list(with_key)},
+                                  {"with_all_fields", sql.text_list(with_all_fields)}};
+    TALLYMESH_TRY(const bool has_begun, local_.exists("has_sent_parts", arguments));
+    TALLYMESH_TRY(const bool is_irreversible,
+                  has_begun ? local_.exists("has_irreversible_parts", arguments) : false);
+    if (is_irreversible) found.insert(mark.transaction);
+  }
+  return found;
+}
+
 /// The sender has named the group after its first entry, and has seen only its window.
 result<void> split_transactions::name_counted_entries(const entry& first) {
   transaction_namer namer;
@@ -75,13 +99,9 @@ result<void> split_transactions::set_stage(const end_mark& mark, sending::split_
 /// any change.
 result<void> split_transactions::finish(const end_mark& mark) {
   const auto& sql = local_.sql();
-  std::set<std::string> tables{""};
-  for (const auto& binding : plan_.tables) // R7.5: the others cannot send a delete
-    if (!binding.rules.is_keyless) tables.insert(binding.settings.local);
   const sql_arguments arguments{{"parts", is_part_of(mark)},
                                 {"number", mark.number},
-                                {"transaction", sql.text(mark.transaction)},
-                                {"table_names", sql.text_list(tables)}};
+                                {"transaction", sql.text(mark.transaction)}};
   TALLYMESH_TRY(const auto count, local_.run(sql.fill("add_reversals", arguments)));
   return count > 0 ? local_.execute("note_last_part", arguments)
                    : local_.execute("release_end_mark", arguments);

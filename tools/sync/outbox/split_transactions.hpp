@@ -26,6 +26,8 @@ public:
   result<std::vector<end_mark>> marks();
   /// The one whose parts are next, among those that have pending parts.
   result<std::optional<end_mark>> next();
+  /// The transactions that have begun to reach the chain, and cannot be taken back exactly.
+  result<std::set<std::string>> irreversible();
   /// A condition for the parts of its transaction.
   std::string is_part_of(const end_mark& mark) const;
 

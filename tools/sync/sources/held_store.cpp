@@ -1,5 +1,6 @@
 #include "tools/sync/sources/held_store.hpp"
 
+#include "messages/base/clock.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "tools/sync/operation_text.hpp"
 
@@ -81,6 +82,7 @@ result<held_store::header> held_store::read_header() {
     if (key == state_key::held_digest) found.digest = row["value"];
     if (key == state_key::staged_digest) found.staged_digest = row["value"];
     if (key == state_key::held_number) found.last_number = row.number("value");
+    if (key == state_key::suspected_ms) found.suspected_ms = row.number("value");
   }
   return found;
 }
@@ -121,13 +123,22 @@ result<void> held_store::each_page(const std::string& table, std::optional<std::
   }
 }
 
-result<std::set<row_key>> held_store::keys_of(const std::string& table) {
-  std::set<row_key> keys;
-  TALLYMESH_CHECK(each_page(table, std::nullopt, {}, [&](const held_rows& page) {
-    for (const auto& [key, row] : page)
-      if (row.group != 0) keys.insert(key);
-    return result<void>();
-  }));
+error awaits_repair(const table_binding& binding) {
+  return make_error(
+      errc::conflict,
+      binding.settings.local
+          + " was truncated or altered, and `tally sync run` has not repaired it yet");
+}
+
+result<std::set<row_key>> held_store::waiting_among(const table_binding& binding,
+                                                    std::set<row_key> keys) {
+  const auto all_rows = streaming::all_rows_of(binding.settings.chain);
+  keys.insert(all_rows);
+  TALLYMESH_TRY(const auto known, look_up(keys));
+  std::erase_if(keys, [&](const row_key& key) {
+    return !known.contains(key) || known.at(key).group == 0;
+  });
+  if (keys.contains(all_rows)) return awaits_repair(binding);
   return keys;
 }
 
@@ -235,6 +246,15 @@ result<void> held_store::start_over(bool has_lost_rows) {
   };
   TALLYMESH_CHECK(ours_.transaction(drop_rows));
   return ours_.execute("forget_old_pages");
+}
+
+result<void> held_store::suspect(const std::string& table, const std::string& cause,
+                                 std::uint64_t seen_ms) {
+  TALLYMESH_CHECK(ours_.suspect(table, cause));
+  TALLYMESH_TRY(const auto before, read_header());
+  const auto time_ms = std::max(
+      {static_cast<std::uint64_t>(wall_clock_ms()), before.suspected_ms + 1, seen_ms + 1});
+  return ours_.set_state({{state_key::suspected_ms, std::to_string(time_ms)}});
 }
 
 result<void> held_store::add_compared(const std::set<row_key>& keys) {

@@ -24,6 +24,7 @@ public:
     std::string digest = nothing_held;
     std::string staged_digest{}; ///< empty if nothing is staged
     std::uint64_t last_number = 0;
+    std::uint64_t suspected_ms = 0; ///< see stream_position
 
     bool operator==(const header&) const = default;
   };
@@ -37,8 +38,8 @@ public:
   /// The rows of a table of the chain. `group`: none for all. `condition`: a section.
   result<void> each_page(const std::string& table, std::optional<std::uint64_t> group,
                          std::string_view condition, const page_visitor& visit);
-  /// The keys of the rows of a table that are not discarded.
-  result<std::set<row_key>> keys_of(const std::string& table);
+  /// Those of these rows of the table that wait. Errors: also conflict, if all its rows do.
+  result<std::set<row_key>> waiting_among(const table_binding& binding, std::set<row_key> keys);
 
   /// Can be repeated for one operation. `height`: of the chain now. Returns the staged digest.
   result<std::string> stage(const streaming::held_update& update, std::uint64_t operation,
@@ -48,6 +49,12 @@ public:
   /// L6: gives up its rows, which are those of another position. `has_lost_rows`: it matches no
   /// position until an update is kept.
   result<void> start_over(bool has_lost_rows);
+
+  /// L6: a table becomes unverified because of what the log lacks. Call it before the position
+  /// passes the cause. The position then shows that an older state does not know of it.
+  /// `seen_ms`: stream_position::suspected_ms, if the clock of another host may be ahead.
+  result<void> suspect(const std::string& table, const std::string& cause,
+                       std::uint64_t seen_ms = 0);
 
   /// Within a transaction. These rows differ, and the next repair sends them together.
   result<void> add_compared(const std::set<row_key>& keys);
@@ -73,6 +80,9 @@ private:
   std::uint64_t erased_through_ = 0;
   bool has_unchecked_rows_ = true; ///< they can be of old erasures
 };
+
+/// For a comparison: any row of the table can differ.
+error awaits_repair(const table_binding& binding);
 
 /// For the section is_of_table.
 sql_arguments key_range_of(const dialect& sql, const std::string& table);

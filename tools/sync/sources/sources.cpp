@@ -15,6 +15,17 @@ static bool reads_slot(const plan& planned) {
   return planned.reads_log() && !planned.log.is_kafka;
 }
 
+bool has_snapshots(const plan& planned) { return reads_slot(planned); }
+
+result<std::unique_ptr<logged_table>> open_logged_table(const table_binding& binding,
+                                                        const plan& planned,
+                                                        local_database& local,
+                                                        chain_view& chain) {
+  if (!binding.sends_by_log) return std::unique_ptr<logged_table>();
+  if (reads_slot(planned)) return open_table_in_log(binding, planned, local, chain);
+  return open_table_in_topic(binding, planned, local, chain);
+}
+
 result<std::unique_ptr<source>> open_source(const settings& file, const plan& planned,
                                             local_database& local, chain_view& chain) {
   if (!file.reads_log()) return open_outbox(file, planned, local, chain);
@@ -40,12 +51,15 @@ static result<void> check_held_rows(const plan& planned, local_database& local,
   TALLYMESH_TRY(const auto before, held.read_header());
   TALLYMESH_TRY(const auto position, position_on_chain(chain, planned.log.slot));
   TALLYMESH_TRY(const auto after, held.read_header());
-  if (!position || before != after || position->held_digest == after.digest
-      || position->held_digest == after.staged_digest)
+  if (!position || before != after) return {};
+  const auto& digest = position->held_digest;
+  if ((digest == after.digest || digest == after.staged_digest)
+      && position->suspected_ms <= after.suspected_ms)
     return {};
-  return make_error(errc::conflict,
-                    "the state is older than the position on the chain, or of another host, so "
-                    "it does not know the rows that wait; `tally sync run` repairs that");
+  return make_error(
+      errc::conflict,
+      "the state is older than the position on the chain, or of another host, so "
+      "it does not know what waits or may differ; `tally sync run` finds that out");
 }
 
 result<source::backlog> read_log_backlog(const plan& planned, local_database& local,

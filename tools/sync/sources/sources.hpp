@@ -1,6 +1,7 @@
 // Chooses the source that the file names. Errors are those of that source. One thread.
 #pragma once
 
+#include "tools/sync/logged_table.hpp"
 #include "tools/sync/source.hpp"
 #include "tools/sync/survey.hpp"
 
@@ -9,6 +10,15 @@ namespace tallymesh::tally::sync {
 /// The references must outlive it.
 result<std::unique_ptr<source>> open_source(const settings& file, const plan& planned,
                                             local_database& local, chain_view& chain);
+
+/// Null if the table is not sent from a log. The references must outlive it.
+result<std::unique_ptr<logged_table>> open_logged_table(const table_binding& binding,
+                                                        const plan& planned,
+                                                        local_database& local,
+                                                        chain_view& chain);
+
+/// Whether it reads a log that can also show all rows of a table at one of its positions (L5).
+bool has_snapshots(const plan& planned);
 
 /// What the log has that the chain lacks. A long backlog is counted only in part. Errors: also
 /// conflict, if the log has a gap, or the held rows are not those of its position.

@@ -6,14 +6,15 @@ namespace tallymesh::tally::sync {
 
 std::string stream_position::to_text() const {
   return std::to_string(operations) + " " + held_digest + " " + std::to_string(held_since) + " "
-         + (open_id.empty() ? "-" : open_id) + " " + of_source;
+         + std::to_string(suspected_ms) + " " + (open_id.empty() ? "-" : open_id) + " "
+         + of_source;
 }
 
 std::optional<stream_position> stream_position::from_text(const std::string& text) {
   stream_position found;
   std::istringstream words(text);
-  words >> found.operations >> found.held_digest >> found.held_since >> found.open_id
-      >> std::ws;
+  words >> found.operations >> found.held_digest >> found.held_since >> found.suspected_ms
+      >> found.open_id >> std::ws;
   std::getline(words, found.of_source);
   if (found.open_id == "-") found.open_id.clear();
   return found.to_text() == text ? std::optional(found) : std::nullopt;

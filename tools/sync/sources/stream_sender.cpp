@@ -40,6 +40,12 @@ result<void> stream_sender::open() {
   const bool is_ours = stored.digest == digest || stored.staged_digest == digest;
   if (!is_ours) TALLYMESH_CHECK(held_.start_over(digest != nothing_held));
   if (is_ours && stored.digest != digest) TALLYMESH_CHECK(held_.keep_staged());
+  for (const auto& binding : plan_.tables)
+    if (binding.sends_by_log && stored.suspected_ms < position_.suspected_ms)
+      TALLYMESH_CHECK(
+          held_.suspect(binding.settings.local,
+                        "the state is older than the last time that a table was unverified",
+                        position_.suspected_ms));
   // A repair that was interrupted ends its own transaction.
   TALLYMESH_TRY(const auto repairs,
                 held_.look_up({{streaming::open_table, position_.open_id}}));
@@ -135,6 +141,7 @@ result<streaming::holder> stream_sender::holder_for(const std::set<row_key>& key
                                                     bool is_repair) {
   TALLYMESH_TRY(auto known, held_.look_up(keys, is_repair));
   TALLYMESH_TRY(const auto stored, held_.read_header());
+  suspected_ms_ = stored.suspected_ms;
   return streaming::holder(std::move(known), stored.last_number, links_);
 }
 
@@ -258,6 +265,7 @@ void stream_sender::write_round(const std::vector<streaming::operation>& round,
     const auto from = position.operations > 0 ? position.to_text() : "";
     ++position.operations;
     position.open_id = operation.open_id;
+    position.suspected_ms = std::max(position.suspected_ms, suspected_ms_);
     if (&operation == &round.back() && !digest.empty()
         && std::exchange(position.held_digest, digest) == nothing_held)
       position.held_since = staged_at_;

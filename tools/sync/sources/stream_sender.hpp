@@ -87,7 +87,8 @@ private:
 
   std::optional<streaming::streamer> machine_;
   stream_position position_;
-  streaming::positions on_chain_; ///< of the other streams
+  streaming::positions on_chain_;  ///< of the other streams
+  std::uint64_t suspected_ms_ = 0; ///< of the state, after the last change that is planned
   bool has_held_rows_ = false, wishes_repair_ = false;
 
   std::vector<streaming::logged_change> incoming_; ///< since the last commit or spill

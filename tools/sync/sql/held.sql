@@ -3,7 +3,7 @@
 -- is done, they are 'kept' or gone.
 
 -- name: held_state
-select name, value from {tally_state} where name in ('held_digest', 'staged_digest', 'held_number')
+select name, value from {tally_state} where name in ('held_digest', 'staged_digest', 'held_number', 'suspected_ms')
 
 -- name: is_in_effect
 -- A discarded row holds up nothing. An erased one must still be kept from the chain.

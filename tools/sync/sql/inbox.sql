@@ -27,9 +27,6 @@ select {inbox_columns} from {tally_inbox} where row_key in {keys}
 -- name: inbox_rows_of_tables
 select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 
--- name: has_inbox_rows_of_tables
-select 1 from {tally_inbox} where chain_table in {targets} limit 1
-
 -- name: inbox_rows_of_links
 select {inbox_columns} from {tally_inbox} where link in {links}
 
@@ -85,8 +82,17 @@ group by transaction_id having sum(case when status in ('incomplete', 'paused') 
 select distinct transaction_id from {tally_inbox} where row_key between {first_key} and {last_key} and changed_ms < {before_ms}
   and transaction_id is not null
 
--- name: end_open_transactions
-update {tally_inbox} set status = 'waiting' where status = 'incomplete' and {is_in_inbox_group}
+-- name: detach_open_transactions
+update {tally_inbox} set transaction_id = null, confirmed = 'many' where status = 'incomplete' and {is_in_inbox_group}
+
+-- name: is_applied_in_part
+chain_table = 'distribution.transaction_ends' and confirmed = 'many'
+
+-- name: count_applied_in_part
+select count(*) from {tally_inbox} where {is_applied_in_part}
+
+-- name: has_incomplete_tables
+select 1 from {tally_inbox} where chain_table in {targets} or {is_applied_in_part} limit 1
 
 -- name: is_tried_alone
 -- R4.2: an erasure does not wait for its group.

@@ -50,7 +50,7 @@ delete from {tally_outbox} where number in {numbers}
 -- A round of the sender
 
 -- name: read_window
-select {entry_columns} from {tally_outbox} where {condition} and {oldest_with_status}
+select {entry_columns} from {tally_outbox} where {condition} and {operation_condition} and {oldest_with_status}
 
 -- name: groups_behind_window
 select distinct name from (
@@ -150,11 +150,22 @@ select distinct status from {tally_outbox} where {is_stuck} and {parts}
 select local_table, target, action, decision, is_judged, count(*) as entries
 from {tally_outbox} where status = 'pending' and {parts} group by 1, 2, 3, 4, 5
 
+-- name: has_irreversible_parts
+select 1 from {tally_outbox} where {parts} and is_reversal is null
+  and (local_table is null or local_table not in {with_key} or {is_delete} and local_table not in {with_all_fields}) limit 1
+
+-- name: has_sent_parts
+select 1 from {tally_outbox} where {parts} and (status = 'done' and reason = 'done' or status = 'pending' and operation_id is not null)
+limit 1
+
+-- name: leave_transaction
+update {tally_outbox} set is_split = 0, transaction_id = null where {is_failed} and number in {numbers}
+
 -- name: add_reversals
 insert into {tally_outbox} ({captured_columns}, is_reversal)
 select local_table, target, case action when 'insert' then 'delete' when 'update' then 'update' else 'insert' end,
   expect, arguments, transaction_id, 1, 1
-from {tally_outbox} sent where status = 'done' and reason = 'done' and {parts} and local_table in {table_names}
+from {tally_outbox} sent where status = 'done' and reason = 'done' and {parts} and local_table is not null
   and exists (select 1 from {tally_outbox} where status = 'discarded' and decision in ('discard', 'yield') and {parts})
   and not exists (select 1 from {tally_outbox} where is_reversal = 1 and {parts})
 order by number desc
@@ -383,6 +394,26 @@ update {tally_outbox} set {after_decision} where {condition}
 -- E1: a part that may have been sent needs its outcome first.
 update {tally_outbox} set decision = {decision} where status = 'pending' and operation_id is not null and {members};
 update {tally_outbox} set {after_decision} where ({is_stuck} or status = 'pending' and operation_id is null) and {members};
+
+-- name: join_entries
+-- The end mark of a transaction that loses its parts here is discarded, because that has never started.
+update {tally_outbox} set transaction_id = {transaction}, is_split = 0
+where ({is_stuck} or status = 'pending' and operation_id is null) and {members}
+
+-- name: numbers_of_entries
+select number from {tally_outbox} where {condition}
+
+-- name: refused_entries_of_rows
+select number, row_key from {tally_outbox}
+where status = 'refused' and reason not in ('transaction', 'outcome_unknown') and row_key <> '-' and {condition}
+
+-- name: replace_entry_rows
+update {tally_outbox} set arguments = {arguments}, expect = {expect} where number = {number}
+
+-- name: drop_entries
+update {tally_outbox} set status = 'done', reason = 'replaced', detail = null, arguments = null, expect = null, request = null,
+  operation_id = null, height = null
+where number in {numbers}
 
 -- name: confirm_paused
 update {tally_outbox} set {pending_again}, decision = case when {is_delete} then 'confirm' else decision end where {condition}

@@ -78,6 +78,8 @@ for update
 -- name: lock_for_update
 -- name: lock_for_delete
 -- name: lock_parent
+-- name: refuse_locks
+-- name: wait_for_locks
 -- name: overriding
 -- name: readable
 -- name: bytes_literal

@@ -3,6 +3,7 @@
 A trouble leaves all processes running. If its fault lasts, it returns the function that ends it. So later troubles
 meet the transactions that earlier ones have left waiting.
 """
+import re
 import shutil
 import signal
 import sqlite3
@@ -284,6 +285,9 @@ def node_outage(scenario):
 def reboot(scenario):
     """The node and a process crash, and only the node returns. `status` must notice."""
     site = scenario.random.choice(scenario.sites)
+    # A process that is killed before its first report leaves no trace.
+    if not scenario.wait_until(lambda: re.match(r'\w+: (running|paused)', site.status().stdout)):
+        raise Violation(Violation.STATUS, f'`status` does not say that the process of {site.name} runs')
     scenario.note(f'{site.name} is killed')
     site.kill()
     scenario.mesh.signal(signal.SIGKILL)

@@ -1,6 +1,7 @@
 #include "tools/sync/sources/log/backlog.hpp"
 
 #include "messages/base/overload.hpp"
+#include "tools/sync/sources/held_store.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -79,6 +80,77 @@ result<void> log_backlog::read(chain_view& chain, std::uint64_t height,
       }));
   if (max_messages && messages >= *max_messages) cut_at_ms_ = transaction.commit.time_ms();
   return decoded;
+}
+
+namespace {
+
+class table_in_log final : public logged_table {
+public:
+  table_in_log(const table_binding& binding, const plan& planned, local_database& local,
+               chain_view& chain)
+      : binding_(binding), local_(local), chain_(chain), held_(planned, local),
+        backlog_(planned, local) {}
+
+  result<void> open() { return backlog_.open(); }
+
+  result<void> read(const std::function<result<void>()>& read_state,
+                    const row_visitor& visit) override {
+    const auto read_all = [&]() -> result<void> {
+      TALLYMESH_TRY(snapshot_, transaction_snapshot::read(local_));
+      TALLYMESH_CHECK(read_state());
+      return each_local_row(local_, binding_, visit);
+    };
+    return local_.transaction(read_all, "begin_snapshot");
+  }
+
+  result<std::set<row_key>> unsent_among(std::set<row_key> keys,
+                                         std::uint64_t height) override {
+    TALLYMESH_TRY(auto unsent, held_.waiting_among(binding_, keys));
+    TALLYMESH_CHECK(each_unsent(height, [&](const log_backlog::unsent_change& logged) {
+      for (const auto* key : {&logged.change->key, &logged.change->old_key})
+        if (keys.contains(*key)) unsent.insert(*key);
+    }));
+    return unsent;
+  }
+
+  result<void> take_unsent(row_counts& rows, std::uint64_t height) override {
+    return each_unsent(height, [&](const log_backlog::unsent_change& logged) {
+      if (snapshot_.sees(logged.transaction.xid))
+        rows.take(*logged.change->request.arguments.as<value_map>());
+    });
+  }
+
+private:
+  result<void>
+  each_unsent(std::uint64_t height,
+              const std::function<void(const log_backlog::unsent_change&)>& visit) {
+    bool is_unknown = false;
+    TALLYMESH_CHECK(backlog_.read(chain_, height, std::nullopt,
+                                  [&](const log_backlog::unsent_change& logged) {
+                                    if (&logged.binding != &binding_) return;
+                                    is_unknown = is_unknown || !logged.change;
+                                    if (logged.change) visit(logged);
+                                  }));
+    return is_unknown ? awaits_repair(binding_) : result<void>();
+  }
+
+  const table_binding& binding_;
+  local_database& local_;
+  chain_view& chain_;
+  held_store held_;
+  log_backlog backlog_;
+  transaction_snapshot snapshot_;
+};
+
+} // namespace
+
+result<std::unique_ptr<logged_table>> open_table_in_log(const table_binding& binding,
+                                                        const plan& planned,
+                                                        local_database& local,
+                                                        chain_view& chain) {
+  auto table = std::make_unique<table_in_log>(binding, planned, local, chain);
+  TALLYMESH_CHECK(table->open());
+  return std::unique_ptr<logged_table>(std::move(table));
 }
 
 } // namespace tallymesh::tally::sync

@@ -3,6 +3,7 @@
 // database and the gateway. One thread.
 #pragma once
 
+#include "tools/sync/logged_table.hpp"
 #include "tools/sync/sources/log/change_reader.hpp"
 #include "tools/sync/sources/log/slot.hpp"
 
@@ -39,5 +40,11 @@ private:
   std::string copy_;
   std::optional<std::uint64_t> cut_at_ms_;
 };
+
+/// The references must outlive it. Errors: those of log_backlog::open.
+result<std::unique_ptr<logged_table>> open_table_in_log(const table_binding& binding,
+                                                        const plan& planned,
+                                                        local_database& local,
+                                                        chain_view& chain);
 
 } // namespace tallymesh::tally::sync

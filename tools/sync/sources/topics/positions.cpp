@@ -1,6 +1,7 @@
 #include "tools/sync/sources/topics/positions.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/sources/held_store.hpp"
 #include "tools/sync/sources/stream_position.hpp"
 
 namespace tallymesh::tally::sync {
@@ -71,6 +72,9 @@ result<source::backlog> read_topic_backlog(const plan& planned, local_database& 
   return found;
 }
 
+namespace {
+
+/// Visits the rows that events change after the block at `height`, until `visit` returns false.
 /// Nothing says when the producer has all that was committed before now. So it waits for a
 /// later commit in the topic, or for silence.
 result<void> each_unsent_row(const table_binding& binding, const plan& planned,
@@ -111,6 +115,55 @@ result<void> each_unsent_row(const table_binding& binding, const plan& planned,
     range.first = range.ends;
     TALLYMESH_TRY(range.ends, catalog.brokers().end_offsets(partitions));
   }
+}
+
+class table_in_topic final : public logged_table {
+public:
+  table_in_topic(const table_binding& binding, const plan& planned, local_database& local,
+                 chain_view& chain)
+      : binding_(binding), plan_(planned), local_(local), chain_(chain) {}
+
+  result<void> read(const std::function<result<void>()>& read_state,
+                    const row_visitor& visit) override {
+    TALLYMESH_CHECK(read_state());
+    return local_.topics().each_row(binding_, [&](const value_map& columns) {
+      return visit(kafka::image_of(binding_, columns));
+    });
+  }
+
+  result<std::set<row_key>> unsent_among(std::set<row_key> keys,
+                                         std::uint64_t height) override {
+    TALLYMESH_TRY(auto unsent, held_store(plan_, local_).waiting_among(binding_, keys));
+    const auto note = [&](const row_image& row) {
+      if (keys.contains(row.key)) unsent.insert(row.key);
+      return unsent.size() < keys.size();
+    };
+    if (unsent.size() < keys.size())
+      TALLYMESH_CHECK(each_unsent_row(binding_, plan_, local_, chain_, height, note));
+    return unsent;
+  }
+
+  result<void> take_unsent(row_counts& rows, std::uint64_t height) override {
+    if (rows.empty()) return {};
+    return each_unsent_row(binding_, plan_, local_, chain_, height, [&](const row_image& row) {
+      rows.take(row.values);
+      return !rows.empty();
+    });
+  }
+
+private:
+  const table_binding& binding_;
+  const plan& plan_;
+  local_database& local_;
+  chain_view& chain_;
+};
+
+} // namespace
+
+std::unique_ptr<logged_table> open_table_in_topic(const table_binding& binding,
+                                                  const plan& planned, local_database& local,
+                                                  chain_view& chain) {
+  return std::make_unique<table_in_topic>(binding, planned, local, chain);
 }
 
 } // namespace tallymesh::tally::sync

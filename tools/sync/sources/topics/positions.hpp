@@ -3,6 +3,7 @@
 #pragma once
 
 #include "tools/sync/debezium/merger.hpp"
+#include "tools/sync/logged_table.hpp"
 #include "tools/sync/source.hpp"
 #include "tools/sync/survey.hpp"
 
@@ -20,11 +21,10 @@ progress_in(streaming::positions texts, const plan& planned,
 result<source::backlog> read_topic_backlog(const plan& planned, local_database& local,
                                            chain_view& chain);
 
-/// Visits the rows that events change after the block at `height`, until `visit` returns false.
-/// It waits a few seconds for the producer to catch up with its database. Errors: also
-/// conflict, after a TRUNCATE.
-result<void> each_unsent_row(const table_binding& binding, const plan& planned,
-                             local_database& local, chain_view& chain, std::uint64_t height,
-                             const std::function<bool(const row_image&)>& visit);
+/// Its rows are read through the connection that the file names. The references must outlive
+/// it.
+std::unique_ptr<logged_table> open_table_in_topic(const table_binding& binding,
+                                                  const plan& planned, local_database& local,
+                                                  chain_view& chain);
 
 } // namespace tallymesh::tally::sync

@@ -195,10 +195,10 @@ private:
                                  : file_.kafka->topic_of(plan_.tables[table].settings.local));
   }
 
-  /// K6: it is in the state file before the position passes its cause.
+  /// K6
   result<void> suspect(std::size_t table, const std::string& cause) {
     if (std::exchange(last_causes_[table], cause) == cause) return {};
-    return local_.suspect(plan_.tables[table].settings.local, cause);
+    return held_store(plan_, local_).suspect(plan_.tables[table].settings.local, cause);
   }
 
   // --- The start

@@ -60,8 +60,15 @@ delete from tally_outbox where status = 'covered';
 for update nowait
 -- name: lock_for_delete
 for update nowait
+-- name: wait_for_row
+for update
 -- name: lock_parent
 lock in share mode
+-- name: refuse_locks
+-- MySQL waits at least a second.
+set @tally_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1 /*M! - 1 */
+-- name: wait_for_locks
+set innodb_lock_wait_timeout = @tally_wait
 
 -- name: limit_idleness
 set wait_timeout = 60

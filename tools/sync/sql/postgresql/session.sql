@@ -93,8 +93,15 @@ set local search_path = {own_search_path}
 for no key update nowait
 -- name: lock_for_delete
 for update nowait
+-- name: wait_for_row
+for no key update
 -- name: lock_parent
 for key share
+-- name: refuse_locks
+set local lock_timeout = '1ms'
+-- name: wait_for_locks
+-- As the session does.
+set local lock_timeout = '500ms'
 -- name: overriding
 overriding system value
 

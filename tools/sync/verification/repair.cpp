@@ -1,7 +1,8 @@
-#include "tools/sync/inbox/repair.hpp"
+#include "tools/sync/verification/repair.hpp"
 
 #include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/sources/held_store.hpp"
+#include "tools/sync/sources/sources.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -71,13 +72,13 @@ result<repair> plan_repair(const comparison& compared, side source,
   const auto& binding = *compared.binding;
   repair out;
   if (source == side::chain ? !binding.receives : !binding.settings.sends()) return out;
-  if (planned.log.is_kafka && binding.rules.is_keyless) return out; // only a snapshot can
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
   const bool takes_all = selected.empty() || selected.contains({binding.settings.chain, ""});
   for (const auto& found : compared.differences) {
     if (!takes_all && !selected.contains(found.key)) continue;
     const bool is_logged = binding.is_logged(found.key); // L9
-    if (is_logged && source == side::local && (!found.key.empty() || !planned.log.is_kafka)) {
+    const bool needs_snapshot = binding.rules.is_keyless || found.key.empty();
+    if (is_logged && source == side::local && (!needs_snapshot || has_snapshots(planned))) {
       out.logged.insert(
           {binding.settings.chain, binding.rules.is_keyless ? "" : found.key.hex});
       out.deletes +=

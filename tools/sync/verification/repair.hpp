@@ -3,7 +3,7 @@
 // and the gateway. One thread.
 #pragma once
 
-#include "tools/sync/inbox/comparison.hpp"
+#include "tools/sync/verification/verification.hpp"
 
 namespace tallymesh::tally::sync {
 

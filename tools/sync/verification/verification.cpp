@@ -1,0 +1,118 @@
+#include "tools/sync/verification/verification.hpp"
+
+#include "messages/base/clock.hpp"
+#include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/sources/sources.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// A short name for each difference. A table that is only captured does not get what others
+/// change, so `with_others` can leave that out.
+std::vector<std::string> marks_of(const comparison& compared, bool with_others) {
+  std::vector<std::string> marks;
+  for (const auto& found : compared.differences)
+    if (with_others || compared.binding->receives || !found.on_chain
+        || found.is_of_this_account)
+      marks.push_back((found.contents.empty() ? "" : prefix_of_values(found.key))
+                      + hash(digest_kind::record,
+                             as_bytes(name_of(found.type) + found.row + found.contents))
+                            .short_hex());
+  return marks;
+}
+
+std::string mark_of_all(const std::vector<std::string>& marks) {
+  return std::string(prefix_of_all)
+         + hash(digest_kind::record, as_bytes(joined(marks))).short_hex();
+}
+
+/// For verification::accepted. Very many differences are accepted only as a whole.
+std::string accepted_text(const comparison& compared) {
+  constexpr std::size_t max_marks = 2000;
+  const auto all = marks_of(compared, true);
+  return all.size() <= max_marks
+             ? join(all, std::identity(), " ")
+             : mark_of_all(all) + " " + mark_of_all(marks_of(compared, false));
+}
+
+std::uint64_t count_unaccepted(const std::vector<std::string>& marks,
+                               const std::string& accepted) {
+  if (accepted.find(mark_of_all(marks)) != accepted.npos) return 0;
+  return std::ranges::count_if(
+      marks, [&](const std::string& mark) { return accepted.find(mark) == accepted.npos; });
+}
+
+/// For verification::skipped: the rows that this comparison and the earlier ones have all
+/// skipped.
+std::string still_skipped(const comparison& compared, const std::string& earlier) {
+  constexpr std::size_t max_keys = 500;
+  const std::string too_many = "*";
+  std::vector<std::string> keys;
+  for (const auto& key : compared.skipped)
+    if (earlier.empty() || earlier == too_many
+        || earlier.find("(" + key.hex + ")") != earlier.npos)
+      keys.push_back("(" + key.hex + ")");
+  return keys.size() > max_keys ? too_many : join(keys, std::identity(), "");
+}
+
+} // namespace
+
+result<comparison> compare_and_record(const table_binding& binding, const plan& planned,
+                                      local_database& local, chain_view& chain,
+                                      comparison_options options) {
+  const auto& name = binding.settings.local;
+  TALLYMESH_CHECK(local.change_table(name, table_events::comparison_began{}));
+  TALLYMESH_TRY(const auto state, local.state());
+  const auto& before = state.table(name).verified;
+  TALLYMESH_TRY(const auto log, open_logged_table(binding, planned, local, chain));
+  options.log = log.get();
+  TALLYMESH_TRY(auto compared, compare(binding, planned, local, chain, options));
+  const bool is_suspected = !before.comparing.empty();
+  table_events::comparison_ended ended{
+      .accepted = options.accepts || compared.differences.empty()
+                      ? std::optional(accepted_text(compared))
+                      : std::nullopt,
+      .skipped =
+          !is_suspected || options.accepts ? "" : still_skipped(compared, before.skipped),
+      .now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
+  ended.differences =
+      count_unaccepted(marks_of(compared, is_suspected || before.differences > 0),
+                       ended.accepted.value_or(before.accepted));
+  const auto record = [&]() -> result<void> {
+    // L5: with one writer, the database is right.
+    if (binding.sends_by_log && has_snapshots(planned) && !binding.rules.is_keyless
+        && ended.differences > 0 && before.comparing == bypass_cause)
+      TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
+    return local.change_table(name, ended);
+  };
+  TALLYMESH_CHECK(local.ours().transaction(record));
+  return compared;
+}
+
+std::vector<const table_binding*> tables_to_compare(const settings& file, const plan& planned,
+                                                    const sync_state& state,
+                                                    std::uint64_t retry_ms, bool is_stuck) {
+  constexpr std::uint64_t hour_ms = 3'600'000;
+  const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
+  std::vector<const table_binding*> due;
+  if (file.connection.empty()) return due;
+  for (const auto& binding : planned.tables) {
+    if (!may_read_some(*binding.declared, binding.account)) continue;
+    if (binding.sends_by_log
+        && state.table(binding.settings.local).sending != sending_phase::live)
+      continue;
+    const auto& verified = state.table(binding.settings.local).verified;
+    const auto last_ms = verified.compared_ms;
+    const bool is_time = now_ms >= last_ms + retry_ms;
+    const bool has_cause =
+        !verified.suspicion.empty()
+        || (!verified.comparing.empty() && (is_time || !is_stuck || verified.skipped.empty()))
+        || (verified.differences > 0 && is_time);
+    if (has_cause || (file.verify_hours > 0 && now_ms >= last_ms + file.verify_hours * hour_ms))
+      due.push_back(&binding);
+  }
+  return due;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,21 @@
+// R6.1: when a table is compared with the chain, and what its state remembers of the result.
+// Errors are those of the database, the source and the gateway. One thread.
+#pragma once
+
+#include "tools/sync/inbox/comparison.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// Compares all rows, also those that are sent from a log. The table then counts as verified,
+/// or as different.
+result<comparison> compare_and_record(const table_binding& binding, const plan& planned,
+                                      local_database& local, chain_view& chain,
+                                      comparison_options options);
+
+/// The tables that are to be compared now. `retry_ms`: after one has differed, or, if
+/// changes are stuck, has had rows that could not be compared.
+std::vector<const table_binding*> tables_to_compare(const settings& file, const plan& planned,
+                                                    const sync_state& state,
+                                                    std::uint64_t retry_ms, bool is_stuck);
+
+} // namespace tallymesh::tally::sync
