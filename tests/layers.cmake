@@ -25,7 +25,7 @@ set(layers
   tools/job
   tools/sync/machines tools/sync/dialects tools/sync/model tools/sync/planning tools/sync/debezium tools/sync/kafka
   tools/sync tools/sync/outbox tools/sync/sources
-  tools/sync/inbox tools/sync/adoption tools/sync/files tools/sync/publishing tools/sync/commands
+  tools/sync/targets tools/sync/verification tools/sync/adoption tools/sync/commands
   tools/tally tools/tally/commands
   tools/admin tools/admin/shell tools/admin/commands
   tools/lab/simulator tools/lab/faults tools/lab
@@ -38,8 +38,13 @@ set(forbidden
   "^actors/gateway/(xml|console)/.* includes actors/gateway/soap/"
   "^actors/gateway/console/.* includes actors/gateway/xml/"
   "^tools/sync/machines/.* includes (actors|storage|configs|contracts|tools/(cli|common|tables))"
-  "^tools/sync/sources/log/.* includes tools/sync/(outbox|sources/topics)/"
-  "^tools/sync/sources/topics/.* includes tools/sync/(outbox|sources/log)/"
+  "^tools/sync/sources/outbox/.* includes tools/sync/sources/(log|topics)/"
+  "^tools/sync/sources/log/.* includes tools/sync/(outbox|sources/(outbox|topics))/"
+  "^tools/sync/sources/topics/.* includes tools/sync/(outbox|sources/(outbox|log))/"
+  "^tools/sync/targets/.* includes tools/sync/sources/"
+  "^tools/sync/targets/(files|topics)/.* includes tools/sync/targets/tables/"
+  "^tools/sync/targets/(tables|topics)/.* includes tools/sync/targets/files/"
+  "^tools/sync/targets/(tables|files)/.* includes tools/sync/targets/topics/"
   "^tools/(admin|lab)/.* includes actors/gateway/"
   "^tools/(common|tables|sql|job|sync|tally)/.* includes (actors|storage)/"
   "^tools/(sync|tally|admin|lab)/.* includes tools/job/"

@@ -28,7 +28,7 @@ SYNC_TEXTS = {
     ("planning/planner.cpp", "remove"): "a_database_can_start_again_with_another_mesh",
     ("planning/publications.cpp", "remove"): "the_triggers_are_removed_before_the_log_is_read",
     ("planning/table_plans.cpp", "accept"): "accept_agrees_to_a_range_of_keys",
-    ("publishing/publisher.cpp", "discard"): "lost_blocks_wait_for_a_person",
+    ("targets/topics/publisher.cpp", "discard"): "lost_blocks_wait_for_a_person",
     ("sources/topics/positions.cpp", "remove"): "the_advice_ends_failed_preconditions_of_topics",
     ("sources/topics/topic_source.cpp", "promote"): "another_cluster_needs_a_promotion",
 }

@@ -1,6 +1,6 @@
 // What `tally sync` reads back from its target of files: names, manifests and data files. An
 // erasure keeps the number of lines, and a second one changes nothing.
-#include "tools/sync/files/table_writer.hpp"
+#include "tools/sync/targets/files/table_writer.hpp"
 
 using namespace tallymesh;
 namespace files = tally::sync::files;

@@ -52,7 +52,7 @@ add_library(tallymesh_sync_kafka STATIC kafka/client.cpp kafka/topic_catalog.cpp
 tallymesh_target(tallymesh_sync_kafka)
 target_link_libraries(tallymesh_sync_kafka PUBLIC tallymesh_sync_debezium PRIVATE PkgConfig::rdkafka)
 
-# Carries out plans, and the effects of the machines.
+# Carries out plans and decisions, and has the target of tables.
 add_library(tallymesh_sync STATIC
   adoption/contract_text.cpp
   adoption/next_version.cpp
@@ -60,16 +60,6 @@ add_library(tallymesh_sync STATIC
   chain.cpp
   chain_reports.cpp
   feed.cpp
-  inbox/acknowledger.cpp
-  inbox/applier_driver.cpp
-  inbox/chain_changes.cpp
-  inbox/comparison.cpp
-  inbox/keyless.cpp
-  inbox/mirror_writer.cpp
-  inbox/releases.cpp
-  inbox/replica.cpp
-  inbox/row_writer.cpp
-  inbox/undo.cpp
   local_database.cpp
   operation_text.cpp
   outbox/anonymising.cpp
@@ -78,17 +68,24 @@ add_library(tallymesh_sync STATIC
   outbox/dependents.cpp
   outbox/entries.cpp
   outbox/maintenance.cpp
-  outbox/outbox_source.cpp
-  outbox/sender_driver.cpp
   outbox/split_transactions.cpp
-  outbox/truncate_watch.cpp
   statement_watch.cpp
   survey.cpp
+  targets/tables/acknowledger.cpp
+  targets/tables/applier_driver.cpp
+  targets/tables/chain_changes.cpp
+  targets/tables/comparison.cpp
+  targets/tables/keyless.cpp
+  targets/tables/mirror_writer.cpp
+  targets/tables/releases.cpp
+  targets/tables/replica.cpp
+  targets/tables/row_writer.cpp
+  targets/tables/undo.cpp
 )
 tallymesh_target(tallymesh_sync)
 target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka)
 
-# The sources that read a log, what sends their transactions, and what verifies the tables of all sources.
+# The sources, what sends their transactions, and what verifies their tables.
 add_library(tallymesh_sync_sources STATIC
   sources/changes.cpp
   sources/held_store.cpp
@@ -97,6 +94,9 @@ add_library(tallymesh_sync_sources STATIC
   sources/log/log_source.cpp
   sources/log/slot.cpp
   sources/log/snapshot.cpp
+  sources/outbox/outbox_source.cpp
+  sources/outbox/sender_driver.cpp
+  sources/outbox/truncate_watch.cpp
   sources/repairs.cpp
   sources/sources.cpp
   sources/spool.cpp
@@ -114,7 +114,12 @@ target_link_libraries(tallymesh_sync_sources PUBLIC tallymesh_sync)
 
 # The target of files.
 add_library(tallymesh_sync_files STATIC
-  files/data_file.cpp files/exporter.cpp files/leased_store.cpp files/schema.cpp files/table_writer.cpp)
+  targets/files/data_file.cpp
+  targets/files/exporter.cpp
+  targets/files/leased_store.cpp
+  targets/files/table_writer.cpp
+  targets/schema.cpp
+)
 tallymesh_target(tallymesh_sync_files)
 target_link_libraries(tallymesh_sync_files PUBLIC tallymesh_sync tallymesh_objects PRIVATE ZLIB::ZLIB)
 
@@ -134,6 +139,6 @@ tallymesh_subprogram(sync SOURCES
   commands/status.cpp
   commands/supervision.cpp
   commands/topic_target.cpp
-  publishing/publisher.cpp
+  targets/topics/publisher.cpp
   LINK tallymesh_sync_files tallymesh_sync_sources Threads::Threads)
 tallymesh_allocator(tally_sync)

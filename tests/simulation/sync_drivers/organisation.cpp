@@ -1,8 +1,8 @@
 #include "tests/simulation/sync_drivers/organisation.hpp"
 
-#include "tools/sync/inbox/comparison.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/outbox/outbox_source.hpp"
+#include "tools/sync/sources/outbox/outbox_source.hpp"
+#include "tools/sync/targets/tables/comparison.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <sqlite3.h>

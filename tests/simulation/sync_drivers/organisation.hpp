@@ -3,9 +3,9 @@
 #pragma once
 
 #include "tests/simulation/sync_drivers/mesh.hpp"
-#include "tools/sync/inbox/applier_driver.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/source.hpp"
+#include "tools/sync/targets/tables/applier_driver.hpp"
 
 struct sqlite3;
 

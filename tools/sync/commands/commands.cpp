@@ -9,11 +9,11 @@
 #include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/topic_target.hpp"
-#include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
 #include "tools/sync/sources/stream_position.hpp"
+#include "tools/sync/targets/tables/row_writer.hpp"
 
 #include <iostream>
 

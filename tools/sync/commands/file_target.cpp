@@ -1,7 +1,7 @@
 #include "tools/sync/commands/file_target.hpp"
 
 #include "tools/sync/chain_reports.hpp"
-#include "tools/sync/files/exporter.hpp"
+#include "tools/sync/targets/files/exporter.hpp"
 
 #include <iostream>
 
@@ -73,7 +73,7 @@ std::vector<std::string> written_objects(const std::vector<std::string>& names) 
   std::vector<std::string> written;
   for (const auto& table : files::tables_among(names)) {
     const auto folder = table + "/";
-    const auto declarations = files::declarations_of({}, table, "");
+    const auto declarations = declarations_of({}, table, "");
     for (const auto& name : names)
       if (name.starts_with(folder)
           && (files::parse_data_file_name(name.substr(folder.size()))
@@ -147,9 +147,8 @@ outcome show_files_status(const settings& file, chain_view chain, health_evidenc
     }
     if (process.head) {
       TALLYMESH_TRY(const auto contract, chain.contract_of(table));
-      if (files::schema_of(contract, table, chain.self).declared == nullptr)
-        process = {process_state::failing, files::unreadable_problem(table, chain.self),
-                   process.head};
+      if (schema_of(contract, table, chain.self).declared == nullptr)
+        process = {process_state::failing, unreadable_problem(table, chain.self), process.head};
     }
     const auto manifest = stored->value_or(files::manifest());
     lowest_height = std::min(lowest_height, manifest.height);

@@ -6,13 +6,13 @@
 #include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/supervision.hpp"
-#include "tools/sync/files/exporter.hpp"
-#include "tools/sync/inbox/applier_driver.hpp"
-#include "tools/sync/inbox/keyless.hpp"
-#include "tools/sync/inbox/mirror_writer.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/publishing/publisher.hpp"
 #include "tools/sync/sources/sources.hpp"
+#include "tools/sync/targets/files/exporter.hpp"
+#include "tools/sync/targets/tables/applier_driver.hpp"
+#include "tools/sync/targets/tables/keyless.hpp"
+#include "tools/sync/targets/tables/mirror_writer.hpp"
+#include "tools/sync/targets/topics/publisher.hpp"
 #include "tools/sync/verification/verification.hpp"
 
 #include <atomic>

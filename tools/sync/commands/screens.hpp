@@ -2,7 +2,7 @@
 #pragma once
 
 #include "tools/sync/commands/status.hpp"
-#include "tools/sync/inbox/undo.hpp"
+#include "tools/sync/targets/tables/undo.hpp"
 #include "tools/sync/verification/repair.hpp"
 
 namespace tallymesh::tally::sync {

@@ -1,7 +1,7 @@
 #include "tools/sync/commands/topic_target.hpp"
 
 #include "tools/sync/chain_reports.hpp"
-#include "tools/sync/publishing/publisher.hpp"
+#include "tools/sync/targets/topics/publisher.hpp"
 
 #include <iostream>
 
@@ -14,8 +14,8 @@ result<publishing::cursors> examine_topics(const settings& file, chain_view& cha
   TALLYMESH_CHECK(chain.refresh());
   for (const auto& table : file.tables) {
     TALLYMESH_TRY(const auto contract, chain.contract_of(table.chain));
-    if (files::schema_of(contract, table.chain, chain.self).declared == nullptr)
-      return make_error(errc::bad_config, files::unreadable_problem(table.chain, chain.self));
+    if (schema_of(contract, table.chain, chain.self).declared == nullptr)
+      return make_error(errc::bad_config, unreadable_problem(table.chain, chain.self));
   }
   TALLYMESH_TRY(auto brokers, kafka::cluster::open(*file.kafka));
   return publishing::read_cursors(file, chain.self, brokers);

@@ -275,13 +275,13 @@ result<void> rewind(local_database& local, const client::session& session,
   return local.set_state(values);
 }
 
-constexpr std::size_t rows_at_once = 20'000;
+constexpr std::size_t max_removed_rows = 20'000;
 
 result<void> remove_old(local_database& local, std::uint64_t days, const char* table,
                         const char* find, const char* remove, sql_arguments arguments) {
   arguments.insert(arguments.end(), {{"table", local.sql().table(table)},
                                      {"keep_ms", days * day_ms},
-                                     {"count", rows_at_once}});
+                                     {"count", max_removed_rows}});
   TALLYMESH_TRY(const bool has_old_rows, local.exists("is_first_row_old", arguments));
   TALLYMESH_TRY(const auto last, has_old_rows ? local.number(find, arguments) : 0);
   arguments.emplace_back("last", last);
@@ -479,7 +479,7 @@ result<void> remove_old_entries(local_database& local, const plan& planned, std:
   TALLYMESH_TRY(const auto last,
                 local.number("height_after_first_entries", {{"height", height},
                                                             {"removable", removable},
-                                                            {"count", 5 * rows_at_once}}));
+                                                            {"count", 5 * max_removed_rows}}));
   TALLYMESH_CHECK(
       local.execute("delete_finished_entries",
                     {{"height", last == 0 ? height : last + 1}, {"removable", removable}}));

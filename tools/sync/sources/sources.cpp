@@ -2,9 +2,9 @@
 
 #include "messages/base/clock.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
-#include "tools/sync/outbox/outbox_source.hpp"
 #include "tools/sync/sources/log/backlog.hpp"
 #include "tools/sync/sources/log/log_source.hpp"
+#include "tools/sync/sources/outbox/outbox_source.hpp"
 #include "tools/sync/sources/stream.hpp"
 #include "tools/sync/sources/topics/positions.hpp"
 #include "tools/sync/sources/topics/topic_source.hpp"

@@ -1,8 +1,8 @@
 #include "tools/sync/verification/repair.hpp"
 
-#include "tools/sync/inbox/row_writer.hpp"
 #include "tools/sync/sources/held_store.hpp"
 #include "tools/sync/sources/sources.hpp"
+#include "tools/sync/targets/tables/row_writer.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -2,7 +2,7 @@
 // Errors are those of the database, the source and the gateway. One thread.
 #pragma once
 
-#include "tools/sync/inbox/comparison.hpp"
+#include "tools/sync/targets/tables/comparison.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -16,7 +16,8 @@ from administrator import Administrator
 from application import COUNTERS, ROWS_IN_PARTS, SMALL_TABLE, SPARE_ACCOUNTS
 from history import Violation
 
-MAX_BYTES_PER_ROW = 1000  # by which a huge transaction may raise the peak memory of a process
+MAX_BYTES_PER_ROW = 1000  # by which each further row of a transaction may raise the peak memory of a process
+BUFFERED_ROWS = 10_000  # a transaction of this size fills the buffers of fixed size
 MAX_STORED_PER_SENT_BYTE = 40
 MAX_STEADY_LAG_S = 1
 
@@ -401,17 +402,17 @@ def steady_writes(scenario):
 
 @trouble('huge', comes_first=True, weight=0.1)
 def huge_transaction(scenario):
-    """Rows are inserted in small transactions, and then updated in one. That must not need much more memory."""
+    """Rows are inserted in smaller transactions, and then updated in one. That must not need much more memory."""
     application, rows = scenario.applications[0], scenario.options.huge_rows
-    for _ in range(10):
-        scenario.await_arrival(application.commit('insert', lambda statements: statements.insert('huge', rows // 10)))
+    for _ in range(rows // BUFFERED_ROWS):
+        scenario.await_arrival(application.commit('insert', lambda statements: statements.insert('huge', BUFFERED_ROWS)))
     peaks = [site.peak_memory_bytes() for site in scenario.sites]
     update = application.commit('huge update', lambda statements: statements.execute('huge', 'id > 0', 'update huge set amount = 1 where id > 0'))
     scenario.await_arrival(update, 10 * scenario.options.patience)
     for site, peak in zip(scenario.sites, peaks):
         growth = site.peak_memory_bytes() - peak
         scenario.note(f'the peak memory of {site.name} has grown by {growth:,} bytes')
-        if growth > MAX_BYTES_PER_ROW * rows:
+        if growth > MAX_BYTES_PER_ROW * (rows - BUFFERED_ROWS):
             raise Violation(Violation.BOUNDED, f'a transaction of {rows:,} rows has raised the memory of {site.name} by {growth:,} bytes')
 
 

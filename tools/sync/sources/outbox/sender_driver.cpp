@@ -1,0 +1,631 @@
+#include "tools/sync/sources/outbox/sender_driver.hpp"
+
+#include "contracts/builtin/mesh/checkpoints.hpp"
+#include "messages/base/clock.hpp"
+#include "tools/client/declaration.hpp"
+#include "tools/sync/outbox/entries.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+constexpr std::size_t max_window_bytes = 32 << 20;
+/// E5. One day is left for the clocks, and for the way into a block.
+constexpr std::uint64_t max_resend_ms =
+    (contracts::checkpoints::id_days - 1) * contracts::checkpoints::day_ms;
+
+/// E6: by so much, the clock of the database may be ahead of the chain's.
+constexpr std::int64_t max_clock_skew_ms = 60'000;
+
+sending::store_effect effect_named(std::string_view name) {
+  using enum sending::store_effect;
+  return name == "new"         ? created
+         : name == "changed"   ? changed
+         : name == "unchanged" ? unchanged
+         : name == "returned"  ? undeleted
+                               : unknown;
+}
+
+cell_row outbox_cells(const sending::entry_update& update) {
+  const auto& change = *update.changed;
+  const bool holds_others =
+      change.is_split
+      || (update.status > entry_status::loading && update.status < entry_status::done);
+  // R4.6: a decision lasts until the entry has an outcome of its own.
+  const auto& on_chain =
+      update.reason.empty() || update.reason == "transaction" ? change.seen : update.on_chain;
+  return {number_cell(change.number),
+          text_or_null(name_of(update.status)),
+          text_or_null(update.reason),
+          text_or_null(valid_utf8(update.detail)),
+          update.height > 0 ? number_cell(update.height) : database::cell(),
+          text_or_null(on_chain ? json_text(*on_chain) : ""),
+          text_or_null(change.transaction),
+          text_or_null(change.operation),
+          text_or_null(steps_text(change.steps)),
+          text_or_null(stored_key(change)),
+          text_or_null(change.old_key.to_text()),
+          number_cell(change.attempts),
+          number_cell(1), // is_judged
+          text_or_null(holds_others ? join(change.provides, std::identity(), " ") : "")};
+}
+
+} // namespace
+
+sender_driver::sender_driver(const settings& file, const plan& planned, local_database& local,
+                             chain_view& chain, const sync_state& state)
+    : plan_(planned), local_(local), chain_(chain),
+      machine_({state.instance, file.is_atomic, file.max_deletes,
+                local.sql().traits.knows_transactions}),
+      truncates_(planned, local, chain, state), instance_(state.instance),
+      splits_(local, planned, state.instance), brake_(state.sender_brake) {}
+
+result<sending::end_round> sender_driver::round() {
+  end_ = {.has_progress = true};     // if entries are folded, the round ends there
+  TALLYMESH_CHECK(splits_.finish()); // the last round may have been interrupted
+  TALLYMESH_TRY(const auto decided, local_.select("last_decision"));
+  last_decision_ = decided.empty() ? std::nullopt : std::optional(decided.front()["value"]);
+  is_outdated_ = false;
+  for (std::optional<sending::event> next = sending::round_started{}; next;)
+    for (const auto& effect : machine_.handle(std::move(*next))) {
+      TALLYMESH_TRY(
+          next, std::visit([&](const auto& request) { return carry_out(request); }, effect));
+      if (is_outdated_) return end_;
+    }
+  TALLYMESH_TRY(const bool has_ended, splits_.finish());
+  end_.has_progress |= has_ended;
+  return end_;
+}
+
+sender_driver::answer sender_driver::carry_out(const sending::end_round& end) {
+  end_ = end;
+  return std::nullopt;
+}
+
+sender_driver::answer sender_driver::carry_out(const sending::read_window& request) {
+  sending::window_read window{.brake = brake_};
+  TALLYMESH_CHECK(read_turn(window, request));
+  if (window.entries.empty()) return window;
+  TALLYMESH_CHECK(truncates_.see(window.entries));
+  if (const auto replaced = replaced_rows(window.entries);
+      local_.sql().traits.knows_transactions && !replaced.empty()) {
+    TALLYMESH_CHECK(local_.transaction([&] { return fold(replaced); }));
+    return std::nullopt;
+  }
+  TALLYMESH_CHECK(complete_overwrites(window));
+  TALLYMESH_CHECK(look_behind(window, request.status));
+  if (!window.split) {
+    TALLYMESH_TRY(window.held, find_held(window.entries));
+  } else if (!window.entries.front().is_given_up()) {
+    TALLYMESH_CHECK(sum_up(*window.split));
+  }
+  TALLYMESH_CHECK(find_empty_tables(window));
+  return window;
+}
+
+result<void> sender_driver::read_entries(sending::window_read& window,
+                                         const std::string& condition,
+                                         const sending::read_window& request) {
+  std::vector<outbox_row> rows;
+  std::size_t size = 0;
+  TALLYMESH_CHECK(local_.each_row(
+      "read_window",
+      {{"condition", condition},
+       {"operation_condition",
+        request.operation.empty()
+            ? "true"
+            : local_.sql().fill(
+                "is_in_operations",
+                {{"operations", local_.sql().text_list(std::array{request.operation})}})},
+       {"status", constant(request.status)},
+       {"count", request.max_entries}},
+      [&](database::session::row values) {
+        if (size >= max_window_bytes) return;
+        const auto& row = rows.emplace_back(outbox_row::from(local_.sql(), values));
+        size += row.arguments.size() + row.expect.size() + row.request.size();
+      }));
+  window.is_cut = rows.size() == request.max_entries || size >= max_window_bytes;
+  window.size_bytes = size;
+  window.entries.reserve(rows.size());
+  const entry_decoder decoder{plan_, chain_};
+  for (const auto& row : rows) {
+    TALLYMESH_TRY(auto change, decoder.decode(row));
+    change.is_frozen = chain_.is_frozen(row.target);
+    window.entries.push_back(std::move(change));
+  }
+  return {};
+}
+
+/// End marks come first, because partners wait for them. See machines/sender.hpp for the rest.
+result<void> sender_driver::read_turn(sending::window_read& window,
+                                      const sending::read_window& request) {
+  split_.reset();
+  TALLYMESH_TRY(const auto marks, splits_.marks());
+  if (marks.empty() || request.status != entry_status::pending)
+    return read_entries(window, "true", request);
+  if (const auto released = std::ranges::find_if(marks, &end_mark::is_released);
+      released != marks.end()) {
+    splits_.forget();
+    return read_entries(window, "number = " + std::to_string(released->number), request);
+  }
+  TALLYMESH_TRY(const auto next, splits_.next());
+  if (!next) return read_entries(window, "is_split = 0", request);
+  const auto parts = splits_.is_part_of(*next);
+  sending::split_transaction whole{next->stage};
+  TALLYMESH_TRY(const auto stuck, local_.select("stuck_parts", {{"parts", parts}}));
+  for (const auto& row : stuck)
+    (row["status"] == name_of(entry_status::paused) ? whole.is_paused : whole.is_blocked) =
+        true;
+  if (stuck.empty() && whole.stage != sending::split_stage::started
+      && !request.passes_barrier) {
+    window.barrier = next->last_part;
+    return read_entries(window, "is_split = 0", request);
+  }
+  split_ = next;
+  window.split = whole;
+  return read_entries(window, parts, request);
+}
+
+/// What the parts outside of the window add to the judgement.
+result<void> sender_driver::sum_up(sending::split_transaction& whole) {
+  if (whole.stage == sending::split_stage::started || whole.is_paused) return {};
+  if (!whole.is_blocked && last_decision_) {
+    TALLYMESH_TRY(whole.is_blocked, is_behind_held());
+  }
+  if (whole.stage != sending::split_stage::queued) return {};
+  TALLYMESH_TRY(const auto kinds,
+                local_.select("balance_of_parts", {{"parts", splits_.is_part_of(*split_)}}));
+  for (const auto& row : kinds) {
+    const auto* binding = plan_.of_local(row["local_table"]);
+    whole.balance.add(
+        {.action = enum_named<entry_action>(row["action"]).value_or(entry_action::store),
+         .table = binding != nullptr ? &binding->rules : nullptr,
+         .key = {row["target"], ""},
+         .decision = enum_named<decision>(row["decision"]).value_or(decision::none),
+         .is_judged = row.is_true("is_judged")},
+        row.number("entries"));
+  }
+  return {};
+}
+
+result<bool> sender_driver::is_behind_held() {
+  for (std::uint64_t after = 0;;) {
+    sending::window_read page;
+    TALLYMESH_CHECK(read_entries(
+        page, splits_.is_part_of(*split_) + " and number > " + std::to_string(after),
+        {entry_status::pending, sending::options().max_window}));
+    TALLYMESH_TRY(const auto held, find_held(page.entries));
+    holds earlier;
+    for (const auto& [number, changes] : held)
+      if (number < split_->last_part) earlier.hold(number, changes);
+    for (const auto& change : page.entries)
+      if (!earlier.blockers_of(footprint_of(change)).empty()) return true;
+    if (!page.is_cut) return false;
+    after = page.entries.back().number;
+  }
+}
+
+/// R7.8: these send whole rows. What no other entry shows has not changed since.
+result<void> sender_driver::complete_overwrites(sending::window_read& window) {
+  unit entries;
+  for (auto& change : window.entries)
+    entries.push_back(&change);
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    auto& change = *entries[i];
+    if (change.table == nullptr || change.action != entry_action::update || !change.after
+        || !change.overwrites() || !change.operation.empty())
+      continue;
+    const auto& binding = *std::ranges::find(
+        plan_.tables, change.table, [](const table_binding& table) { return &table.rules; });
+    const auto is_whole = [&] { return change.after->values.size() == binding.fields.size(); };
+    if (!is_whole()) add_unchanged(entries, i);
+    if (is_whole() || !change.after->problem.empty()) continue;
+    TALLYMESH_TRY(const auto row, read_local_row(local_, binding, change.key, ""));
+    add_unchanged(change, row.values);
+  }
+  return {};
+}
+
+result<void> sender_driver::look_behind(sending::window_read& window, entry_status status) {
+  std::set<std::string> names;
+  for (const auto& change : window.entries)
+    if (window.is_cut && !(change.is_split && change.operation.empty()))
+      names.insert(change.operation.empty() ? change.transaction : change.operation);
+  names.erase("");
+  if (names.empty()) return {};
+  const sql_arguments arguments{{"last", window.entries.back().number},
+                                {"status", constant(status)},
+                                {"count", sending::options().max_window},
+                                {"names", local_.sql().text_list(names)}};
+  TALLYMESH_TRY(const auto found, status == entry_status::loading
+                                      ? local_.select("loads_behind_window", arguments)
+                                      : local_.select("groups_behind_window", arguments));
+  for (const auto& row : found)
+    window.unfinished.insert(row["name"]);
+  return {};
+}
+
+result<void> sender_driver::find_empty_tables(sending::window_read& window) {
+  auto balance = window.split ? window.split->balance : sending::row_balance();
+  for (const auto& change : window.entries)
+    if (!window.split && change.is_delete()) balance.add(change);
+  for (const auto& [name, change] : balance.tables) {
+    const auto* binding = plan_.sender_of(name);
+    if (binding == nullptr || change.removed < min_emptying_deletes) continue;
+    TALLYMESH_TRY(const bool has_rows,
+                  local_.exists("has_rows", {{"table", binding->table.sql_name}}));
+    if (!has_rows) window.empty_tables.insert(name);
+  }
+  return {};
+}
+
+/// The held changes that share a row with these entries, or provide what they need.
+result<std::vector<held_change>> sender_driver::find_held(const std::vector<entry>& entries) {
+  std::vector<held_change> held;
+  if (!last_decision_) return held;
+  const auto& sql = local_.sql();
+  TALLYMESH_TRY(const auto marks, splits_.marks());
+  const auto sent_parts = marks.empty() ? "false" : sql.fill("is_sent_part");
+  std::set<row_key> keys;
+  link_ids needed;
+  for (const auto& change : entries) {
+    each_key(change, [&](const row_key& key) { keys.insert(key); });
+    needed.insert(change.needs.begin(), change.needs.end());
+  }
+  TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) {
+    return local_.each_row(
+        "held_keys", {{"keys", sql.key_list(part)}, {"sent_parts", sent_parts}},
+        [&](database::session::row row) {
+          held.push_back({number_in(*row["first_entry"]),
+                          {{row_key::from_text(row["row_key"].value_or("")),
+                            row_key::from_text(row["old_key"].value_or(""))}}});
+        });
+  }));
+  if (needed.empty()) return held;
+  std::map<link_id, std::uint64_t> providers; // the first of each
+  TALLYMESH_CHECK(local_.each_row(
+      "held_links", {{"sent_parts", sent_parts}}, [&](database::session::row row) {
+        for (const auto& link : words_in(*row["links"])) {
+          if (!needed.contains(link)) continue;
+          auto& first = providers.try_emplace(link, UINT64_MAX).first->second;
+          first = std::min(first, number_in(*row["number"]));
+        }
+      }));
+  for (const auto& [link, number] : providers)
+    held.push_back({number, {.provides = {link}}});
+  return held;
+}
+
+/// Within a transaction. The earlier entry may have been paused meanwhile.
+result<void>
+sender_driver::fold(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& replaced) {
+  for (const auto& [earlier, later] : replaced) {
+    const sql_arguments arguments{{"earlier", earlier}, {"later", later}};
+    TALLYMESH_TRY(const auto ended,
+                  local_.run(local_.sql().fill("end_replaced_entry", arguments)));
+    TALLYMESH_CHECK(ended == 0 ? result<void>()
+                               : local_.execute("take_over_old_row", arguments));
+  }
+  return {};
+}
+
+sender_driver::answer sender_driver::carry_out(const sending::inspect_chain& request) {
+  sending::chain_inspected found;
+
+  TALLYMESH_CHECK(in_parts(
+      request.dry_runs,
+      [&](const auto& part) -> result<void> {
+        std::string lines;
+        for (const auto& [key, store] : part)
+          lines += operation_text(client::new_operation_id(), {&store});
+        TALLYMESH_TRY(const auto responses,
+                      submit_lines(chain_.node, std::move(lines), part.size(),
+                                   {{"dry_run", "true"}, {"consistency", "latest"}}));
+        for (const auto& response : responses) {
+          const auto* tried = std::get_if<api::tried_line>(&response);
+          const auto* refused = std::get_if<api::refused_line>(&response);
+          found.effects.push_back(refused && refused->code == "retired"
+                                      ? sending::store_effect::retired
+                                      : effect_named(tried ? tried->effect.c_str() : ""));
+        }
+        return {};
+      },
+      10'000));
+  TALLYMESH_TRY(found.height, head_height(chain_.node, request.dry_runs.empty()));
+  TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain_.node));
+  for (std::size_t i = 0; i < found.effects.size(); ++i) {
+    if (const auto& [key, store] = request.dry_runs[i];
+        found.effects[i] == sending::store_effect::unknown) {
+      TALLYMESH_TRY(found.effects[i], effect_by_reading(key, store, being_erased));
+    }
+    if (found.effects[i] != sending::store_effect::undeleted) continue;
+    TALLYMESH_TRY(const auto row, newest_row(request.dry_runs[i].first, being_erased));
+    if (row.state == chain_row::presence::erased)
+      found.effects[i] = sending::store_effect::unerased;
+  }
+  for (const auto& key : request.rows) {
+    TALLYMESH_TRY(found.rows[key], newest_row(key, being_erased));
+  }
+  for (const auto& key : request.counted)
+    if (auto& row = found.rows.at(key); row.state == chain_row::presence::present) {
+      TALLYMESH_TRY(row.counted, origin_of_counters(key));
+    }
+  return found;
+}
+
+/// Only others have added to a row if this account has not changed it since its creation, and
+/// it has not arrived in the local table.
+result<chain_row::origin> sender_driver::origin_of_counters(const row_key& key) {
+  constexpr std::size_t max_changes = 20'000;
+  using enum chain_row::origin;
+  TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
+  auto found = unknown;
+  std::uint64_t created_at = 0, count = 0;
+  TALLYMESH_CHECK(
+      each_change(chain_.node, *declared, key, UINT64_MAX, [&](const api::row_change& change) {
+        if (change.author == chain_.self.account)
+          found = also_here;
+        else if (change.before.json.is_null())
+          found = only_others;
+        created_at = change.height;
+        return found == unknown && ++count < max_changes;
+      }));
+  const auto* binding = plan_.receiver_of(key.table);
+  if (found != only_others || binding == nullptr || !binding->settings.sends()) return found;
+  // In this order, because the applier holds the row in the inbox as it moves its height.
+  TALLYMESH_TRY(const auto state, local_.state());
+  if (created_at > state.local_height.value_or(0)) return only_others;
+  TALLYMESH_TRY(
+      const auto held,
+      local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(std::set{key})}}));
+  const bool is_on_its_way = std::ranges::any_of(held, [&](const text_row& row) {
+    // Only an insert changes the key.
+    return words_in(row["fields"]).contains(binding->rules.key.front());
+  });
+  return is_on_its_way ? only_others : also_here;
+}
+
+/// For a dry run that was refused: a partner can have a copy of rows that it may not store.
+result<sending::store_effect>
+sender_driver::effect_by_reading(const row_key& key, const step& store,
+                                 const std::set<row_key>& being_erased) {
+  using enum sending::store_effect;
+  TALLYMESH_TRY(const auto row, newest_row(key, being_erased));
+  if (row.state == chain_row::presence::retired) return retired;
+  if (row.state != chain_row::presence::present)
+    return row.state == chain_row::presence::unknown ? unknown : undeleted;
+  return has_values(row, *store.arguments.as<value_map>()) ? unchanged : changed;
+}
+
+result<chain_row> sender_driver::newest_row(const row_key& key,
+                                            const std::set<row_key>& being_erased) {
+  TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
+  if (declared == nullptr) return chain_row();
+  TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *declared, key));
+  chain_row row{.state = last.state, .is_of_this_account = last.author == chain_.self.account};
+  if (last.state == chain_row::presence::deleted && being_erased.contains(key))
+    row.state = chain_row::presence::erased;
+  if (last.state != chain_row::presence::present) return row;
+  auto values = typed_row(*declared, last.row);
+  if (!values) return chain_row{.state = last.state, .problem = values.error().context};
+  row.opaque = opaque_fields(*declared, client::principal_of(chain_.self), *values);
+  for (auto& [name, content] : *values) {
+    if (unreadable_cause(content).empty())
+      row.values.emplace_back(name, std::move(content));
+    else
+      row.opaque.insert(name);
+  }
+  return row;
+}
+
+sender_driver::answer sender_driver::carry_out(const sending::submit& request) {
+  const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
+  sending::receipts_received received;
+  received.receipts.resize(request.operations.size());
+  std::string lines;
+  std::vector<std::size_t> sent;
+  for (std::size_t i = 0; i < request.operations.size(); ++i) {
+    const auto& operation = request.operations[i];
+    TALLYMESH_TRY(const bool is_doubtful, may_repeat(operation.entries));
+    if (is_doubtful) {
+      received.receipts[i] = {
+          sending::receipt::outcome::forgotten, "outcome_unknown",
+          "the database was restored, and it may have taken effect after the "
+          "backup; see `tally history`, then discard or retry it"};
+      continue;
+    }
+    if (may_be_forgotten(operation, now_ms)) {
+      if (operation.is_resent) {
+        TALLYMESH_TRY(received.receipts[i], look_up(operation));
+        continue;
+      }
+      first_sent_ms_[operation.entries.front()->operation] = now_ms;
+    }
+    lines += operation_text(operation.entries, instance_);
+    sent.push_back(i);
+  }
+  if (sent.empty()) return received;
+  TALLYMESH_TRY(auto responses, submit_lines(chain_.node, std::move(lines), sent.size(),
+                                             {{"wait", "finalized"}, {"timeout_ms", 5000}}));
+  for (std::size_t i = 0; i < sent.size(); ++i) {
+    const auto& operation = request.operations[sent[i]];
+    auto& receipt = received.receipts[sent[i]];
+    TALLYMESH_TRY(receipt, receipt_in(std::move(responses[i]), operation));
+    if (receipt.result != sending::receipt::outcome::unknown)
+      first_sent_ms_.erase(operation.entries.front()->operation);
+  }
+  return received;
+}
+
+/// E6: whether the chain can have these changes under another id. Under the same one, sending
+/// is idempotent.
+result<bool> sender_driver::may_repeat(const unit& entries) {
+  if (std::ranges::none_of(entries, &entry::is_in_doubt)) return false;
+  const auto known = chain_.node.operation_status(entries.front()->operation);
+  if (known) return false;
+  if (!is_absent_or_forbidden(known.error())) return known.error();
+  for (const auto* change : entries)
+    for (const auto& key : {change->key, change->old_key}) {
+      TALLYMESH_TRY(const bool is_lost, key.empty() ? false : has_lost_change(*change, key));
+      if (is_lost) return true;
+    }
+  return false;
+}
+
+/// Whether this outbox has changed the row since the entry was captured, and has no trace of
+/// it.
+result<bool> sender_driver::has_lost_change(const entry& change, const row_key& key) {
+  TALLYMESH_TRY(const auto* declared, chain_.table(key.table));
+  std::map<std::string, std::uint64_t> operations; // with their heights
+  const auto collect = [&](const api::row_change& past) {
+    if (past.time_ms + max_clock_skew_ms < static_cast<std::int64_t>(change.created_ms))
+      return false;
+    if (past.author == chain_.self.account && created_ms_of(past.operation, instance_))
+      operations[past.operation] = past.height;
+    return true;
+  };
+  if (declared != nullptr)
+    TALLYMESH_CHECK(each_change(chain_.node, *declared, key, UINT64_MAX, collect));
+  for (const auto& [id, height] : operations) {
+    TALLYMESH_TRY(const bool is_known, knows_operation(local_, id, height));
+    if (!is_known) return true;
+  }
+  return false;
+}
+
+/// E5. The outbox does not say when an entry was first sent, only when it was created.
+bool sender_driver::may_be_forgotten(const sending::submit::operation& sent,
+                                     std::uint64_t now_ms) const {
+  const auto& first = *sent.entries.front();
+  const auto known = first_sent_ms_.find(first.operation);
+  return (known == first_sent_ms_.end() ? first.created_ms : known->second) + max_resend_ms
+         < now_ms;
+}
+
+result<sending::receipt> sender_driver::look_up(const sending::submit::operation& sent) {
+  auto status = chain_.node.operation_status(sent.entries.front()->operation);
+  if (!status && !is_absent_or_forbidden(status.error())) return status.error();
+  if (!status)
+    return sending::receipt{sending::receipt::outcome::forgotten, "outcome_unknown",
+                            "it may have taken effect so long ago that the chain has forgotten "
+                            "its id; see `tally history`, then discard or retry it"};
+  return std::visit([&](auto& found) { return receipt_in(std::move(found), sent); }, *status);
+}
+
+result<sending::receipt> sender_driver::receipt_in(api::result_line response,
+                                                   const sending::submit::operation& sent) {
+  if (const auto* refused = std::get_if<api::refused_line>(&response);
+      sent.is_resent && refused && refused->code != "conflict") {
+    // Contract or rights may have changed since it was executed.
+    auto earlier = chain_.node.operation_status(sent.entries.front()->operation);
+    if (!earlier && !is_absent_or_forbidden(earlier.error())) return earlier.error();
+    if (earlier) std::visit([&](auto& status) { response = std::move(status); }, *earlier);
+  }
+  const auto receipt = sync::receipt_in(response);
+  if (receipt.height > 0) chain_.node.read_after(receipt.height);
+  for (const auto* change : sent.entries)
+    if (receipt.reason == "frozen" && !change->steps.empty())
+      chain_.note_frozen(change->steps.front().target);
+  return receipt;
+}
+
+/// A person can decide while a round runs. The round may then have missed entries that were
+/// neither stuck nor in its window when it looked, or would hold entries that nothing releases
+/// again. So it stores nothing, and ends. That is safe wherever a failure would be.
+sender_driver::answer sender_driver::carry_out(const sending::persist& request) {
+  TALLYMESH_CHECK(local_.transaction([&]() -> result<void> {
+    if (last_decision_) {
+      TALLYMESH_TRY(const auto now, local_.select("lock_last_decision"));
+      is_outdated_ = !now.empty() && now.front()["value"] != *last_decision_;
+    }
+    return is_outdated_ ? result<void>() : store(request);
+  }));
+  if (request.brake && !is_outdated_) brake_ = *request.brake;
+  return std::nullopt;
+}
+
+result<void> sender_driver::store(const sending::persist& request) {
+  static const std::string columns[] = {
+      "number",    "status",         "reason",       "detail",  "height",
+      "chain_row", "transaction_id", "operation_id", "request", "row_key",
+      "old_key",   "attempts",       "is_judged",    "links"};
+  const auto& sql = local_.sql();
+  std::vector<cell_row> rows;
+  // Most entries end like this, and then need less work.
+  std::map<std::uint64_t, std::vector<std::uint64_t>> executed_at;
+  std::vector<std::uint64_t> erased;
+  std::set<const captured_table*> discarded, loaded_late;
+  for (const auto& update : request.updates) {
+    const auto& change = *update.changed;
+    if (update.status == entry_status::discarded || change.is_reversal)
+      discarded.insert(change.table);
+    if (update.status == entry_status::done && change.action == entry_action::load
+        && change.decision != decision::none)
+      loaded_late.insert(change.table);
+    if (update.is_erased) erased.push_back(change.number);
+    if (update.status == entry_status::done && update.reason == name_of(entry_status::done))
+      executed_at[update.height].push_back(change.number);
+    else
+      rows.push_back(outbox_cells(update));
+  }
+  TALLYMESH_CHECK(sql.update_entries(local_.session(), columns, rows));
+  for (const auto& [height, numbers] : executed_at) {
+    TALLYMESH_CHECK(local_.execute(
+        "finish_entries", {{"height", height}, {"condition", sql.has_number(numbers)}}));
+  }
+  for (const auto* first : request.splits) {
+    TALLYMESH_CHECK(splits_.split(*first));
+  }
+  if (request.stage) TALLYMESH_CHECK(splits_.set_stage(*split_, *request.stage));
+  TALLYMESH_CHECK(local_.append_to_inbox(request.inbox));
+  // The rows of the sent parts come back only with their reversals. So that local readers see
+  // no half of the transaction, the other rows wait for its end too.
+  if (const auto given_up = std::ranges::find_if(
+          request.inbox, [](const row_change& change) { return !change.transaction.empty(); });
+      given_up != request.inbox.end() && split_
+      && split_->stage == sending::split_stage::started) {
+    const auto open = open_transaction(
+        chain_.self.account, whole_of({.transaction = split_->transaction}, instance_),
+        given_up->transaction, inbox_status::incomplete,
+        static_cast<std::uint64_t>(wall_clock_ms()));
+    TALLYMESH_CHECK(local_.append_to_inbox({&open, 1}));
+  }
+  for (const auto& binding : plan_.tables) {
+    // The applier notices this for the others.
+    if ((!binding.receives || binding.rules.is_keyless) && discarded.contains(&binding.rules))
+      TALLYMESH_CHECK(local_.suspect(binding.settings.local, "changes of it were discarded"));
+    // A change that ran beside the load can have a lower number, and has then not waited for
+    // it.
+    if (loaded_late.contains(&binding.rules))
+      TALLYMESH_CHECK(
+          local_.suspect(binding.settings.local, "rows of its initial load were sent later"));
+  }
+  if (request.brake)
+    TALLYMESH_CHECK(local_.set_state({{state_key::sender_brake, request.brake->to_text()}}));
+  if (!erased.empty())
+    TALLYMESH_CHECK(local_.execute(
+        "purge_entries",
+        {{"condition", sql.fill("has_numbers", {{"numbers", number_list(erased)}})}}));
+  if (request.releases_waiting) TALLYMESH_CHECK(local_.execute("release_waiting"));
+  return yield_to_chain(request);
+}
+
+result<void> sender_driver::yield_to_chain(const sending::persist& request) {
+  std::set<std::string> operations;
+  for (const auto& update : request.updates)
+    if (const auto* table = update.changed->table;
+        update.status == entry_status::conflict && table != nullptr
+        && table->on_conflict == conflict_rule::chain)
+      operations.insert(update.changed->operation);
+  if (operations.empty()) return {};
+  const auto& sql = local_.sql();
+  TALLYMESH_TRY(const auto open, unfinished_transactions::read(
+                                     local_, {plan_, chain_},
+                                     sql.fill("is_failed_in_operations",
+                                              {{"operations", sql.text_list(operations)}})));
+  return open.discard(local_, open.yielding(), decision::yield);
+}
+
+} // namespace tallymesh::tally::sync

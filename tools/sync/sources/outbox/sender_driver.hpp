@@ -1,0 +1,74 @@
+// Carries out the effects of the sender, with the database and the gateway. A round can be
+// interrupted anywhere. Only the holder of the database's lock may use it. One thread.
+#pragma once
+
+#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/outbox/dependents.hpp"
+#include "tools/sync/outbox/split_transactions.hpp"
+#include "tools/sync/sources/outbox/truncate_watch.hpp"
+
+namespace tallymesh::tally::sync {
+
+class sender_driver {
+public:
+  /// The references must outlive it.
+  sender_driver(const settings& file, const plan& planned, local_database& local,
+                chain_view& chain, const sync_state& state);
+
+  /// Errors: those of the database and the gateway.
+  result<sending::end_round> round();
+
+  /// Between two rounds.
+  result<void> look_for_truncates() { return truncates_.check(); }
+
+  const sending::sender& machine() const { return machine_; }
+
+private:
+  using answer = result<std::optional<sending::event>>;
+  answer carry_out(const sending::read_window& request);
+  answer carry_out(const sending::inspect_chain& request);
+  answer carry_out(const sending::persist& request);
+  answer carry_out(const sending::submit& request);
+  answer carry_out(const sending::end_round& end);
+
+  result<void> read_entries(sending::window_read& window, const std::string& condition,
+                            const sending::read_window& request);
+  result<void> read_turn(sending::window_read& window, const sending::read_window& request);
+  result<void> sum_up(sending::split_transaction& whole);
+  result<bool> is_behind_held();
+  result<void> complete_overwrites(sending::window_read& window);
+  result<void> look_behind(sending::window_read& window, entry_status status);
+  result<void> find_empty_tables(sending::window_read& window);
+  result<std::vector<held_change>> find_held(const std::vector<entry>& entries);
+  result<void> fold(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& replaced);
+  result<void> store(const sending::persist& request);
+  result<void> yield_to_chain(const sending::persist& request);
+  result<sending::store_effect> effect_by_reading(const row_key& key, const step& store,
+                                                  const std::set<row_key>& being_erased);
+  result<chain_row> newest_row(const row_key& key, const std::set<row_key>& being_erased);
+  result<chain_row::origin> origin_of_counters(const row_key& key);
+  bool may_be_forgotten(const sending::submit::operation& sent, std::uint64_t now_ms) const;
+  result<bool> may_repeat(const unit& entries);
+  result<bool> has_lost_change(const entry& change, const row_key& key);
+  result<sending::receipt> look_up(const sending::submit::operation& sent);
+  result<sending::receipt> receipt_in(api::result_line response,
+                                      const sending::submit::operation& sent);
+
+  const plan& plan_;
+  local_database& local_;
+  chain_view& chain_;
+  sending::sender machine_;
+  truncate_watch truncates_;
+  const std::string instance_;
+  split_transactions splits_;
+  brake brake_; ///< as it is stored
+  /// By id, for operations without an outcome whose entries were already old at that time.
+  std::map<std::string, std::uint64_t> first_sent_ms_;
+  // Of this round:
+  std::optional<end_mark> split_;            ///< its window has the parts of this mark
+  std::optional<std::string> last_decision_; ///< none: nothing is stuck
+  bool is_outdated_ = false;                 ///< a person has decided since it began
+  sending::end_round end_;
+};
+
+} // namespace tallymesh::tally::sync

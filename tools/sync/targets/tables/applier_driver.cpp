@@ -1,0 +1,1011 @@
+#include "tools/sync/targets/tables/applier_driver.hpp"
+
+#include "contracts/rows/row.hpp"
+#include "messages/base/clock.hpp"
+#include "tools/sync/outbox/anonymising.hpp"
+#include "tools/sync/targets/tables/comparison.hpp"
+#include "tools/sync/targets/tables/keyless.hpp"
+#include "tools/sync/targets/tables/mirror_writer.hpp"
+#include "tools/sync/targets/tables/row_writer.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
+
+#include <algorithm>
+
+#include <thread>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr char accounts_table[] = "mesh.accounts";
+
+/// Between two attempts to lock a row that the application has locked.
+constexpr auto lock_pause = 10ms;
+
+bool is_local(const table_binding* binding) {
+  return binding != nullptr && binding->receives && !binding->settings.is_mirror();
+}
+
+error load_stopped() { return make_error(errc::expired, "the load was stopped"); }
+
+/// A retired row has the fields of the version in which it retired. Values that no longer fit
+/// are left out.
+value_map fitting_values(const contracts::table& declared, const json::value& row) {
+  if (auto whole = typed_row(declared, row)) return std::move(*whole);
+  json::object fitting;
+  for (const auto& [name, content] : row.get_object())
+    if (typed_row(declared, json::object{{name, content}})) fitting[name] = content;
+  return typed_row(declared, fitting).value();
+}
+
+applying::options options_of(const settings& file, const plan& planned) {
+  applying::options options{file.max_deletes};
+  for (const auto& binding : planned.tables) {
+    if (binding.rules.is_cleaned) options.cleaned_tables.insert(binding.settings.chain);
+    for (const auto& name : binding.rules.counters)
+      if (binding.settings.sends()) options.counters.emplace(binding.settings.chain, name);
+  }
+  options.sum_of = [&planned](const std::string& table, const std::string& field,
+                              const value& left, const value& right, int sign) {
+    return contracts::sum_of(*planned.receiver_of(table)->declared->find_field(field), left,
+                             right, sign);
+  };
+  return options;
+}
+
+/// What the table gets of this row of the chain.
+chain_row received_row(const table_binding& binding, const result<value_map>& values) {
+  if (!values)
+    return {.state = chain_row::presence::present, .problem = values.error().context};
+  if (binding.settings.is_mirror()) return {chain_row::presence::present, *values};
+  if (!binding.has_constants(*values, false)) return {};
+  return {.state = chain_row::presence::present,
+          .values = binding.project(*values),
+          .problem = binding.decryption_problem(*values)};
+}
+
+/// Of the tables that are in tally_history.
+std::string history_version(const plan& planned) {
+  std::string versions;
+  for (const auto& binding : planned.tables)
+    if (binding.receives && binding.settings.keeps_history) versions += binding.load_version;
+  return versions.empty() ? versions : derived_name(versions);
+}
+
+} // namespace
+
+applier_driver::applier_driver(const settings& file, const plan& planned, local_database local,
+                               chain_view chain, const sync_state& state)
+    : plan_(planned), options_(options_of(file, planned)), local_(std::move(local)),
+      chain_(std::move(chain)), deletes_(state.deletes_applied) {}
+
+bool applier_driver::is_mirror(const std::string& table) const {
+  const auto* binding = plan_.receiver_of(table);
+  return binding != nullptr && !is_local(binding);
+}
+
+std::set<std::string> applier_driver::tables() const {
+  std::set<std::string> names{accounts_table, transaction_ends_table};
+  names.insert(tier_tables.begin(), tier_tables.end());
+  for (const auto& binding : plan_.tables)
+    if (binding.receives) names.insert(binding.settings.chain);
+  return names;
+}
+
+// --- Loads
+
+result<void> applier_driver::start(const progress_report& report) {
+  std::uint64_t rows = 0;
+  const auto count = [&](std::uint64_t more) { return report(rows += more); };
+  TALLYMESH_TRY(loaded_, local_.state());
+  if (loaded_.loaded_for != plan_.load_version) {
+    TALLYMESH_CHECK(load(loaded_, count));
+    TALLYMESH_TRY(loaded_, local_.state());
+  }
+  for (const auto& step : plan_.after_load) {
+    TALLYMESH_CHECK(local_.run_all(step.sql));
+  }
+  mirror_height_ = loaded_.height;
+  local_height_ = loaded_.local_height.value_or(0);
+  position_ = loaded_.position;
+  chain_.node.read_after(mirror_height_);
+  if (!plan_.reads_log()) {
+    TALLYMESH_TRY(const auto sent, local_.select("operations_in_flight"));
+    for (const auto& row : sent)
+      in_flight_[row["operation_id"]] = 0;
+  }
+  return load_local_tables(loaded_, count);
+}
+
+/// Mirrors that have changed start again from a snapshot. The other tables skip no event,
+/// because only events say which fields have changed.
+result<void> applier_driver::load(const sync_state& state, const progress_report& count) {
+  TALLYMESH_TRY(const auto at, head_height(chain_.node, true));
+  TALLYMESH_CHECK(local_.set_state({{state_key::loaded_for, ""}}));
+  mirror_height_ = state.height;
+  auto local_height = at;
+  for (const auto& binding : plan_.tables)
+    if (is_local(&binding)) {
+      const auto first = state.table(binding.settings.local).receives_from.value_or(0);
+      local_height = std::min(local_height, std::max(first, state.local_height.value_or(0)));
+    }
+  const auto history = history_version(plan_);
+  const bool keeps_history =
+      plan_.keeps_lost_rows || (!history.empty() && history == state.history_for);
+  const auto position = history.empty() ? id_after(chain_.self, local_height)
+                        : keeps_history ? state.position
+                                        : "0-0";
+  const auto done = [&]() -> result<void> {
+    TALLYMESH_CHECK(load_mirrors(state, at, local_height < at, count));
+    for (const auto& binding : plan_.tables)
+      if (binding.receives) {
+        TALLYMESH_CHECK(local_.change_table(
+            binding.settings.local,
+            table_events::reloaded{binding.load_version, at, state.local_height}));
+      }
+    TALLYMESH_CHECK(keeps_history ? result<void>() : local_.execute("clear_history"));
+    TALLYMESH_CHECK(local_.set_state({{state_key::height, std::to_string(at)},
+                                      {state_key::local_height, std::to_string(local_height)},
+                                      {state_key::position, position},
+                                      {state_key::history_for, history},
+                                      {state_key::loaded_for, plan_.load_version}}));
+    TALLYMESH_CHECK(claim_mirror_height(local_, plan_, at));
+    return local_.run_all({"commit"});
+  }();
+  if (!done) std::ignore = local_.run("rollback");
+  return done;
+}
+
+/// Begins the transaction of the load.
+result<void> applier_driver::load_mirrors(const sync_state& state, std::uint64_t at,
+                                          bool reads_blocks_again,
+                                          const progress_report& count) {
+  auto waiting_tables = plan_.receivers;
+  std::set<const table_binding*> new_mirrors, kept_mirrors;
+  for (const auto& binding : plan_.tables) {
+    if (!binding.receives || is_local(&binding)) continue;
+    const bool is_new =
+        !plan_.keeps_lost_rows
+        && state.table(binding.settings.local).load_version != binding.load_version;
+    (is_new ? new_mirrors : kept_mirrors).insert(&binding);
+    if (is_new) waiting_tables.erase(binding.settings.chain);
+  }
+  waiting_tables.insert(transaction_ends_table);
+  TALLYMESH_CHECK(replica_.begin());
+  for (const auto& step : plan_.with_load) {
+    TALLYMESH_CHECK(local_.run_all(step.sql));
+  }
+  if (local_.sql().traits.commits_definitions) {
+    TALLYMESH_CHECK(replica_.begin());
+  }
+  TALLYMESH_CHECK(local_.run_all(plan_.emptied));
+  TALLYMESH_CHECK(local_.execute("delete_inbox_rows_of_other_tables",
+                                 {{"targets", local_.sql().text_list(waiting_tables)}}));
+  for (const auto* binding : new_mirrors) {
+    TALLYMESH_CHECK(load_mirror(*binding, at, count));
+    if (const auto first = state.table(binding->settings.local).first_load) {
+      TALLYMESH_CHECK(load_retired_rows(*binding, *first, at, count));
+    }
+  }
+  TALLYMESH_CHECK(advance_mirrors(kept_mirrors, at, reads_blocks_again, count));
+  return take_back_side_effects();
+}
+
+result<void> applier_driver::load_mirror(const table_binding& binding, std::uint64_t at,
+                                         const progress_report& count) {
+  constexpr std::size_t rows_at_once = 5000;
+  TALLYMESH_CHECK(local_.write_rows("delete_all_rows", {{"table", binding.table.sql_name}}));
+  const auto write_page = [&](const table_page& page) {
+    return in_parts(
+        page.rows,
+        [&](const auto& part) -> result<void> {
+          std::vector<mirrored_row> rows;
+          for (const auto& [key, row] : part) {
+            TALLYMESH_TRY(auto values, decode<value_map>(row));
+            rows.push_back({.values = std::move(values), .is_new = true});
+          }
+          TALLYMESH_CHECK(load_mirror_rows(local_, binding, rows));
+          return count(rows.size()) ? result<void>() : load_stopped();
+        },
+        rows_at_once);
+  };
+  TALLYMESH_CHECK(read_snapshot(chain_.node, binding.settings.chain, at, write_page));
+  return {};
+}
+
+/// R1.6: a snapshot lacks them. They come from the node and not from the old mirror, so that
+/// present rights and erasures apply.
+result<void> applier_driver::load_retired_rows(const table_binding& binding,
+                                               std::uint64_t since, std::uint64_t at,
+                                               const progress_report& count) {
+  const auto& declared = *binding.declared;
+  const auto write_page = [&](const std::vector<json::value>& page) -> result<void> {
+    std::vector<mirrored_row> rows;
+    for (const auto& row : page)
+      if (auto values = fitting_values(declared, row); row_key_of(declared, values))
+        rows.push_back({.values = std::move(values), .is_new = true});
+    TALLYMESH_CHECK(load_mirror_rows(local_, binding, rows));
+    TALLYMESH_CHECK(local_.execute("keep_alive"));
+    return count(rows.size()) ? result<void>() : load_stopped();
+  };
+  return each_retired_row(chain_.node, declared, since, at, write_page);
+}
+
+/// Readers see all mirrors at one height, so those that are kept get the changes up to it.
+/// `reads_blocks_again`: for the other tables. Only then is a large transaction complete.
+result<void> applier_driver::advance_mirrors(const std::set<const table_binding*>& mirrors,
+                                             std::uint64_t at, bool reads_blocks_again,
+                                             const progress_report& count) {
+  if (mirrors.empty()) return {};
+  auto after = id_after(chain_.self, mirror_height_);
+  for (auto height = mirror_height_; height < at;) {
+    TALLYMESH_TRY(const auto run, feed_.read(tables(), after, 100ms));
+    applying::batch_received batch;
+    for (const auto& event : run.events) {
+      if (event.height() > at) break;
+      if (mirrors.contains(plan_.receiver_of(event.table))) add_mirrored(batch.changes, event);
+      if (auto end = end_in(event); end && !reads_blocks_again)
+        batch.changes.push_back(std::move(*end));
+    }
+    height = std::min(run.end.height, at);
+    TALLYMESH_CHECK(apply(std::move(batch), {.mirror_height = std::max(height, mirror_height_),
+                                             .is_nested = true}));
+    TALLYMESH_CHECK(local_.execute("keep_alive"));
+    if (!count(run.events.size())) return load_stopped();
+    after = run.end.id;
+  }
+  return {};
+}
+
+result<void> applier_driver::load_local_tables(const sync_state& state,
+                                               const progress_report& count) {
+  std::vector<const table_binding*> tables;
+  for (const auto& binding : plan_.tables)
+    if (is_local(&binding)
+        && state.table(binding.settings.local).receiving == receiving_phase::loading)
+      tables.push_back(&binding);
+  while (!tables.empty() && local_height_ < mirror_height_) {
+    if (const auto done = apply_page(100ms); !done && done.error().code != errc::overloaded)
+      return done;
+    if (!count(0)) return load_stopped();
+  }
+  tables = parents_first(tables);
+  // Triggers of other tables may insert into these, and would fail if the rows were there.
+  std::stable_partition(tables.begin(), tables.end(), [](const table_binding* binding) {
+    return binding->fires_triggers || !binding->identities.empty();
+  });
+  for (const auto* binding : tables) {
+    const bool may_have_missed = state.table(binding->settings.local).missed_since.has_value();
+    // R7.5: a local row that differs can be the one that is missing.
+    bool could_duplicate = false;
+    if (may_have_missed && binding->rules.is_keyless) {
+      TALLYMESH_TRY(const auto compared,
+                    compare(*binding, plan_, local_, chain_,
+                            {.report = [&](std::uint64_t) { return count(0); }}));
+      could_duplicate = std::ranges::count(compared.differences, difference::kind::only_local,
+                                           &difference::type)
+                        > 0;
+    }
+    if (!could_duplicate) {
+      TALLYMESH_CHECK(insert_missing_rows(*binding, count));
+    }
+    if (may_have_missed) {
+      TALLYMESH_CHECK(catch_up(*binding, count));
+    }
+    TALLYMESH_CHECK(
+        local_.change_table(binding->settings.local, table_events::missing_rows_inserted{}));
+    // Rows that refer to each other can be complete now, and the next tables need them.
+    if (const auto done = binding->parents.empty() ? result<void>() : drain_inbox();
+        !done && done.error().code != errc::overloaded)
+      return done;
+  }
+  return {};
+}
+
+/// Upserts without changed fields, in short transactions, because the application uses the
+/// table.
+result<void> applier_driver::insert_missing_rows(const table_binding& binding,
+                                                 const progress_report& count) {
+  constexpr std::size_t rows_at_once = 500;
+  sent_rows local{row_counts(binding)};
+  if (binding.rules.is_keyless) {
+    TALLYMESH_TRY(local, read_sent_rows(binding, local_, local_height_));
+  }
+  TALLYMESH_CHECK(read_snapshot(
+      chain_.node, binding.settings.chain, local_height_, [&](const table_page& page) {
+        return in_parts(
+            page.rows,
+            [&](const auto& part) -> result<void> {
+              applying::batch_received batch;
+              for (const auto& [key, encoded] : part) {
+                TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+                const row_key name{binding.settings.chain, to_hex(key)};
+                if (!binding.has_constants(row, false) || binding.is_logged(name)
+                    || (binding.rules.is_keyless
+                        && (local.open.contains(name) || local.counts.take(row))))
+                  continue;
+                batch.changes.push_back({.key = name,
+                                         .action = binding.decryption_problem(row).empty()
+                                                       ? change_action::upsert
+                                                       : change_action::refresh,
+                                         .values = binding.project(row),
+                                         .identities = ids_of(binding.identities, row)});
+              }
+              for (;;) {
+                const auto done = apply(batch, at_cursor());
+                if (!done && done.error().code != errc::overloaded) return done.error();
+                if (!count(done ? part.size() : 0)) return load_stopped();
+                if (done) return {};
+              }
+            },
+            rows_at_once);
+      }));
+  return {};
+}
+
+/// R1.5
+result<void> applier_driver::catch_up(const table_binding& binding,
+                                      const progress_report& count) {
+  TALLYMESH_TRY(const auto compared,
+                compare(binding, plan_, local_, chain_,
+                        {.report = [&](std::uint64_t) { return count(0); }}));
+  if (compared.differences.empty() && compared.skipped.empty())
+    return local_.change_table(binding.settings.local, table_events::caught_up{});
+  std::vector<row_change> requests;
+  field_names new_fields;
+  for (const auto& [name, column] : loaded_.table(binding.settings.local).columns)
+    if (column.awaits_values) new_fields.insert(column.field);
+  for (const auto& found : compared.differences) {
+    if (found.key.empty() || binding.rules.is_keyless) continue;
+    auto& request = requests.emplace_back(row_change{found.key, change_action::catch_up});
+    if (!found.on_chain
+        || may_store(*binding.declared, binding.account.actor(), *found.on_chain))
+      continue;
+    for (const auto& [name, content] : *found.on_chain) // R3.3
+      if (new_fields.contains(name) && !content.is_null()) request.fields.insert(name);
+  }
+  for (const auto& key : compared.skipped)
+    requests.push_back({key, change_action::catch_up});
+  TALLYMESH_CHECK(local_.append_to_inbox(requests));
+  return local_.suspect(binding.settings.local, "it may have missed changes of the chain");
+}
+
+// --- Blocks
+
+result<void> applier_driver::advance(std::chrono::milliseconds wait) {
+  TALLYMESH_CHECK(apply_page(wait));
+  const auto started = clock::now();
+  if (started < next_waiting_) return {};
+  const bool retries_all = started >= next_retry_;
+  if (retries_all) next_retry_ = started + 30s;
+  replica_.take_lost_time();
+  TALLYMESH_TRY(const auto written, retry_inbox(!retries_all));
+  const auto spent = clock::now() - started - replica_.take_lost_time();
+  // A long inbox must not take much of the time, unless it shrinks.
+  const auto pause = written > 0 ? clock::duration() : 10 * spent;
+  next_waiting_ = clock::now() + 100ms;
+  if (!retries_all && pause > 100ms) { // If none waits now, a decision must not have to wait.
+    TALLYMESH_TRY(const bool still_waits,
+                  local_.exists("has_inbox_rows_with_status",
+                                {{"status", constant(inbox_status::waiting)}}));
+    if (still_waits) next_waiting_ = clock::now() + pause;
+  }
+  if (!retries_all) return {};
+  retry_time_ = spent;
+  next_retry_ = std::max(next_retry_, clock::now() + pause);
+  return {};
+}
+
+result<void> applier_driver::apply_page(std::chrono::milliseconds wait) {
+  return feed_.deliver(std::array<target*, 1>{this}, wait);
+}
+
+result<void> applier_driver::take(std::span<const chain_event> events, const feed_cursor& end) {
+  if (end.id == position_ && end.height <= local_height_) return {};
+  const auto local_height = std::max(local_height_, end.height),
+             mirror_height = std::max(mirror_height_, end.height);
+  TALLYMESH_CHECK(check_for_new_rights(events));
+  std::uint64_t newest_ms = 0;
+  for (const auto& event : events)
+    newest_ms = std::max(newest_ms, static_cast<std::uint64_t>(event.time_ms));
+  newest_change_ms_ = std::max(newest_change_ms_, newest_ms);
+  time_ms_ = newest_ms > 0 ? newest_ms : static_cast<std::uint64_t>(wall_clock_ms());
+  const auto move_cursor = [&]() -> result<void> { // E4
+    TALLYMESH_TRY(const auto stored, local_.select("lock_cursor"));
+    if (stored.empty() || stored.front()["value"] != position_)
+      return make_error(errc::conflict, "another process has moved the cursor");
+    TALLYMESH_CHECK(
+        local_.set_state({{state_key::position, end.id},
+                          {state_key::height, std::to_string(mirror_height)},
+                          {state_key::local_height, std::to_string(local_height)}}));
+    TALLYMESH_CHECK(write_history(local_, plan_, events));
+    return suspect_unapplied(events);
+  };
+  const batch_settings settings{local_height, mirror_height, move_cursor};
+  TALLYMESH_TRY(const bool is_written, write_only_mirrors(events, settings));
+  if (!is_written) TALLYMESH_CHECK(apply_events(events, settings));
+  position_ = end.id;
+  local_height_ = local_height;
+  mirror_height_ = mirror_height;
+  return {};
+}
+
+/// The applier needs several times the memory of its events, and one block can have very many.
+/// So it gets them in slices of whole operations, within one transaction. Not so if one is our
+/// own, because the applier must see it together with the earlier changes of its rows (E3).
+result<void> applier_driver::apply_events(std::span<const chain_event> events,
+                                          batch_settings settings) {
+  constexpr std::size_t slice_events = 1000;
+  TALLYMESH_TRY(const auto own, own_operations(events));
+  if (events.size() <= 2 * slice_events || !own.empty()) {
+    TALLYMESH_CHECK(apply({changes_in(events, own)}, std::move(settings)));
+    return {};
+  }
+  settings.is_nested = true;
+  uncommitted_deletes_ = deletes_;
+  const auto done = [&]() -> result<void> {
+    TALLYMESH_CHECK(replica_.begin());
+    while (!events.empty()) {
+      auto size = std::min(slice_events, events.size());
+      while (size < events.size() && events[size].operation == events[size - 1].operation)
+        ++size;
+      TALLYMESH_CHECK(apply(
+          {.changes = changes_in(events.first(size), own), .has_sequel = size < events.size()},
+          settings));
+      events = events.subspan(size);
+    }
+    return commit_transaction(settings);
+  }();
+  if (!done) std::ignore = local_.run("rollback");
+  return done;
+}
+
+/// The usual batch of a database that receives only mirrors, in which nothing has to wait. It
+/// needs none of the applier's work. Returns false, without any effect, for another batch.
+result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> events,
+                                                const batch_settings& settings) {
+  if (std::ranges::any_of(plan_.tables, [](const auto& table) { return is_local(&table); }))
+    return false;
+  auto changes = changes_in(events, {});
+  const auto needs_fetch = [](const row_change& change) {
+    return change.kind == row_kind::mirrored && change.needs_values();
+  };
+  if (changes.empty() || std::ranges::any_of(changes, needs_fetch)
+      || leaves_transaction_open(changes))
+    return false;
+  TALLYMESH_TRY(const bool has_waiting_rows, local_.exists("has_inbox_rows"));
+  if (has_waiting_rows) return false;
+  std::map<row_key, mirrored_row> newest;
+  for (auto& change : std::exchange(changes, {})) {
+    if (change.kind != row_kind::mirrored) continue;
+    const auto [row, is_first] = newest.try_emplace(std::move(change.key));
+    row->second = {std::move(change.values), !change.is_delete(),
+                   is_first ? change.is_new : row->second.is_new};
+  }
+  const auto written = [&]() -> result<bool> {
+    TALLYMESH_CHECK(replica_.begin());
+    TALLYMESH_TRY(const auto rejected, write_mirrors(local_, plan_, std::move(newest)));
+    if (!rejected.empty()) return false;
+    TALLYMESH_CHECK(take_back_side_effects());
+    uncommitted_deletes_ = deletes_;
+    TALLYMESH_CHECK(commit_transaction(settings));
+    return true;
+  }();
+  if (written && *written) return true;
+  const auto undone = local_.run("rollback");
+  return written && !undone ? result<bool>(undone.error()) : written;
+}
+
+/// No event says which rows an account gains or loses.
+result<void> applier_driver::check_for_new_rights(std::span<const chain_event> events) {
+  const json::array own_account{chain_.self.home, chain_.self.name},
+      own_party{chain_.self.home};
+  bool has_changed = false;
+  for (const auto& event : events) {
+    if (event.height() <= mirror_height_) continue;
+    const bool is_party =
+        std::ranges::count(tier_tables, event.table) > 0 && event.key.json == own_party;
+    for (const auto& binding : plan_.tables) {
+      // These rows also change with a move or a new epoch, which need no new load.
+      const bool is_account =
+          is_party
+              ? contracts::tier_named(text_at(event.after.json, "tier")) != binding.account.tier
+              : event.table == accounts_table && event.key.json == own_account;
+      const bool is_other_version = event.contract == binding.contract->name
+                                    && event.version != binding.contract->version;
+      if (!binding.receives || (!is_account && !is_other_version)) continue;
+      has_changed = true;
+      // The next plan compares the tables with a newer version, but not with one in between.
+      if (!is_account && event.height() > plan_.height) continue;
+      TALLYMESH_CHECK(local_.change_table(binding.settings.local, table_events::invalidated{}));
+      TALLYMESH_CHECK(
+          local_.set_state({{state_key::history_for, ""}, {state_key::loaded_for, ""}}));
+    }
+  }
+  return has_changed ? make_error(errc::expired, "a contract or the account has changed")
+                     : result<void>();
+}
+
+/// For the changes that are left out: no local row can be found (R7.5), or only the application
+/// writes it (L9).
+result<void> applier_driver::suspect_unapplied(std::span<const chain_event> events) {
+  std::map<const table_binding*, const char*> causes;
+  for (const auto& event : events) {
+    const auto* binding = plan_.receiver_of(event.table);
+    if (!is_local(binding) || event.spares_row || event.height() <= local_height_) continue;
+    const bool is_erasure = event.kind == "erase";
+    if (binding->rules.is_keyless
+        && (is_erasure || event.action == "delete" || !event.before.json.is_null()))
+      causes[binding] = "it has no key, and the chain has removed or changed rows";
+    if (binding->sends_by_log && (is_erasure || event.author != chain_.self.account)
+        && binding->is_logged(key_of(*binding, event.key.json).value_or(row_key())))
+      causes[binding] = "rows that this database writes were changed or erased on the chain";
+  }
+  for (const auto& [binding, cause] : causes) {
+    TALLYMESH_CHECK(local_.suspect(binding->settings.local, cause));
+  }
+  return {};
+}
+
+/// The operations among these that carry changes which were captured here.
+result<applier_driver::own_operation_map>
+applier_driver::own_operations(std::span<const chain_event> events) {
+  std::map<std::string, std::uint64_t> heights;
+  own_operation_map found;
+  for (const auto& event : events)
+    if (!plan_.reads_log() && is_local(plan_.receiver_of(event.table))
+        && event.author == chain_.self.account)
+      heights[event.operation] = event.height();
+  if (heights.empty()) return found;
+  heights.insert(in_flight_.begin(), in_flight_.end());
+  std::vector<std::string> candidates;
+  for (const auto& [id, height] : heights)
+    candidates.push_back(id);
+  std::map<std::string, std::uint64_t> in_flight;
+  TALLYMESH_CHECK(in_parts(candidates, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto rows,
+                  local_.select("own_operations", {{"operations", local_.sql().text_list(part)},
+                                                   {"first", events.front().height()},
+                                                   {"last", events.back().height()}}));
+    for (const auto& row : rows) {
+      const auto id = row["operation_id"];
+      auto& operation = found[chain_.self.account + " " + id];
+      operation.inserted.insert(row_key::from_text(row["inserted_key"]));
+      operation.is_overwrite = operation.is_overwrite || row.is_true("is_overwrite");
+      if (row.is_true("is_in_flight") && heights.contains(id)) in_flight[id] = heights.at(id);
+    }
+    return {};
+  }));
+  in_flight_ = std::move(in_flight);
+  return found;
+}
+
+std::vector<row_change>
+applier_driver::changes_in(std::span<const chain_event> events,
+                           const own_operation_map& local_operations) const {
+  std::vector<row_change> changes;
+  for (const auto& event : events) {
+    if (is_mirror(event.table)) add_mirrored(changes, event);
+    if (event.height() <= local_height_) continue;
+    if (auto end = end_in(event)) changes.push_back(std::move(*end));
+    const auto* binding = plan_.receiver_of(event.table);
+    if (!is_local(binding)
+        || event.height() <= loaded_.table(binding->settings.local).receives_from.value_or(0))
+      continue;
+    auto change = local_change_in(*binding, event);
+    if (!change) continue;
+    if (const auto own = local_operations.find(change->transaction);
+        own != local_operations.end() && change->action != change_action::erase) {
+      if (own->second.inserted.contains(change->key))
+        change->is_new = true; // here, even if the chain had a row with this key
+      // E3: it can take back what a partner has changed here while it was unsent.
+      change->is_own = !own->second.is_overwrite || change->is_new || change->is_delete();
+    }
+    // R2.8: a person has already confirmed what a reversal removes.
+    if (event.part_of && event.author == chain_.self.account
+        && change->action == change_action::remove && !change->is_own
+        && created_ms_of(event.operation, binding->instance))
+      change->confirmed = consent::many;
+    append_change(changes, std::move(*change), event);
+  }
+  return changes;
+}
+
+void applier_driver::add_mirrored(std::vector<row_change>& changes,
+                                  const chain_event& event) const {
+  if (event.height() <= mirror_height_ || (plan_.keeps_lost_rows && event.kind != "erase"))
+    return; // R4.5
+  auto change = mirrored_change_in(*plan_.receiver_of(event.table), event);
+  if (!change) return;
+  if (plan_.keeps_lost_rows) change->action = change_action::erase;
+  append_change(changes, std::move(*change), event);
+}
+
+/// For long work with the gateway. The server ends an idle session.
+result<void> applier_driver::keep_alive() {
+  if (clock::now() - last_sign_of_life_ < 10s) return {};
+  last_sign_of_life_ = clock::now();
+  return local_.execute("keep_alive");
+}
+
+/// Of the application's triggers on mirrors.
+result<void> applier_driver::take_back_side_effects() {
+  TALLYMESH_TRY(const auto written, write_local_rows(replica_, plan_, {}, local_height_));
+  const auto& violations = written.violations;
+  if (violations.empty()) return {};
+  return make_error(errc::bad_config, "a trigger on a mirror changes a shared table: "
+                                          + violations.begin()->second.problem);
+}
+
+// --- Effects
+
+result<applying::commit> applier_driver::apply(applying::batch_received batch,
+                                               batch_settings settings) {
+  if (!settings.is_nested) uncommitted_deletes_ = deletes_;
+  batch.deletes = uncommitted_deletes_;
+  batch.time_ms = time_ms_;
+  batch_ = {std::move(settings)};
+  for (applying::event next = std::move(batch);;)
+    for (auto& effect : machine_.handle(std::exchange(next, {}))) {
+      auto answered = std::visit([&](auto& request) { return carry_out(request); }, effect);
+      if (!answered) {
+        std::ignore = local_.run("rollback");
+        return answered.error();
+      }
+      if (auto* done = std::get_if<applying::commit>(&effect)) return std::move(*done);
+      if (*answered) next = std::move(**answered);
+    }
+}
+
+result<void> applier_driver::begin_batch() {
+  if (std::exchange(batch_.is_in_transaction, true)) return {};
+  return batch_.is_nested ? replica_.begin_page() : replica_.begin();
+}
+
+result<void> applier_driver::commit_transaction(const batch_settings& settings) {
+  if (uncommitted_deletes_ != deletes_)
+    TALLYMESH_CHECK(
+        local_.set_state({{state_key::deletes_applied, uncommitted_deletes_.to_text()}}));
+  if (settings.before_commit) TALLYMESH_CHECK(settings.before_commit());
+  TALLYMESH_CHECK(claim_mirror_height(local_, plan_, settings.mirror_height));
+  TALLYMESH_CHECK(local_.execute("commit_batch"));
+  deletes_ = uncommitted_deletes_;
+  return {};
+}
+
+/// Nothing if its table does not receive at the moment.
+std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) const {
+  row_change change{
+      .key = row_key::from_text(row["row_key"]),
+      .action = enum_named<change_action>(row["action"]).value_or(change_action::refresh),
+      .was_erased = row.is_true("was_erased"),
+      .transaction = row["transaction_id"],
+      .number = row.number("number"),
+      .status = enum_named<inbox_status>(row["status"]).value_or(inbox_status::waiting),
+      .confirmed = enum_named<consent>(row["confirmed"]).value_or(consent::none),
+      .problem = row["problem"],
+      .is_emptied = row.is_true("is_emptied"),
+      .is_beyond_retry = row.is_true("is_beyond_retry"),
+      .replaced = row.number("replaced"),
+      .time_ms = row.number("changed_ms")};
+  if (change.key.table == transaction_ends_table) {
+    change.kind = row_kind::open_transaction;
+    return change;
+  }
+  if (plan_.receiver_of(change.key.table) == nullptr) return std::nullopt;
+  if (is_mirror(change.key.table)) change.kind = row_kind::mirrored;
+  change.origin = row_key::from_text(row["origin_key"]);
+  change.has_left = row.is_true("has_left");
+  change.was_deleted = row.is_true("was_deleted");
+  if (change.action == change_action::upsert) change.action = change_action::refresh;
+  const auto& binding = *plan_.receiver_of(change.key.table);
+  change.fields = present_names(*binding.declared, words_in(row["fields"]));
+  change.anonymised = present_names(*binding.declared, words_in(row["anonymised"]));
+  if (change.kind == row_kind::mirrored) return change;
+  change.is_new = change.fields.contains(binding.rules.key.front());
+  if (const auto key =
+          binding.identities.empty() ? value_map() : key_values(*binding.declared, change.key))
+    change.identities = ids_of(binding.identities, *key);
+  return change;
+}
+
+applier_driver::answer applier_driver::carry_out(const applying::read_inbox& request) {
+  applying::inbox_read found;
+  for (const auto& [table, count] : request.counted)
+    if (const auto* binding = plan_.receiver_of(table); is_local(binding)) {
+      TALLYMESH_TRY(found.table_sizes[table],
+                    local_.number("count_rows_up_to",
+                                  {{"table", binding->table.sql_name}, {"count", count}}));
+    }
+  TALLYMESH_TRY(const bool has_rows, local_.exists("has_inbox_rows"));
+  if (!has_rows) return found;
+  std::set<row_key> unfollowed;
+  std::map<std::uint64_t, row_change> by_number;
+  const auto add = [&](const result<std::vector<text_row>>& rows) -> result<void> {
+    if (!rows) return rows.error();
+    for (const auto& row : *rows)
+      if (auto change = inbox_change_in(row)) {
+        if (change->has_left || !change->origin.empty()) unfollowed.insert(change->key);
+        by_number.try_emplace(row.number("number"), std::move(*change));
+      }
+    return {};
+  };
+  TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) {
+    return add(local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
+  }));
+  TALLYMESH_CHECK(in_parts(request.links, [&](const auto& part) {
+    return add(local_.select("inbox_rows_of_links", {{"links", local_.sql().text_list(part)}}));
+  }));
+  for (auto& [number, change] : by_number)
+    found.changes.push_back(std::move(change));
+  const auto follow = [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto moves,
+                  local_.select("inbox_moves", {{"keys", local_.sql().key_list(part)}}));
+    for (const auto& row : moves)
+      for (const auto* column : {"row_key", "origin_key"})
+        if (const auto key = row_key::from_text(row[column]);
+            !request.keys.contains(key) && found.linked.insert(key).second)
+          unfollowed.insert(key);
+    return {};
+  };
+  using enum applying::read_inbox::reach;
+  while (request.moves != none && !unfollowed.empty()) {
+    TALLYMESH_CHECK(in_parts(std::exchange(unfollowed, {}), follow));
+    if (request.moves == one_step) break;
+  }
+  return found;
+}
+
+applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& request) {
+  applying::rows_fetched fetched;
+  std::map<const table_binding*, std::vector<row_key>> by_table;
+  for (const auto& row : request.rows)
+    if (!row.with_history) by_table[plan_.receiver_of(row.key.table)].push_back(row.key);
+  for (auto& [binding, keys] : by_table) {
+    TALLYMESH_CHECK(fetch_together(*binding, std::move(keys), fetched.rows));
+  }
+  for (const auto& row : request.rows) {
+    if (fetched.rows.contains(row.key)) continue;
+    TALLYMESH_TRY(fetched.rows[row.key], fetch_row(row));
+    if (fetched.rows[row.key].state == chain_row::presence::erased) {
+      TALLYMESH_TRY(const bool is_inserted,
+                    local_.exists("has_discarded_insert",
+                                  {{"key", local_.sql().text(row.key.to_text())}}));
+      if (is_inserted) fetched.inserted_again.insert(row.key);
+    }
+
+    TALLYMESH_CHECK(keep_alive());
+  }
+  return fetched;
+}
+
+std::uint64_t applier_driver::height_of(const table_binding& binding) const {
+  return binding.settings.is_mirror() ? batch_.mirror_height : batch_.height;
+}
+
+/// Leaves out the rows that need a request of their own. The node's audit log records this
+/// kind of request as an export, so it is used only for many rows.
+result<void> applier_driver::fetch_together(const table_binding& binding,
+                                            std::vector<row_key> keys,
+                                            std::map<row_key, chain_row>& rows) {
+  constexpr std::size_t min_rows = 50, max_query_bytes = 6000;
+  if (keys.size() < min_rows) return {};
+  for (auto key = keys.begin(); key != keys.end();) {
+    std::string selected;
+    for (; key != keys.end() && selected.size() < max_query_bytes; ++key) {
+      selected += (selected.empty() ? "" : ".") + key->hex;
+      if (!binding.declared->retire) rows[*key] = {}; // R1.6
+    }
+    std::string after;
+    do {
+      const auto encoded = chain_.node.snapshot_page(
+          binding.settings.chain,
+          {{"at", height_of(binding)}, {"keys", selected}, {"after", unless_empty(after)}});
+      if (!encoded && is_absent_or_forbidden(encoded.error())) break;
+      if (!encoded) return encoded.error();
+      TALLYMESH_TRY(const auto page, decode<table_page>(as_bytes(*encoded)));
+      for (const auto& found : page.rows)
+        if (const row_key name{binding.settings.chain, to_hex(found.key)};
+            std::ranges::binary_search(keys, name))
+          rows[name] = received_row(binding, decode<value_map>(found.row));
+      after = page.next;
+    } while (!after.empty());
+    TALLYMESH_CHECK(keep_alive());
+  }
+  return {};
+}
+
+/// Nothing if the node says that there is no such row for this account. A retired row has its
+/// last values (R1.6).
+result<std::optional<json::value>>
+applier_driver::row_at(const table_binding& binding, const row_key& key, std::uint64_t height) {
+  const auto key_parts = key_values(*binding.declared, key);
+  if (!key_parts) return std::nullopt;
+  const auto response = chain_.node.row_details(
+      key.table, key_texts(*binding.declared, *key_parts), {{"at", height}});
+  if (!response && !is_absent_or_forbidden(response.error())) return response.error();
+  if (response) return response->row.json;
+  if (!binding.declared->retire) return std::nullopt;
+  TALLYMESH_TRY(auto last, last_change_of(chain_.node, *binding.declared, key, height));
+  if (last.state != chain_row::presence::retired) return std::nullopt;
+  return std::move(last.row);
+}
+
+result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request& request) {
+  const auto& binding = *plan_.receiver_of(request.key.table);
+  TALLYMESH_TRY(const auto present, row_at(binding, request.key, height_of(binding)));
+  chain_row row;
+  if (present) {
+    const auto& declared = *binding.declared;
+    row = received_row(binding, declared.retire && binding.settings.is_mirror()
+                                    ? fitting_values(declared, *present)
+                                    : typed_row(declared, *present));
+    if (row.state != chain_row::presence::present) return row;
+  }
+  if (!request.with_history) return row;
+  // Earlier changes were applied, or a person has decided to keep the row.
+  const auto since = loaded_.table(binding.settings.local).missed_since.value_or(batch_.height);
+  TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, request.key,
+                                                batch_.height, since));
+  row.is_erased_later = !present && last.is_erased_later;
+  if (!present && last.state != chain_row::presence::present
+      && (last.height > since || request.is_confirmed))
+    row.state = last.state;
+  for (const auto& earlier : last.past)
+    if (const auto values = typed_row(*binding.declared, earlier))
+      row.past.push_back(binding.project(*values));
+  return row;
+}
+
+applier_driver::answer applier_driver::carry_out(const applying::lock_rows& request) {
+  if (batch_.was_locked) std::this_thread::sleep_for(lock_pause);
+  const bool has_no_lock = !batch_.is_in_transaction && !batch_.is_nested;
+  TALLYMESH_CHECK(begin_batch());
+  // While sessions of the application queue for a row, it is never free, so we must queue too.
+  // We do that only while we hold no lock, and so cannot deadlock with them.
+  if (has_no_lock && request.keys.contains(busy_row_) && replica_.may_wait())
+    TALLYMESH_CHECK(wait_for_row(replica_, plan_, std::exchange(busy_row_, {})));
+  applying::rows_locked found;
+  if (request.keys.empty()) return found;
+  TALLYMESH_TRY(found.rows, lock_local_rows(local_, plan_, request));
+  TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, batch_.height, request.keys));
+  batch_.was_locked = false;
+  for (auto& [key, row] : found.rows) {
+    if (unsent.contains(key)) row.unsent = unsent.at(key);
+    if (row.state == applying::local_row::presence::locked) {
+      batch_.was_locked = true;
+      busy_row_ = key;
+    }
+  }
+  TALLYMESH_CHECK(add_unsent_entries(found.rows));
+  for (const auto& key : request.anonymised) {
+    auto& row = found.rows.at(key);
+    if (row.unsent != applying::local_row::outbox::created) continue;
+    TALLYMESH_TRY(auto entries,
+                  read_entries_of_rows(local_, plan_, nullptr, {key}, batch_.height));
+    row.anonymised = follow_row(entries[key], batch_.height, true).local;
+  }
+  TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto rows,
+                  local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
+    for (const auto& row : rows)
+      found.inbox[row.number("number")] = row_key::from_text(row["row_key"]);
+    return {};
+  }));
+  return found;
+}
+
+/// E3. The sender may not have stored yet that the chain has executed an entry.
+result<void> applier_driver::add_unsent_entries(std::map<row_key, applying::local_row>& rows) {
+  using outbox = applying::local_row::outbox;
+  std::map<std::string, std::set<row_key>> changed;
+  for (const auto& [key, row] : rows)
+    if (row.unsent == outbox::changed && row.state == applying::local_row::presence::present)
+      changed[key.table].insert(key);
+  const auto add = [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(auto found, read_entries_of_rows(local_, plan_, nullptr,
+                                                   {part.begin(), part.end()}, batch_.height));
+    for (const auto& key : part) {
+      auto& row = rows.at(key);
+      bool is_known = true;
+      for (auto& stored : found[key]) {
+        if (!stored.change.is_captured) continue;
+        const auto sent = in_flight_.find(stored.change.operation);
+        const bool may_be_executed = sent != in_flight_.end() && sent->second <= batch_.height;
+        if (stored.status == entry_status::discarded || stored.change.is_in_doubt
+            || stored.change.is_reversal || stored.reason == "outcome_unknown"
+            || (may_be_executed && sent->second == 0 && stored.status <= entry_status::loading))
+          is_known = false;
+        else if (!may_be_executed || sent->second == 0)
+          row.unsent_entries.push_back(std::move(stored.change));
+      }
+      if (!is_known) row.unsent_entries.clear();
+      if (is_known && row.unsent_entries.empty()) row.unsent = outbox::none;
+    }
+    return {};
+  };
+  for (const auto& [table, keys] : changed) {
+    TALLYMESH_CHECK(in_parts(keys, add));
+  }
+  return {};
+}
+
+applier_driver::answer applier_driver::carry_out(applying::write_rows& request) {
+  std::map<row_key, mirrored_row> mirrored;
+  for (auto& write : request.writes)
+    if (is_mirror(write.key.table))
+      mirrored[write.key] = {std::move(write.values),
+                             write.action == applying::row_write::kind::insert};
+  std::erase_if(request.writes,
+                [&](const auto& write) { return mirrored.contains(write.key); });
+  TALLYMESH_TRY(auto written, write_local_rows(replica_, plan_, request.writes, batch_.height));
+  if (written.violations.empty() && !mirrored.empty()) {
+    TALLYMESH_TRY(written.violations, write_mirrors(local_, plan_, std::move(mirrored)));
+    TALLYMESH_CHECK(take_back_side_effects());
+  }
+  std::set<const table_binding*> overwritten;
+  for (const auto& write : request.writes)
+    if (!write.copied.empty()) overwritten.insert(plan_.receiver_of(write.key.table));
+  for (const auto* binding : overwritten) // R6.6
+    if (!binding->settings.sends() || binding->sends_by_log) {
+      TALLYMESH_CHECK(
+          local_.suspect(binding->settings.local,
+                         "the chain has overwritten local changes, which `undo` lists"));
+    }
+  return written;
+}
+
+applier_driver::answer applier_driver::carry_out(const applying::roll_back&) {
+  batch_.is_in_transaction = false;
+  TALLYMESH_CHECK(batch_.is_nested ? replica_.end_page(false) : local_.run_all({"rollback"}));
+  return std::nullopt;
+}
+
+applier_driver::answer applier_driver::carry_out(const applying::commit& request) {
+  const auto& sql = local_.sql();
+  TALLYMESH_CHECK(begin_batch());
+  TALLYMESH_CHECK(in_parts(request.resolved, [&](const auto& part) {
+    return local_.execute("delete_inbox_rows", {{"numbers", number_list(part)}});
+  }));
+  for (const auto& restated : request.new_statuses) {
+    TALLYMESH_CHECK(in_parts(restated.second, [&](const auto& part) {
+      return local_.execute("set_inbox_status", {{"status", constant(restated.first)},
+                                                 {"numbers", number_list(part)}});
+    }));
+  }
+  std::map<std::string, std::vector<std::string>> merged;
+  for (const auto& [former, group] : request.merged)
+    merged[group].push_back(former);
+  for (const auto& group : merged) {
+    TALLYMESH_CHECK(in_parts(group.second, [&](const auto& part) {
+      return local_.execute(
+          "rename_groups", {{"group", sql.text(group.first)}, {"groups", sql.text_list(part)}});
+    }));
+  }
+  TALLYMESH_CHECK(local_.append_to_inbox(request.held));
+  TALLYMESH_CHECK(in_parts(request.erased, [&](const auto& part) {
+    return local_.execute("delete_copies_of_keys", {{"keys", sql.key_list(part)}});
+  }));
+  for (const auto& [key, fields] : request.anonymised) {
+    TALLYMESH_CHECK(anonymise_copies(local_, *plan_.receiver_of(key.table), key, fields));
+  }
+  for (const auto& table : request.differing) {
+    TALLYMESH_CHECK(local_.suspect(plan_.receiver_of(table)->settings.local,
+                                   "it has kept rows or values that the chain does not have"));
+  }
+  uncommitted_deletes_ = request.deletes;
+  TALLYMESH_CHECK(batch_.is_nested ? replica_.end_page(true) : commit_transaction(batch_));
+  has_untried_ = has_untried_ || request.has_untried;
+  // What others have waited for may have come.
+  const auto is_stuck = [](const row_change& change) {
+    return change.status != inbox_status::waiting;
+  };
+  if ((request.written > 0 && !request.resolved.empty()) || !request.erased.empty()
+      || std::ranges::any_of(request.held, is_stuck))
+    next_retry_ = std::min(next_retry_, clock::now() + 1s + 10 * retry_time_);
+  return std::nullopt;
+}
+
+} // namespace tallymesh::tally::sync

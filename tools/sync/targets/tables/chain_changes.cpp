@@ -1,0 +1,152 @@
+#include "tools/sync/targets/tables/chain_changes.hpp"
+
+namespace tallymesh::tally::sync {
+
+std::optional<row_key> key_of(const table_binding& binding, const json::value& key) {
+  const auto values = typed_key(*binding.declared, key);
+  auto encoded = values ? row_key_of(*binding.declared, *values) : values.error();
+  return encoded ? std::optional(std::move(*encoded)) : std::nullopt;
+}
+
+/// Whether the local table gets the changes under this key.
+static bool receives_key(const table_binding& binding, const json::value& texts) {
+  const auto parts = typed_key(*binding.declared, list_of(texts));
+  const auto key = parts ? row_key_of(*binding.declared, *parts) : parts.error();
+  return key && binding.has_constants(*parts, true) && !binding.is_logged(*key);
+}
+
+std::optional<row_change> local_change_in(const table_binding& binding,
+                                          const chain_event& event) {
+  const auto& declared = *binding.declared;
+  const auto &before = event.before.json, &after = event.after.json;
+  // A key of an earlier version may not fit any more.
+  const auto key_parts = typed_key(declared, list_of(event.key.json));
+  const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
+  if (!key || !binding.has_constants(*key_parts, true) || event.spares_row
+      || binding.is_logged(*key))
+    return std::nullopt;
+  if (binding.rules.is_keyless
+      && (!before.is_null() || after.is_null() || event.is_anonymised()))
+    return std::nullopt;
+  row_change change{.key = *key,
+                    .transaction = event.author + " " + event.operation,
+                    .identities = ids_of(binding.identities, *key_parts)};
+  const bool is_delete = event.action == "delete";
+  if (event.is_anonymised() && is_delete)
+    return std::nullopt; // others may refer to the local row
+  if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
+  change.ends_rekey = event.old_key.has_value();
+  // R6.3: an anonymised row stays, so its rekey counts although it has lost its values.
+  const auto& other_key = is_delete ? event.new_key : event.old_key;
+  if (event.erased && after.is_null() && other_key && receives_key(binding, other_key->json)) {
+    if (is_delete) change.action = change_action::remove;
+    change.fields = binding.shared_fields();
+    change.is_new = !is_delete;
+    return change;
+  }
+  if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
+    change.action = change_action::erase;
+    change.fields = binding.shared_fields();
+    change.is_earlier_key = event.is_earlier_key;
+    return change;
+  }
+  if (!is_delete && after.is_null()) return std::nullopt; // it was erased later
+  const auto old_row = typed_row(declared, before), new_row = typed_row(declared, after);
+  const bool was_ours =
+                 !before.is_null() && (!old_row || binding.has_constants(*old_row, false)),
+             is_ours = !is_delete && (!new_row || binding.has_constants(*new_row, false));
+  if (event.is_anonymised() && !is_ours) { // it can have lost the constant that made it ours
+    change.action = change_action::erase;
+    change.fields = binding.shared_fields();
+    return change;
+  }
+  if (!was_ours && !is_ours) return std::nullopt;
+  for (const auto& shared : binding.fields) { // R1.1
+    const auto *old = was_ours ? member(before, shared.field->name) : nullptr,
+               *now = member(after, shared.field->name);
+    // Equal markers can stand for different values.
+    const bool is_unreadable = now != nullptr && !unreadable_cause(*now).empty();
+    if (is_unreadable || (old ? *old : json::value()) != (now ? *now : json::value()))
+      change.fields.insert(shared.field->name);
+  }
+  change.is_new = before.is_null();
+  if (was_ours && old_row) change.before = binding.project(*old_row);
+  if (is_delete) change.action = change_action::remove;
+  if (change.is_new) change.fields = binding.shared_fields(); // also those without a value
+  // Its earlier changes are erased, so any other field may have changed too. The row is not
+  // new.
+  if (event.is_anonymised()) {
+    change.is_new = false;
+    for (const auto& name : binding.rules.key)
+      change.fields.erase(name);
+    change.anonymised = present_names(declared, event.anonymised_fields);
+    std::erase_if(change.anonymised,
+                  [&](const auto& name) { return !binding.column_of(name); });
+  }
+  if (!is_ours || !new_row) return change;
+  change.parents = ids_of(binding.parents, *new_row);
+  if (!binding.decryption_problem(*new_row).empty()) return change;
+  change.action = change_action::upsert;
+  change.values = binding.project(*new_row);
+  for (const auto& name : change.fields) // a value that only its author sees can go, too
+    if (member(before, name) && !member(after, name) && !find(change.values, name))
+      put(change.values, name, value());
+  return change;
+}
+
+/// The row of a mirror has all fields. R4.2: if an erasure spares the chain's row, the mirror
+/// can still have the erased one under that key, so the row is fetched.
+std::optional<row_change> mirrored_change_in(const table_binding& binding,
+                                             const chain_event& event) {
+  auto key = key_of(binding, event.key.json);
+  if (!key) return std::nullopt;
+  row_change change{.key = std::move(*key),
+                    .was_erased = event.spares_row,
+                    .transaction = event.author + " " + event.operation,
+                    .kind = row_kind::mirrored,
+                    .is_new = event.before.json.is_null()};
+  if (event.spares_row) return change;
+  if (event.after.json.is_null()) {
+    const bool is_erased = event.kind == "erase" || event.erased.value_or(false);
+    change.action = is_erased ? change_action::erase : change_action::remove;
+  } else if (auto values = typed_row(*binding.declared, event.after.json)) {
+    change.action = change_action::upsert;
+    change.values = std::move(*values);
+  }
+  return change;
+}
+
+void append_change(std::vector<row_change>& changes, row_change change,
+                   const chain_event& event) {
+  change.time_ms = static_cast<std::uint64_t>(event.time_ms);
+  const bool is_part = event.part_of && !change.is_own && change.action != change_action::erase;
+  if (event.transaction) change.transaction += " " + std::to_string(*event.transaction);
+  if (event.independent && !event.part_of) change.transaction += " " + event.id; // R2.6
+  if (is_part
+      && (changes.empty() || changes.back().transaction != change.transaction
+          || changes.back().action == change_action::erase))
+    changes.push_back(open_transaction(event.author, *event.part_of, change.transaction,
+                                       inbox_status::incomplete, change.time_ms));
+  changes.push_back(std::move(change));
+}
+
+/// The author can also be a node, after the deadline.
+std::optional<row_change> end_in(const chain_event& event) {
+  if (event.table != transaction_ends_table || event.kind != "change") return std::nullopt;
+  const auto& row = event.after.json;
+  return open_transaction(text_at(row, "account") + "@" + text_at(row, "party"),
+                          text_at(row, "id"), "end " + event.id, inbox_status::waiting,
+                          static_cast<std::uint64_t>(event.time_ms));
+}
+
+bool leaves_transaction_open(std::span<const row_change> changes) {
+  std::set<row_key> open;
+  for (const auto& change : changes) {
+    if (change.kind != row_kind::open_transaction) continue;
+    open.erase(change.key);
+    if (change.status == inbox_status::incomplete) open.insert(change.key);
+  }
+  return !open.empty();
+}
+
+} // namespace tallymesh::tally::sync

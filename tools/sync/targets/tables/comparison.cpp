@@ -1,0 +1,240 @@
+#include "tools/sync/targets/tables/comparison.hpp"
+
+#include "contracts/execution/floors.hpp"
+#include "tools/sync/outbox/entries.hpp"
+#include "tools/sync/targets/tables/keyless.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
+
+#include <unordered_map>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+class table_comparer {
+public:
+  table_comparer(const table_binding& binding, const plan& planned, local_database& local,
+                 chain_view& chain, const comparison_options& options)
+      : binding_(binding), plan_(planned), local_(local), chain_(chain),
+        options_(options), out_{&binding} {}
+
+  result<comparison> run() {
+    TALLYMESH_TRY(head_, head_height(chain_.node, true));
+    out_.height = head_;
+    if (binding_.rules.is_keyless) return count_rows();
+    TALLYMESH_CHECK(read_local());
+    // L9: the rows that are sent can be ahead of those that are applied.
+    if (options_.log != nullptr) TALLYMESH_CHECK(read_chain(head_, true));
+    if (binding_.receives || !binding_.sends_by_log)
+      TALLYMESH_CHECK(read_chain(out_.height, false));
+    TALLYMESH_CHECK(skip_retired());
+    for (const auto& [hex, content] : digests_) {
+      const row_key key{binding_.settings.chain, hex};
+      out_.differences.push_back(
+          {difference::kind::only_local, key, key_text(*binding_.declared, key)});
+    }
+    if (options_.log != nullptr) TALLYMESH_CHECK(skip_unsent());
+    std::ranges::stable_sort(out_.differences, {}, &difference::key);
+    std::erase_if(skipped_,
+                  [&](const row_key& key) { return key.table != binding_.settings.chain; });
+    out_.skipped = std::move(skipped_);
+    return std::move(out_);
+  }
+
+private:
+  result<void> read_chain(std::uint64_t height, bool are_logged) {
+    TALLYMESH_CHECK(
+        read_snapshot(chain_.node, binding_.settings.chain, height,
+                      std::bind_front(&table_comparer::compare_page, this, are_logged),
+                      !binding_.settings.is_mirror()));
+    return {};
+  }
+
+  /// R1.6, for the rows that only the database has. An erased one stays a difference.
+  result<void> skip_retired() {
+    const auto& declared = *binding_.declared;
+    if (digests_.empty() || !may_retire(declared)) return {};
+    TALLYMESH_TRY(const auto floor, floor_at(chain_.node, declared, out_.height));
+    std::set<std::string> ordered, erased;
+    result<void> alive;
+    std::size_t count = 0;
+    const auto note = [&](const client::row& order) {
+      if (digests_.contains(order.text("row_key"))) ordered.insert(order.text("row_key"));
+      if (++count % 1000 == 0) alive = local_.execute("keep_alive");
+      return alive.has_value();
+    };
+    TALLYMESH_CHECK(
+        chain_.node.each_row("erasure.erasures", {{"table", declared.full_name}}, note));
+    if (!alive) return alive;
+    for (const auto& hex : ordered) { // the key can have got a new row since
+      TALLYMESH_CHECK(local_.execute("keep_alive"));
+      TALLYMESH_TRY(const auto last,
+                    last_change_of(chain_.node, declared, {declared.full_name, hex}));
+      if (last.state == chain_row::presence::erased) erased.insert(hex);
+    }
+    // The built-in tables have no floor, and lose rows in no other way.
+    out_.retired = std::erase_if(digests_, [&](const auto& row) {
+      return !erased.contains(row.first)
+             && (!declared.retire || is_below_floor(declared, *from_hex(row.first), floor));
+    });
+    return {};
+  }
+
+  result<void> skip_unsent() {
+    std::set<row_key> differing;
+    for (const auto& found : out_.differences)
+      if (!found.key.empty()) differing.insert(found.key);
+    TALLYMESH_TRY(auto unsent, options_.log->unsent_among(std::move(differing), head_));
+    std::erase_if(out_.differences,
+                  [&](const difference& found) { return unsent.contains(found.key); });
+    skipped_.merge(unsent);
+    return {};
+  }
+
+  result<sent_rows> read_logged_rows() {
+    sent_rows rows{row_counts(binding_), {}, out_.height};
+    const auto count = [&](const row_image& row) {
+      rows.counts.add(row.values);
+      return report_progress(1);
+    };
+    TALLYMESH_CHECK(options_.log->read([] { return result<void>(); }, count));
+    return rows;
+  }
+
+  result<comparison> count_rows() {
+    TALLYMESH_TRY(auto local, options_.log != nullptr
+                                  ? read_logged_rows()
+                                  : read_sent_rows(binding_, local_, out_.height));
+    out_.height = local.height;
+    const auto count_page = [&](const table_page& page) -> result<void> {
+      TALLYMESH_CHECK(report_progress(page.rows.size()));
+      TALLYMESH_CHECK(local_.execute("keep_alive"));
+      for (const auto& [encoded_key, encoded] : page.rows) {
+        const row_key key{binding_.settings.chain, to_hex(encoded_key)};
+        TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+        if (local.open.contains(key)) continue;
+        if (local.counts.take(row))
+          ++out_.equal;
+        else if (binding_.receives || is_of_this_account(row))
+          out_.differences.push_back(
+              {difference::kind::only_chain, key, key_text(*binding_.declared, key)});
+        else
+          ++out_.of_others;
+      }
+      return {};
+    };
+    TALLYMESH_CHECK(
+        read_snapshot(chain_.node, binding_.settings.chain, out_.height, count_page, true));
+    if (options_.log != nullptr)
+      TALLYMESH_CHECK(options_.log->take_unsent(local.counts, head_));
+    out_.differences.insert(out_.differences.end(), local.counts.size(),
+                            {difference::kind::only_local,
+                             {},
+                             "one of " + grouped(local.counts.size()) + " without a key"});
+    return std::move(out_);
+  }
+
+  bool is_of_this_account(const value_map& row) const {
+    const auto* author = find(row, changed_by_field);
+    return author != nullptr && author->to_text() == chain_.self.account;
+  }
+
+  result<void> read_local() {
+    const auto add = [&](row_image row) {
+      add_local(std::move(row));
+      return report_progress(1);
+    };
+    if (options_.log != nullptr) return options_.log->read([&] { return read_state(); }, add);
+    const auto read = [&]() -> result<void> {
+      TALLYMESH_CHECK(read_state());
+      return each_local_row(local_, binding_, add);
+    };
+    return local_.transaction(read, "begin_snapshot");
+  }
+
+  result<void> read_state() {
+    TALLYMESH_TRY(const auto state, local_.state());
+    if (binding_.receives)
+      out_.height =
+          binding_.settings.is_mirror() ? state.height : state.local_height.value_or(0);
+    if (binding_.settings.sends() && !binding_.sends_by_log) {
+      TALLYMESH_TRY(skipped_, all_unsent(local_, plan_, out_.height));
+    }
+    TALLYMESH_TRY(const auto waiting_rows, options_.with_held
+                                               ? local_.ours().select("waiting_inbox_keys")
+                                               : local_.ours().select("inbox_keys"));
+    for (const auto& row : waiting_rows)
+      skipped_.insert(row_key::from_text(row["row_key"]));
+    return {};
+  }
+
+  result<void> report_progress(std::size_t more_rows) {
+    if (options_.report(rows_ += more_rows)) return {};
+    return make_error(errc::expired, "the comparison was stopped");
+  }
+
+  void add_local(row_image image) {
+    if (image.key.empty())
+      return void(
+          out_.differences.push_back({difference::kind::unreadable, {}, image.problem}));
+    if (skipped_.contains(image.key)
+        || (options_.log == nullptr && binding_.is_logged(image.key)))
+      return;
+    const auto content = image.problem.empty()
+                             ? digest_of(comparable(binding_, std::move(image.values)))
+                             : digest();
+    if (!digests_.emplace(image.key.hex, content).second)
+      out_.differences.push_back(
+          {difference::kind::unreadable,
+           {},
+           "two rows have the key " + key_text(*binding_.declared, image.key)});
+  }
+
+  result<void> compare_page(bool are_logged, const table_page& page) {
+    using enum difference::kind;
+    TALLYMESH_CHECK(report_progress(page.rows.size()));
+    TALLYMESH_CHECK(local_.execute("keep_alive"));
+    for (const auto& [encoded_key, encoded] : page.rows) {
+      const row_key key{binding_.settings.chain, to_hex(encoded_key)};
+      if (binding_.is_logged(key) != are_logged) continue;
+      TALLYMESH_TRY(const auto whole, decode<value_map>(encoded));
+      if (skipped_.contains(key) || !binding_.has_constants(whole, false)) continue;
+      auto row = comparable(binding_, binding_.project(whole));
+      const bool is_ours = is_of_this_account(whole);
+      const auto local = digests_.extract(key.hex);
+      const auto content = digest_of(row);
+      if (local && local.mapped() == content)
+        ++out_.equal;
+      else if (local || binding_.receives || is_ours)
+        out_.differences.push_back(
+            {!binding_.decryption_problem(whole).empty() ? undecryptable
+             : local                                     ? different
+                                                         : only_chain,
+             key, key_text(*binding_.declared, key), std::move(row), is_ours,
+             local ? local.mapped().short_hex() + content.short_hex() : ""});
+      else
+        ++out_.of_others;
+    }
+    return {};
+  }
+
+  const table_binding& binding_;
+  const plan& plan_;
+  local_database& local_;
+  chain_view& chain_;
+  const comparison_options& options_;
+  comparison out_;
+  std::uint64_t head_ = 0, rows_ = 0;
+  std::set<row_key> skipped_;
+  std::unordered_map<std::string, digest> digests_; ///< by key
+};
+
+} // namespace
+
+result<comparison> compare(const table_binding& binding, const plan& planned,
+                           local_database& local, chain_view& chain,
+                           const comparison_options& options) {
+  return table_comparer(binding, planned, local, chain, options).run();
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,74 @@
+#include "tools/sync/targets/tables/keyless.hpp"
+
+#include "tools/sync/outbox/entries.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
+
+namespace tallymesh::tally::sync {
+
+result<sent_rows> read_sent_rows(const table_binding& binding, local_database& local,
+                                 std::uint64_t head) {
+  const auto& sql = local.sql();
+  sent_rows rows{row_counts(binding)};
+  const auto read = [&]() -> result<void> {
+    TALLYMESH_TRY(const auto state, local.state());
+    rows.height = binding.receives ? state.local_height.value_or(0) : head;
+    TALLYMESH_CHECK(
+        local.each_row("read_rows", binding.arguments(sql), [&](database::session::row row) {
+          rows.counts.add(binding.read(sql.restored(row["row_json"].value_or(""))).values);
+        }));
+    TALLYMESH_CHECK(each_unsent_insert(local, binding, rows.height, [&](const entry& change) {
+      rows.counts.take(change.after->values);
+      rows.open.insert(change.key);
+    }));
+    TALLYMESH_TRY(
+        const auto held,
+        local.select("inbox_rows_of_tables",
+                     {{"targets", sql.text_list(std::array{binding.settings.chain})}}));
+    for (const auto& row : held)
+      rows.open.insert(row_key::from_text(row["row_key"]));
+    return {};
+  };
+  TALLYMESH_CHECK(local.transaction(read, "begin_snapshot"));
+  return rows;
+}
+
+static result<void> match_initial_load(const table_binding& binding, std::uint64_t height,
+                                       local_database& local, chain_view& chain) {
+  row_counts on_chain(binding);
+  if (binding.rules.may_read) {
+    TALLYMESH_CHECK(read_snapshot(chain.node, binding.settings.chain, height,
+                                  [&](const table_page& page) -> result<void> {
+                                    for (const auto& [key, encoded] : page.rows) {
+                                      TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+                                      on_chain.add(row);
+                                    }
+                                    return local.execute("keep_alive");
+                                  }));
+  }
+  std::vector<std::uint64_t> known;
+  TALLYMESH_CHECK(each_unsent_insert(local, binding, height, [&](const entry& change) {
+    if (change.action == entry_action::load && on_chain.take(change.after->values))
+      known.push_back(change.number);
+  }));
+  return local.transaction([&]() -> result<void> {
+    TALLYMESH_CHECK(in_parts(known, [&](const auto& part) {
+      return local.execute("delete_entries", {{"numbers", number_list(part)}});
+    }));
+    return local.change_table(binding.settings.local, table_events::load_finished{});
+  });
+}
+
+result<void> match_initial_loads(const plan& planned, local_database& local,
+                                 chain_view& chain) {
+  TALLYMESH_TRY(const auto state, local.state());
+  for (const auto& binding : planned.tables) {
+    const auto& table = state.table(binding.settings.local);
+    if (table.sending != sending_phase::matching) continue;
+    // Later rows arrive as changes.
+    TALLYMESH_CHECK(match_initial_load(binding, table.receives_from.value_or(planned.height),
+                                       local, chain));
+  }
+  return {};
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,209 @@
+#include "tools/sync/targets/tables/mirror_writer.hpp"
+
+#include <algorithm>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+std::string json_or_empty(const json::value& content) {
+  return content.is_null() ? "" : json::serialize(content);
+}
+
+result<void> delete_mirrored(local_database& local, const table_binding& binding,
+                             std::span<const mirrored_row* const> rows) {
+  constexpr std::size_t rows_at_once = 200; // SQLite limits the depth of an expression
+  const auto condition = [&](const mirrored_row* row) {
+    return binding.key_condition(local.sql(), row->values);
+  };
+  return in_parts(
+      rows,
+      [&](const auto& part) {
+        return local.write_rows("delete_rows", {{"table", binding.table.sql_name},
+                                                {"condition", join(part, condition, " or ")}});
+      },
+      rows_at_once);
+}
+
+result<void> note_rejected(rejected_rows& rejected, const table_binding& binding,
+                           const mirrored_row& row, const std::string& problem) {
+  TALLYMESH_TRY(const auto key, row_key_of(*binding.declared, row.values));
+  rejected[key].problem = problem;
+  return {};
+}
+
+/// Halves the rows until it has found those that the database rejects.
+result<void> store_mirrored(local_database& local, const table_binding& binding,
+                            std::span<const mirrored_row* const> rows,
+                            std::span<const cell_row> cells, bool are_new,
+                            rejected_rows& rejected) {
+  if (rows.empty()) return {};
+  std::vector<std::string> names;
+  for (const auto* shared : binding.columns())
+    names.push_back(shared->column.name);
+  const auto store = [&]() -> result<void> {
+    TALLYMESH_CHECK(local.execute("enter_application"));
+    TALLYMESH_CHECK(
+        are_new ? local.sql().load(
+            local.session(), binding.table.sql_name + " (" + join(names, identifier) + ")",
+            cells)
+                : local.run_all(local.sql().upsert(binding.table.sql_name, names,
+                                                   binding.declared->key.size(), cells)));
+    return local.execute("leave_application");
+  };
+  TALLYMESH_TRY(const auto problem, local.attempt(store));
+  if (!problem) return {};
+  if (const auto half = rows.size() / 2; half > 0) {
+    TALLYMESH_CHECK(
+        store_mirrored(local, binding, rows.first(half), cells.first(half), false, rejected));
+    return store_mirrored(local, binding, rows.subspan(half), cells.subspan(half), false,
+                          rejected);
+  }
+  return note_rejected(rejected, binding, *rows.front(), *problem);
+}
+
+} // namespace
+
+result<rejected_rows> write_mirror(local_database& local, const table_binding& binding,
+                                   std::span<const mirrored_row> rows) {
+  rejected_rows rejected;
+  const auto columns = binding.columns();
+  std::vector<const mirrored_row*> stored, deleted;
+  std::vector<cell_row> cells;
+  for (const auto& row : rows) {
+    if (!row.exists) {
+      deleted.push_back(&row);
+      continue;
+    }
+    if (const auto problem = binding.decryption_problem(row.values); !problem.empty()) {
+      TALLYMESH_CHECK(note_rejected(rejected, binding, row, problem));
+      continue;
+    }
+    stored.push_back(&row);
+    auto& line = cells.emplace_back();
+    line.reserve(columns.size());
+    for (const auto* shared : columns)
+      line.push_back(cell_for(*shared, row.values));
+  }
+  TALLYMESH_CHECK(delete_mirrored(local, binding, deleted));
+  // If the table has one of them after all, both halves are written as upserts.
+  constexpr std::size_t min_copied_rows = 20;
+  const bool are_new =
+      stored.size() >= min_copied_rows && std::ranges::all_of(stored, &mirrored_row::is_new);
+  TALLYMESH_CHECK(store_mirrored(local, binding, stored, cells, are_new, rejected));
+  return rejected;
+}
+
+result<rejected_rows> write_mirrors(local_database& local, const plan& planned,
+                                    std::map<row_key, mirrored_row> rows) {
+  rejected_rows rejected;
+  for (auto row = rows.begin(); row != rows.end();) {
+    const auto& table = row->first.table;
+    const auto& binding = *planned.receiver_of(table);
+    std::vector<mirrored_row> of_table;
+    for (; row != rows.end() && row->first.table == table; ++row) {
+      if (row->second.exists)
+        of_table.push_back(std::move(row->second));
+      else if (auto key = key_values(*binding.declared, row->first))
+        of_table.push_back({std::move(*key), false});
+    }
+    TALLYMESH_TRY(auto more, write_mirror(local, binding, of_table));
+    rejected.merge(more);
+  }
+  return rejected;
+}
+
+result<void> load_mirror_rows(local_database& local, const table_binding& binding,
+                              std::span<const mirrored_row> rows) {
+  TALLYMESH_TRY(const auto rejected, write_mirror(local, binding, rows));
+  std::vector<row_change> held;
+  for (const auto& [key, cause] : rejected)
+    held.push_back({.key = key, .status = inbox_status::rejected, .problem = cause.problem});
+  return local.append_to_inbox(held);
+}
+
+result<void> claim_mirror_height(local_database& local, const plan& planned,
+                                 std::uint64_t height) {
+  std::vector<std::string> mirrors;
+  for (const auto& binding : planned.tables)
+    if (binding.settings.is_mirror()) mirrors.push_back(binding.settings.chain);
+  if (mirrors.empty()) return {};
+  TALLYMESH_TRY(
+      const bool is_waiting,
+      local.exists("has_incomplete_tables", {{"targets", local.sql().text_list(mirrors)}}));
+  return local.set_state(
+      {{state_key::claimed_height, is_waiting ? "" : std::to_string(height)}});
+}
+
+result<void> write_history(local_database& local, const plan& planned,
+                           std::span<const chain_event> events) {
+  const auto& sql = local.sql();
+  std::vector<cell_row> rows;
+  const auto flush = [&] {
+    return sql.insert(local.session(), sql.table("tally_history"), std::exchange(rows, {}));
+  };
+  for (const auto& event : events) {
+    const auto* binding = planned.receiver_of(event.table);
+    if (binding == nullptr || !binding->settings.keeps_history) continue;
+    const auto key = json_or_empty(event.key.json);
+    const auto row_id =
+        hash(digest_kind::record, as_bytes(binding->settings.chain + key)).hex().substr(0, 32);
+    if (event.kind == "erase") {
+      TALLYMESH_CHECK(flush());
+      if (!event.only_changes || planned.keeps_lost_rows)
+        TALLYMESH_CHECK(local.execute("erase_from_history", {{"row_id", sql.text(row_id)}}));
+      for (const auto& [height, number] :
+           event.only_changes.value_or(std::set<event_place>())) {
+        TALLYMESH_CHECK(local.execute(
+            "erase_change_from_history",
+            {{"row_id", sql.text(row_id)}, {"height", height}, {"number", number}}));
+      }
+      if (event.spares_row) continue;
+    }
+    if (planned.keeps_lost_rows) continue; // R4.5: lost changes can have this place
+    rows.push_back({number_cell(event.height()), number_cell(event.place().number),
+                    text_or_null(binding->settings.chain), text_or_null(key),
+                    text_or_null(row_id),
+                    number_cell(static_cast<std::uint64_t>(event.time_ms)),
+                    text_or_null(event.author), text_or_null(event.operation),
+                    text_or_null(event.kind == "erase" ? event.kind
+                                 : event.migration     ? std::string("migration")
+                                                       : std::string(event.action)),
+                    text_or_null(json_or_empty(event.before.json)),
+                    text_or_null(json_or_empty(event.after.json))});
+  }
+  return flush();
+}
+
+result<bool> empty_mirrors(local_database& local) {
+  const auto& sql = local.sql();
+  TALLYMESH_TRY(const auto state, local.state());
+  if (state.loaded_for.empty() || state.keeps_lost_rows) return false;
+  TALLYMESH_TRY(const auto keys, sql.foreign_keys(local.session()));
+  TALLYMESH_TRY(const auto rights, sql.rights(local.session()));
+  auto all = sql.script("clear_history");
+  append(all, store_state(sql, {{state_key::loaded_for, ""},
+                                {state_key::history_for, ""},
+                                {state_key::claimed_height, ""}}));
+  for (const auto& [name, table] : state.tables)
+    append(all,
+           store_table_state(sql, name, table, transition(table, table_events::invalidated{})));
+  for (const auto& name : state.tables_with(table_role::mirror)) {
+    TALLYMESH_TRY(const auto table, local.describe_ours(name));
+    const auto fires = [](const application_trigger& trigger) {
+      return trigger.fires_on_replica;
+    };
+    // Emptying it must not reach into tables of the application.
+    if (!table.has_mark || table.is_foreign
+        || std::ranges::count(keys, table.sql_name, &foreign_key::parent_table) > 0
+        || (rights.may_act_as_replica ? std::ranges::any_of(table.application_triggers, fires)
+                                      : !table.application_triggers.empty()))
+      continue;
+    if (rights.may_act_as_replica) append(all, sql.script("act_as_replica"));
+    all.push_back(sql.fill("delete_all_rows", {{"table", table.sql_name}}));
+  }
+  TALLYMESH_CHECK(local.transaction([&] { return local.run_all(all); }));
+  return true;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,249 @@
+// The part of applier_driver that tries what waits in the inbox.
+#include "tools/sync/targets/tables/applier_driver.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// A larger group is written in pages of so many rows.
+constexpr std::size_t max_page_rows = 1000;
+/// Of single rows and small groups. The rows of a load can refer to each other in circles, and
+/// then pass only in one batch.
+constexpr std::size_t max_batch_rows = 20'000;
+/// Of the rows of a large group that no page could apply.
+constexpr std::size_t max_interdependent_rows = 100'000;
+
+result<void> applier_driver::drain_inbox() {
+  for (std::size_t written = 1; written > 0;) {
+    TALLYMESH_TRY(written, retry_inbox(false));
+    TALLYMESH_TRY(const auto more, retry_inbox(true));
+    written += more;
+  }
+  return {};
+}
+
+/// R2.7. The chain ends each transaction within ten minutes. But writers can take turns, and
+/// open the next one on a row before the last one has ended. Then the chain never has a state
+/// with only whole transactions, and the group would wait forever. So it waits for ends only
+/// twice that long. This is the time of the chain, because our own outage must not shorten the
+/// wait. An open transaction then leaves the group, but keeps its row until it is applied to
+/// its end. As long as that row exists, `status` fails, and mirrors claim no height.
+result<void> applier_driver::end_overdue_groups() {
+  constexpr std::uint64_t max_wait_ms = 20 * 60'000;
+  if (newest_change_ms_ < max_wait_ms) return {};
+  const auto& sql = local_.sql();
+  TALLYMESH_TRY(
+      const auto groups,
+      local_.select("overdue_groups", {{"first_key", sql.text(transaction_ends_table + ":")},
+                                       {"last_key", sql.text(transaction_ends_table + ":g")},
+                                       {"before_ms", newest_change_ms_ - max_wait_ms}}));
+  for (const auto& group : groups) {
+    TALLYMESH_CHECK(local_.execute("detach_open_transactions",
+                                   {{"group", sql.text(group["transaction_id"])}}));
+  }
+  return {};
+}
+
+/// Returns the number of rows written.
+result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
+  const auto& sql = local_.sql();
+  const auto batch_rows =
+      only_waiting && std::exchange(has_untried_, false) ? 1 : max_batch_rows;
+  TALLYMESH_TRY(const bool has_work,
+                only_waiting ? local_.exists("has_inbox_rows_with_status",
+                                             {{"status", constant(inbox_status::waiting)}})
+                             : local_.exists("has_inbox_rows"));
+  if (!has_work) return 0;
+  if (!only_waiting) TALLYMESH_CHECK(end_overdue_groups());
+  // A group can have rows of mirrors and of other tables, and needs them at one height.
+  TALLYMESH_TRY(
+      const auto groups,
+      local_height_ < mirror_height_
+          ? std::vector<text_row>()
+          : local_.select("releasable_groups",
+                          {{"condition", only_waiting ? sql.fill("is_in_waiting_group")
+                                                      : std::string("true")}}));
+  std::size_t written = 0, rows = 0;
+  std::vector<std::string> small_groups;
+  std::set<row_key> single_rows;
+  const auto flush = [&]() -> result<void> {
+    rows = 0;
+    TALLYMESH_TRY(const auto more,
+                  release(std::exchange(small_groups, {}), std::exchange(single_rows, {})));
+    written += more;
+    return {};
+  };
+  const auto alone =
+      sql.fill("is_tried_alone") + (only_waiting ? " and " + sql.fill("is_waiting") : "");
+  const auto add_page = [&](std::set<row_key> keys) -> result<bool> {
+    TALLYMESH_CHECK(flush());
+    rows = keys.size();
+    single_rows = std::move(keys);
+    return true;
+  };
+  TALLYMESH_CHECK(each_inbox_page(alone, batch_rows, add_page));
+  for (const auto& group : groups) {
+    if (group.number("row_count") > max_page_rows) continue;
+    if (rows >= batch_rows) TALLYMESH_CHECK(flush());
+    small_groups.push_back(group["transaction_id"]);
+    rows += group.number("row_count");
+  }
+  TALLYMESH_CHECK(flush());
+  for (const auto& group : groups)
+    if (group.number("row_count") > max_page_rows) {
+      TALLYMESH_TRY(const auto more, release_in_pages(group["transaction_id"]));
+      written += more;
+    }
+  return written;
+}
+
+/// R4.5: the chain's rows must not replace those that mirrors keep.
+bool applier_driver::may_release(const row_key& key) const {
+  return !plan_.keeps_lost_rows || !is_mirror(key.table);
+}
+
+/// `visit` returns whether to go on. Rows that are stored meanwhile are left out.
+result<void> applier_driver::each_inbox_page(const std::string& condition,
+                                             std::size_t page_rows, const page_visitor& visit) {
+  TALLYMESH_TRY(const auto last, local_.number("last_inbox_row", {{"condition", condition}}));
+  for (std::uint64_t after = 0; after < last;) {
+    TALLYMESH_TRY(const auto rows, local_.select("page_of_inbox", {{"condition", condition},
+                                                                   {"after", after},
+                                                                   {"last", last},
+                                                                   {"count", page_rows}}));
+    if (rows.empty()) break;
+    after = rows.back().number("number");
+    std::set<row_key> keys;
+    for (const auto& row : rows)
+      if (auto key = row_key::from_text(row["row_key"]); may_release(key))
+        keys.insert(std::move(key));
+    TALLYMESH_TRY(const bool goes_on, visit(std::move(keys)));
+    if (!goes_on) break;
+  }
+  return {};
+}
+
+result<std::size_t> applier_driver::release(const std::vector<std::string>& groups,
+                                            std::set<row_key> keys) {
+  applying::batch_received batch{.inbox_keys = std::move(keys),
+                                 .groups = {groups.begin(), groups.end()}};
+  TALLYMESH_CHECK(in_parts(groups, [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto rows,
+                  local_.select("keys_of_groups", {{"groups", local_.sql().text_list(part)}}));
+    for (const auto& row : rows)
+      if (auto key = row_key::from_text(row["row_key"]); may_release(key))
+        batch.inbox_keys.insert(std::move(key));
+      else
+        batch.groups.erase(row["transaction_id"]);
+    return {};
+  }));
+  if (batch.inbox_keys.empty()) return 0;
+  TALLYMESH_TRY(const auto done, apply(std::move(batch), at_cursor()));
+  return done.written;
+}
+
+// --- Large groups
+//
+// Memory must not grow with a transaction, and readers must see all of it or nothing. So its
+// pages are written within one transaction of the database. A page checks its constraints by
+// itself, and can violate one that a later page would satisfy. Such rows stay in the inbox for
+// a second pass, and what is left after that is tried as one page. If a row is still left, the
+// transaction is rolled back, and only the causes are noted.
+
+struct applier_driver::paged_release {
+  std::size_t written = 0;
+  table_changes unbraked;
+  bool must_wait = false;         ///< for a lock or a local change, so that no other page helps
+  std::vector<row_change> causes; ///< of the last pass, at most max_interdependent_rows
+};
+
+result<void> applier_driver::apply_pass(const std::string& condition, std::size_t page_rows,
+                                        paged_release& progress) {
+  progress.causes.clear();
+  return each_inbox_page(condition, page_rows, [&](std::set<row_key> keys) -> result<bool> {
+    auto settings = at_cursor();
+    settings.is_nested = true;
+    TALLYMESH_TRY(auto done, apply({.inbox_keys = std::move(keys), .is_page = true}, settings));
+    progress.written += done.written;
+    for (const auto& [table, change] : done.unbraked) {
+      progress.unbraked[table].added += change.added;
+      progress.unbraked[table].removed += change.removed;
+    }
+    for (auto& change : done.held) {
+      if (change.transaction.empty() || change.status == inbox_status::behind) continue;
+      if (change.status == inbox_status::waiting && done.has_untried) continue;
+      progress.must_wait = progress.must_wait || change.status == inbox_status::waiting;
+      if (progress.causes.size() < max_interdependent_rows)
+        progress.causes.push_back(std::move(change));
+    }
+    return !progress.must_wait;
+  });
+}
+
+/// Returns whether all rows are applied.
+result<bool> applier_driver::apply_pages(const std::string& group, paged_release& progress) {
+  const auto& sql = local_.sql();
+  const sql_arguments named{{"group", sql.text(group)}};
+  const auto all = sql.fill("is_in_inbox_group", named);
+  // What has stopped the last attempt goes first, so that it stops this one early.
+  TALLYMESH_CHECK(apply_pass(all + " and " + sql.fill("is_waiting"), max_page_rows, progress));
+  for (int pass = 1; !progress.must_wait; ++pass) {
+    TALLYMESH_TRY(const auto left, local_.number("count_group", named));
+    if (left == 0) return true;
+    if (pass > 3 || (pass == 3 && left > max_interdependent_rows)) break;
+    TALLYMESH_CHECK(apply_pass(all, pass == 3 ? left : max_page_rows, progress));
+  }
+  return false;
+}
+
+result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
+  const auto& sql = local_.sql();
+  paged_release progress;
+  std::set<std::string> paused;
+  auto& deletes = uncommitted_deletes_ = deletes_;
+  const auto applied = [&]() -> result<bool> {
+    TALLYMESH_CHECK(replica_.begin());
+    TALLYMESH_TRY(const bool is_complete, apply_pages(group, progress));
+    if (!is_complete) return false;
+    std::erase_if(progress.unbraked,
+                  [](const auto& table) { return table.second.removed == 0; });
+    for (auto& [table, change] : progress.unbraked) {
+      TALLYMESH_TRY(
+          const bool has_rows,
+          local_.exists("has_rows", {{"table", plan_.receiver_of(table)->table.sql_name}}));
+      change.leaves_empty = !has_rows;
+    }
+    paused = deletes.tables_to_pause(progress.unbraked, options_.max_deletes, time_ms_); // R4.3
+    if (!paused.empty()) return false;
+    deletes.record(progress.unbraked, time_ms_);
+    TALLYMESH_CHECK(commit_transaction(at_cursor()));
+    return true;
+  }();
+  if (applied && *applied) return progress.written;
+  const auto undone = local_.run("rollback");
+  if (!applied || !undone) return applied ? undone.error() : applied.error();
+  const auto note_causes = [&]() -> result<void> {
+    const auto name = sql.text(group);
+    std::vector refuted{name_of(inbox_status::waiting)};
+    if (!progress.must_wait)
+      refuted.insert(refuted.end(),
+                     {name_of(inbox_status::rejected), name_of(inbox_status::referenced)});
+    TALLYMESH_CHECK(local_.execute("forget_causes",
+                                   {{"group", name}, {"statuses", sql.text_list(refuted)}}));
+    if (!paused.empty())
+      return local_.execute("pause_group",
+                            {{"group", name}, {"targets", sql.text_list(paused)}});
+    for (const auto& cause : progress.causes) {
+      TALLYMESH_CHECK(local_.execute("note_cause",
+                                     {{"group", name},
+                                      {"key", sql.text(cause.key.to_text())},
+                                      {"status", constant(cause.status)},
+                                      {"problem", sql.text(valid_utf8(cause.problem))},
+                                      {"confirmed", constant(cause.confirmed)},
+                                      {"is_beyond_retry", cause.is_beyond_retry ? "1" : "0"}}));
+    }
+    return {};
+  };
+  TALLYMESH_CHECK(local_.transaction(note_causes));
+  return 0;
+}
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,1106 @@
+#include "tools/sync/targets/tables/row_writer.hpp"
+
+#include "tools/sync/targets/tables/keyless.hpp"
+
+#include <algorithm>
+#include <cstdlib>
+#include <deque>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using applying::local_row, applying::row_write, applying::violation;
+
+/// Of triggers that answer each correction with another change.
+constexpr int max_corrections = 4;
+constexpr int max_cascade_depth = 16;
+
+error rejected(std::string why) { return make_error(errc::refused, std::move(why)); }
+
+/// The columns of these fields.
+exact_row cells_for(const table_binding& binding, const value_map& values) {
+  exact_row cells;
+  for (const auto& [name, content] : values)
+    if (const auto* shared = binding.column_of(name))
+      cells[shared->column.name] = cell_for(*shared, values);
+  return cells;
+}
+
+/// Values that say nothing, and that probably no other row has. The column may take none of
+/// them.
+std::vector<database::cell> placeholders(const local_column& column, std::size_t serial) {
+  using database::cell_type;
+  std::vector<database::cell> all;
+  if (column.is_nullable) all.emplace_back();
+  const auto digits = std::to_string(serial);
+  if (column.kind == column_kind::bytes)
+    all.push_back({cell_type::bytes, to_hex(as_bytes("~" + digits))});
+  if (column.kind == column_kind::date || column.kind == column_kind::local_datetime
+      || column.kind == column_kind::datetime)
+    all.push_back({cell_type::untyped, std::to_string(1971 + serial % 60) + "-01-"
+                                           + std::to_string(10 + serial / 60 % 20)});
+  if (!column.is_unique)
+    all.insert(all.end(), {{cell_type::untyped, ""}, {cell_type::untyped, "0"}});
+  for (const auto& text : {"-" + digits, std::to_string(2'000'000'000 - serial),
+                           std::to_string(127 - serial % 100),
+                           hash(digest_kind::record, as_bytes(digits)).hex().substr(0, 32)})
+    all.push_back({cell_type::untyped, text});
+  return all;
+}
+
+/// Whether PostgreSQL compares the column as the chain does, or it is not in the key. Types of
+/// extensions, such as citext, have their own operators.
+bool is_exact_key(const field_binding& shared) {
+  using enum contracts::field_kind;
+  if (!shared.column.is_key) return true;
+  if (!shared.column.equals.starts_with("operator(pg_catalog.")) return false;
+  const auto kind = shared.field->kind;
+  return kind == int64
+             ? shared.column.kind == column_kind::number
+             : (kind == text || kind == uuid) && shared.column.kind == column_kind::text;
+}
+
+/// Selects the rows with these keys. PostgreSQL plans a list much faster than alternatives.
+std::string has_any_key(const dialect& sql, const table_binding& binding, const auto& keys) {
+  if (binding.rules.key.size() > 1)
+    return join(
+        keys, [&](const value_map& key) { return binding.key_condition(sql, key); }, " or ");
+  const auto& shared = *binding.columns().front();
+  return identifier(shared.column.name) + " in ("
+         + join(keys,
+                [&](const value_map& key) { return sql.parameter(cell_for(shared, key)); })
+         + ")";
+}
+
+/// Reads many rows with one query, where that finds exactly the same: by keys of integers and
+/// plain texts, and in PostgreSQL, which locks no rows on the way. Leaves out the other keys.
+result<std::map<row_key, local_row>> read_together(local_database& local, const plan& planned,
+                                                   const std::vector<row_key>& keys,
+                                                   const std::string& lock) {
+  constexpr std::size_t keys_at_once = 100;
+  std::map<row_key, local_row> rows;
+  if (local.session().kind() != database::product::postgresql) return rows;
+
+  std::map<const table_binding*, std::vector<value_map>> by_table;
+  for (const auto& key : keys) {
+    const auto* binding = planned.receiver_of(key.table);
+    auto values = key_values(*binding->declared, key);
+    if (!values || !binding->settings.map.empty()
+        || !std::ranges::all_of(binding->fields, is_exact_key))
+      continue;
+    rows[key] = {};
+    if (!binding->rules.is_keyless) by_table[binding].push_back(std::move(*values));
+  }
+  for (const auto& [table, all] : by_table) {
+    const auto read_part = [&, binding = table](const auto& part) -> result<void> {
+      TALLYMESH_TRY(const auto found,
+                    local.select("read_matching_rows",
+                                 binding->arguments(
+                                     local.sql(),
+                                     {{"condition", has_any_key(local.sql(), *binding, part)},
+                                      {"lock", lock}})));
+      for (const auto& text : found) {
+        auto image = binding->read(text["row_json"]);
+        const auto row = rows.find(image.key);
+        if (row == rows.end() || row->second.state != local_row::presence::absent)
+          return rejected("a key is ambiguous");
+        row->second = {local_row::presence::present, std::move(image.values)};
+      }
+      return {};
+    };
+    TALLYMESH_CHECK(in_parts(all, read_part, keys_at_once));
+  }
+  return rows;
+}
+
+class row_writer {
+public:
+  row_writer(replica& transaction, const plan& planned, std::uint64_t height)
+      : replica_(transaction), local_(transaction.local), plan_(planned), height_(height),
+        fires_triggers_(std::ranges::any_of(planned.tables, &table_binding::fires_triggers)) {}
+
+  result<applying::rows_written> run(std::span<const row_write> writes) {
+    std::set<const table_binding*> deleting;
+    for (const auto& write : writes) {
+      TALLYMESH_CHECK(add_goal(write));
+      if (write.action > row_write::kind::update || !write.origin.empty())
+        deleting.insert(goals_.back().binding);
+    }
+    TALLYMESH_CHECK(replica_.read_catalog(deleting));
+    for (const auto stage :
+         {&row_writer::prepare_all, &row_writer::write_all, &row_writer::read_written_rows,
+          &row_writer::correct_all, &row_writer::check_all, &row_writer::check_appended,
+          &row_writer::pass_keys})
+      if (violations_.empty()) {
+        TALLYMESH_CHECK((this->*stage)());
+      }
+    return applying::rows_written{std::move(violations_), std::move(not_cleared_)};
+  }
+
+  /// Only follows the foreign keys, and returns the number of rows that this has changed.
+  result<std::uint64_t> cascade_only(std::span<const row_write> writes) {
+    std::uint64_t total = 0;
+    for (const auto& write : writes) {
+      TALLYMESH_CHECK(add_goal(write));
+      cascaded_ = 0;
+      TALLYMESH_TRY(const auto reason,
+                    replica_.attempt([&] { return prepare(goals_.back()); }));
+      total += reason ? 0 : cascaded_;
+    }
+    return total;
+  }
+
+private:
+  /// Rows of a table that is not shared, which follow their parent to its new key.
+  struct follower {
+    const local_table* table = nullptr;
+    std::string condition;
+    exact_row values;
+  };
+
+  /// What the followers of one table have in common.
+  struct followed_table {
+    std::set<const foreign_key*> foreign_keys;
+    bool needs_keys = false, changes_keys = false;
+    /// After one foreign key has changed the key of a row, the next would not find it.
+    bool can_lose_rows() const { return foreign_keys.size() > 1 && needs_keys && changes_keys; }
+  };
+
+  /// What a row must be at the end.
+  struct goal {
+    const table_binding* binding = nullptr;
+    row_key key;
+    std::string condition;
+    std::optional<value_map> values;  ///< none: it must not exist
+    bool exists = false;              ///< now
+    const row_write* write = nullptr; ///< null if only a trigger has changed the row
+    row_key cause{};                  ///< the write that is blamed for it
+    exact_row old_row{};              ///< only read if something needs it
+    std::vector<std::pair<foreign_key, replica::referrers>> referrers{}; ///< of the old row
+    field_names outdated{};    ///< an update writes these of `values`
+    bool is_taken_out = false; ///< we have deleted it, to insert it again
+    exact_row carried{};       ///< the unshared columns of its origin
+    std::vector<follower> followers{};
+    bool is_checked = false;
+    bool meets_constraints = false; ///< known without a query of its own
+  };
+
+  const local_table& table_of(const goal& row) const { return replica_.table_of(*row.binding); }
+  static bool is(const goal& row, row_write::kind action) {
+    return row.write != nullptr && row.write->action == action;
+  }
+  /// The columns that are neither shared nor generated.
+  std::vector<std::string> local_columns(const goal& row) const {
+    std::vector<std::string> names;
+    for (const auto& column : table_of(row).columns)
+      if (!column.is_generated
+          && std::ranges::none_of(row.binding->fields, [&](const auto& shared) {
+               return shared.column.name == column.name;
+             }))
+        names.push_back(column.name);
+    return names;
+  }
+  /// Whether an UPDATE can make the present row the one that it must be.
+  bool is_update(const goal& row) const {
+    return is(row, row_write::kind::update)
+           || (is(row, row_write::kind::displace) && local_columns(row).empty());
+  }
+  bool is_shared(const std::string& sql_name) const {
+    return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
+      return binding.table.sql_name == sql_name;
+    });
+  }
+  /// Whether the chain says what becomes of the children.
+  bool is_shared(const foreign_key& key) const {
+    return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
+      const auto is_shared_column = [&](const auto& part) {
+        return std::ranges::any_of(binding.fields, [&](const auto& shared) {
+          return shared.column.name == part.child;
+        });
+      };
+      return binding.table.sql_name == key.child_table
+             && std::ranges::all_of(key.parts, is_shared_column);
+    });
+  }
+  bool fires_triggers(const local_table& table) const {
+    return std::ranges::any_of(table.application_triggers, [&](const auto& trigger) {
+      return trigger.fires_on_replica || !plan_.acts_as_replica;
+    });
+  }
+  void blame(const goal& row, std::string problem, bool is_referenced = false) {
+    blame(row, violation{is_referenced, std::move(problem)});
+  }
+  void blame(const goal& row, violation found) {
+    found.is_locked = found.problem.ends_with(locked_problem);
+    found.is_referenced =
+        found.is_referenced && !found.is_locked && deleted_.contains(row.cause);
+    violations_.try_emplace(row.cause, std::move(found));
+  }
+
+  result<goal*> new_goal(const table_binding& binding, const row_key& key) {
+    TALLYMESH_TRY(const auto values, key_values(*binding.declared, key));
+    places_[{&binding.rules, key}] = goals_.size();
+    return &goals_.emplace_back(
+        goal{&binding, key, binding.key_condition(local_.sql(), values)});
+  }
+
+  result<void> add_goal(const row_write& write) {
+    using enum row_write::kind;
+    TALLYMESH_TRY(auto* row, new_goal(*plan_.receiver_of(write.key.table), write.key));
+    row->write = &write;
+    row->cause = write.key;
+    row->exists = write.action != insert;
+    if (write.action == remove || write.action == erase)
+      deleted_.insert(write.key);
+    else
+      row->values = write.values;
+    for (const auto& [name, content] : write.values)
+      row->outdated.insert(name);
+    if (!row->exists && local_.sql().traits.passes_keys && row->binding->rules.may_store)
+      for (const auto& [shared, key] : serial_keys(*row))
+        if (is_reserved(shared->column, key))
+          blame(*row, "its key " + std::to_string(key) + " would use up the keys that "
+                          + row->binding->settings.local
+                          + " generates; delete it on the chain, or widen the column");
+    return {};
+  }
+
+  // --- Serial keys (R7.4)
+
+  static std::vector<std::pair<const field_binding*, std::int64_t>>
+  serial_keys(const goal& row) {
+    std::vector<std::pair<const field_binding*, std::int64_t>> keys;
+    for (const auto& shared : row.binding->fields)
+      if (const auto* content = shared.column.is_serial && row.write
+                                    ? find(row.write->values, shared.field->name)
+                                    : nullptr;
+          content != nullptr && !content->is_null())
+        keys.emplace_back(&shared, key_in(*content));
+    return keys;
+  }
+
+  /// The contract can give the field another type, which the database converts.
+  static std::int64_t key_in(const value& content) {
+    if (const auto* key = content.as<std::int64_t>()) return *key;
+    const auto number = std::strtold(content.to_text().c_str(), nullptr);
+    return number >= 0x1p63L ? INT64_MAX : number > 0 ? static_cast<std::int64_t>(number) : 0;
+  }
+
+  /// The last sixteenth stays for the application. A narrow column can be full in ordinary use.
+  bool is_reserved(const local_column& column, std::int64_t key) const {
+    const auto type = field_for(local_.session().kind(), column);
+    const auto max = type.kind == contracts::field_kind::int64 ? type.max : INT64_MAX;
+    return key > (max < INT32_MAX ? max : max - max / 16);
+  }
+
+  result<void> pass_keys() {
+    std::map<const field_binding*, std::int64_t> greatest;
+    for (const auto& row : goals_)
+      for (const auto& [shared, key] : serial_keys(row))
+        if (row.binding->range && row.binding->range->contains(key) && key > greatest[shared]
+            && !is_reserved(shared->column, key))
+          greatest[shared] = key;
+    for (const auto& [shared, key] : greatest)
+      if (key > 0) {
+        TALLYMESH_CHECK(local_.execute(
+            "pass_key", {{"sequence", shared->column.sequence},
+                         {"sequence_literal", local_.sql().quoted(shared->column.sequence)},
+                         {"key", std::to_string(key)}}));
+      }
+    return {};
+  }
+
+  /// Blames the rows for which `work` is refused. It must be idempotent.
+  result<void> for_each_goal(const std::function<result<void>(goal&)>& work) {
+    TALLYMESH_TRY(const auto failure, replica_.attempt([&]() -> result<void> {
+      for (auto& row : goals_) {
+        TALLYMESH_CHECK(work(row));
+      }
+      return {};
+    }));
+    for (std::size_t i = 0; failure && i < goals_.size(); ++i) {
+      TALLYMESH_TRY(auto reason, replica_.attempt([&] { return work(goals_[i]); }));
+      if (reason) blame(goals_[i], std::move(*reason), true);
+    }
+    return {};
+  }
+
+  /// The foreign keys whose rows could lose their parent by this write.
+  std::vector<const foreign_key*> keys_into(const goal& row) const {
+    std::vector<const foreign_key*> keys;
+    if (row.write == nullptr || is(row, row_write::kind::insert)) return keys;
+    auto written = cells_for(*row.binding, row.write->values);
+    for (const auto* shared : row.binding->columns())
+      if (shared->column.is_key)
+        written.erase(shared->column.name);
+      else if (row.write->cleared.contains(shared->field->name))
+        written[shared->column.name];
+    for (const auto& key : replica_.foreign_keys())
+      if (key.parent_table == row.binding->table.sql_name
+          && (!is_update(row) || std::ranges::any_of(key.parts, [&](const auto& part) {
+               return written.contains(part.parent);
+             })))
+        keys.push_back(&key);
+    return keys;
+  }
+
+  // --- Before the writes: copies for undo, and cascades that a person has confirmed
+
+  result<void> prepare_all() {
+    return for_each_goal(std::bind_front(&row_writer::prepare, this));
+  }
+
+  result<void> prepare(goal& row) {
+    if (!row.write->origin.empty()) TALLYMESH_CHECK(prepare_move(row));
+    const bool is_lost =
+        (is(row, row_write::kind::remove) || is(row, row_write::kind::displace))
+        && !row.write->has_moved;
+    const bool is_copied = is_lost || !row.write->copied.empty();
+    if (is(row, row_write::kind::clear) || (!is_copied && keys_into(row).empty())) return {};
+    TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
+    if (found.size() != 1) return rejected("the row cannot be read");
+    row.old_row = std::move(found.front());
+    if (is_lost && row.values) TALLYMESH_CHECK(check_unreferenced(row));
+    if (row.write->cascades && !row.write->has_moved) {
+      TALLYMESH_CHECK(cascade(row, table_of(row), row.binding->table.sql_name, row.old_row, 0));
+    }
+    row.referrers.clear();
+    for (const auto* key : keys_into(row)) {
+      TALLYMESH_TRY(auto children, replica_.referrers_of(*key, table_of(row), row.old_row));
+      if (children.count > 0) row.referrers.emplace_back(*key, std::move(children));
+    }
+    if (!is_copied) return {};
+    std::vector<std::string> id, copied;
+    for (const auto* shared : row.binding->columns()) {
+      if (shared->column.is_key) id.push_back(shared->column.name);
+      if (row.write->copied.contains(shared->field->name))
+        copied.push_back(shared->column.name);
+    }
+    return replica_.keep({row.binding->settings.local,
+                          is_lost ? undo_copy::kind::remove : undo_copy::kind::update,
+                          part_of(row.old_row, id),
+                          is_lost ? row.old_row : part_of(row.old_row, copied), row.key,
+                          row.write->has_left ? 0 : height_});
+  }
+
+  /// R6.3: for a row whose key another one takes.
+  result<void> check_unreferenced(const goal& row) {
+    for (const auto& key : replica_.foreign_keys()) {
+      if (key.parent_table != row.binding->table.sql_name || is_shared(key)) continue;
+      TALLYMESH_TRY(const auto children,
+                    replica_.referrers_of(key, table_of(row), row.old_row));
+      if (children.count > 0)
+        return rejected("another row gets the key of a deleted one, and "
+                        + referenced_by(key, children.count).problem);
+    }
+    return {};
+  }
+
+  /// R6.3: reads what the row takes along from its old key.
+  result<void> prepare_move(goal& row) {
+    TALLYMESH_TRY(const auto old_key, key_values(*row.binding->declared, row.write->origin));
+    TALLYMESH_TRY(const auto found, replica_.read(table_of(row), row.binding->key_condition(
+                                                                     local_.sql(), old_key)));
+    if (found.size() != 1) return rejected("the row cannot be read under its old key");
+    row.carried = part_of(found.front(), local_columns(row));
+    row.followers.clear();
+    for (const auto& key : replica_.foreign_keys())
+      if (key.parent_table == row.binding->table.sql_name && !is_shared(key)) {
+        TALLYMESH_CHECK(add_followers(row, key, found.front()));
+      }
+    return {};
+  }
+
+  /// Follows ON UPDATE CASCADE, which no database does for a replica.
+  result<void> add_followers(goal& row, const foreign_key& key, const exact_row& old_row) {
+    exact_row values;
+    for (const auto* shared : row.binding->columns())
+      for (const auto& part : key.parts)
+        if (shared->column.is_key && part.parent == shared->column.name)
+          values[part.child] = cell_for(*shared, *row.values);
+    if (values.empty()) return {};
+    TALLYMESH_TRY(const auto children, replica_.referrers_of(key, table_of(row), old_row));
+    if (children.count == 0) return {};
+    const auto refusal = [&](const std::string& remedy) {
+      return rejected("it has a new key, and " + referenced_by(key, children.count).problem
+                      + "; " + remedy);
+    };
+    if (key.on_update != foreign_key::action::cascade)
+      return refusal("give the foreign key " + key.name
+                     + " ON UPDATE CASCADE, or let them refer to another row");
+    TALLYMESH_TRY(const auto* child, replica_.describe(key.child_name));
+    const auto refers_to_values = [&](const foreign_key& next) {
+      return next.parent_table == key.child_table
+             && std::ranges::any_of(
+                 next.parts, [&](const auto& part) { return values.contains(part.parent); });
+    };
+    // If another row takes the old key, its children could be taken for these.
+    const auto successor = places_.find({&row.binding->rules, row.write->origin});
+    const bool needs_keys = successor != places_.end() && goals_[successor->second].values;
+    TALLYMESH_TRY(const auto rows, child->sql_name == key.child
+                                       ? replica_.read(*child, children.condition)
+                                       : std::vector<exact_row>());
+    auto& followed = followed_[key.child_table];
+    followed.foreign_keys.insert(&key);
+    followed.needs_keys |= needs_keys;
+    followed.changes_keys |= !part_of(values, child->key).empty();
+    if (rows.size() != children.count || fires_triggers(*child) || is_shared(key.child_table)
+        || (needs_keys && child->key.empty()) || followed.can_lose_rows()
+        || std::ranges::any_of(replica_.foreign_keys(), refers_to_values))
+      return refusal("only you can change them (foreign key " + key.name + ")");
+    if (!needs_keys) row.followers.push_back({child, children.condition, values});
+    for (const auto& child_row : needs_keys ? std::span(rows) : std::span<const exact_row>())
+      row.followers.push_back(
+          {child, matching(local_.sql(), *child, part_of(child_row, child->key)), values});
+    return {};
+  }
+
+  /// Follows ON DELETE CASCADE and SET NULL, but not into shared tables.
+  result<void> cascade(const goal& root, const local_table& parent,
+                       const std::string& whole_table, const exact_row& row, int depth) {
+    for (const auto& key : replica_.foreign_keys()) {
+      if (key.parent_table != whole_table) continue;
+      TALLYMESH_TRY(const auto children, replica_.referrers_of(key, parent, row));
+      if (children.count == 0 || (is_shared(key.child_table) && depth == 0))
+        continue; // the chain may delete them too
+      TALLYMESH_TRY(const auto* described, replica_.describe(key.child_name));
+      const auto& child = *described;
+
+      const bool deletes = key.on_delete == foreign_key::action::cascade;
+      if (is_shared(key.child_table) || depth == max_cascade_depth
+          || child.sql_name != key.child || fires_triggers(child)
+          || !(deletes
+               || (key.on_delete == foreign_key::action::set_null && !child.key.empty())))
+        return rejected("rows of " + key.child
+                        + " depend on it, and only you can change them (foreign key " + key.name
+                        + ")");
+      TALLYMESH_CHECK(follow(root, key, child, children, depth));
+    }
+    return {};
+  }
+
+  result<void> follow(const goal& root, const foreign_key& key, const local_table& child,
+                      const replica::referrers& children, int depth) {
+    const auto& condition = children.condition;
+    const bool deletes = key.on_delete == foreign_key::action::cascade;
+    std::vector<std::string> columns;
+    exact_row nulls;
+    for (const auto& part : key.parts)
+      if (part.is_cleared) nulls[columns.emplace_back(part.child)];
+    TALLYMESH_TRY(const auto rows, replica_.read(child, condition));
+    if (rows.size() != children.count)
+      return rejected("the rows of " + key.child
+                      + " that depend on it cannot be told from others");
+    cascaded_ += rows.size();
+    for (const auto& row : rows) {
+      if (deletes) {
+        TALLYMESH_CHECK(cascade(root, child, key.child_table, row, depth + 1));
+      }
+      if (is(root, row_write::kind::erase) && deletes) continue; // R4.2
+      TALLYMESH_CHECK(replica_.keep(
+          {child.name, deletes ? undo_copy::kind::remove : undo_copy::kind::update,
+           part_of(row, child.key), deletes ? row : part_of(row, columns), root.key, height_}));
+    }
+    return deletes ? replica_.remove(child, condition)
+                   : replica_.update(child, nulls, condition);
+  }
+
+  // --- The writes
+
+  result<void> write_all() {
+    std::vector<std::size_t> left;
+    for (std::size_t i = 0; i < goals_.size(); ++i) {
+      if (is(goals_[i], row_write::kind::replace) || is(goals_[i], row_write::kind::clear)) {
+        TALLYMESH_CHECK(remove_erased_values(goals_[i]));
+      }
+      TALLYMESH_CHECK(clear_anonymised_values(goals_[i]));
+      if (is(goals_[i], row_write::kind::displace) && !is_update(goals_[i])) {
+        TALLYMESH_CHECK(remove_displaced(goals_[i]));
+      }
+      if (!is(goals_[i], row_write::kind::clear)) left.push_back(i);
+    }
+    if (!violations_.empty()) return {};
+    // A trigger may insert a row that arrives too, and would fail if that were there first.
+    std::stable_partition(left.begin(), left.end(), [&](auto i) {
+      return goals_[i].binding->fires_triggers && !goals_[i].exists;
+    });
+    std::vector<std::size_t> renumbered; // no UPDATE can set such a column
+    std::ranges::copy_if(left, std::back_inserter(renumbered), [&](auto i) {
+      return writes_column(goals_[i], &local_column::is_always_numbered);
+    });
+    TALLYMESH_CHECK(take_out(renumbered));
+    if (!fires_triggers_) { // most batches need no second look
+      const auto before = goals_;
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&]() -> result<void> {
+        for (const auto i : left) {
+          auto& row = goals_[i];
+          TALLYMESH_CHECK(replica_.collect_writes(row.values && row.referrers.empty()
+                                                  && row.followers.empty()));
+          TALLYMESH_CHECK(write(row));
+        }
+        return replica_.collect_writes(false);
+      }));
+      if (!reason) return {};
+      goals_ = before;
+    }
+    const auto write_one = [&](std::size_t i) { return write(goals_[i]); };
+    TALLYMESH_TRY(auto reasons, in_passes(replica_, left, write_one));
+    // Rows that wait for each other. Each remedy is tried only on those that are still left.
+    for (const auto remedy : {&row_writer::vacate_unique_values, &row_writer::cut_references,
+                              &row_writer::take_out}) {
+      if (left.size() < 2) break;
+      TALLYMESH_CHECK((this->*remedy)(left));
+      TALLYMESH_TRY(reasons, in_passes(replica_, left, write_one));
+    }
+    for (std::size_t i = 0; i < left.size(); ++i) {
+      TALLYMESH_TRY(const auto dependents, dependents_of(goals_[left[i]], false));
+      blame(goals_[left[i]], dependents.value_or(violation{false, reasons[i]}));
+    }
+    return {};
+  }
+
+  /// R6.3: an insert then gives the unshared columns the values of the new row.
+  result<void> remove_displaced(goal& row) {
+    if (!row.referrers.empty()) TALLYMESH_CHECK(replica_.skip_foreign_keys());
+    auto old = row;
+    old.values.reset();
+    old.followers.clear();
+    row.is_taken_out = true;
+    row.exists = false;
+    TALLYMESH_TRY(auto reason, replica_.attempt([&] { return write(old); }));
+    if (reason) blame(row, "another row takes its key, but " + *reason);
+    return {};
+  }
+
+  /// Changes the goal only if it succeeds.
+  result<void> write(goal& row) {
+    auto exists = row.exists;
+    if (fires_triggers_) { // one of them may have been faster
+      TALLYMESH_TRY(exists,
+                    local_.exists("has_matching_rows", {{"table", row.binding->table.sql_name},
+                                                        {"condition", row.condition}}));
+    }
+    if (exists && !replica_.skips_foreign_keys()) {
+      TALLYMESH_TRY(const auto dependents, dependents_of(row, true));
+      if (dependents) return rejected(dependents->problem);
+    }
+    const bool is_unconfirmed_delete =
+        exists && !row.values && !(row.write && row.write->cascades);
+    // What triggers do needs the foreign keys.
+    const bool counts_deletes = is_unconfirmed_delete && row.binding->fires_triggers,
+               deletes_alone = is_unconfirmed_delete && !counts_deletes;
+    if (deletes_alone) {
+      TALLYMESH_CHECK(replica_.probe_removal(table_of(row), row.condition));
+    }
+    TALLYMESH_TRY(const auto deleted_before, counts_deletes ? deleted_rows() : 0);
+    if (row.values && exists) {
+      exact_row cells;
+      for (const auto* shared : row.binding->columns())
+        if (!shared->column.is_key && row.outdated.contains(shared->field->name))
+          cells[shared->column.name] = cell_for(*shared, *row.values);
+      TALLYMESH_CHECK(replica_.update(table_of(row), cells, row.condition));
+    } else if (row.values) {
+      TALLYMESH_CHECK(replica_.insert(table_of(row), whole_row(row)));
+    } else if (exists) {
+      TALLYMESH_CHECK(deletes_alone ? replica_.remove_alone(table_of(row), row.condition)
+                                    : replica_.remove(table_of(row), row.condition));
+    }
+    for (const auto& [table, condition, values] : row.followers) {
+      TALLYMESH_CHECK(replica_.update(*table, values, condition));
+    }
+    TALLYMESH_TRY(const auto deleted_after, counts_deletes ? deleted_rows() : 0);
+    row.exists = row.values.has_value();
+    row.followers.clear();
+    if (!fires_triggers_) return {};
+    TALLYMESH_TRY(const auto shared_deletes, note_side_effects(row.cause));
+    if (deleted_after - deleted_before > shared_deletes) // R2.5
+      blame(row,
+            "a trigger would delete " + grouped(deleted_after - deleted_before - shared_deletes)
+                + " other rows, which undo cannot restore",
+            true);
+    return {};
+  }
+
+  /// For an insert. A row that was taken out gets its other columns back.
+  exact_row whole_row(const goal& row) const {
+    auto cells = cells_for(*row.binding, *row.values);
+    cells.insert(row.carried.begin(), row.carried.end());
+    if (is_update(row)) cells.insert(row.old_row.begin(), row.old_row.end());
+    for (const auto* shared : row.binding->columns())
+      cells.try_emplace(shared->column.name);
+    return cells;
+  }
+
+  result<std::uint64_t> deleted_rows() {
+    TALLYMESH_TRY(const auto counter, local_.select("count_deleted_rows"));
+    return counter.at(0).number("Value");
+  }
+
+  /// Who still refers to the old row. `only_acting`: by keys with which the database would
+  /// change these rows.
+  result<std::optional<violation>> dependents_of(const goal& row, bool only_acting) {
+    for (const auto& [key, children] : row.referrers) {
+      const bool acts = row.values ? key.on_update != foreign_key::action::none
+                                   : key.on_delete != foreign_key::action::none;
+      if ((only_acting && !acts) || is(row, row_write::kind::replace)) continue;
+      const auto others =
+          key.child_table == key.parent_table ? " and not (" + row.condition + ")" : "";
+      TALLYMESH_TRY(const auto count,
+                    replica_.count_children(key, children.condition + others));
+      if (count > 0) return std::optional(referenced_by(key, count, !row.values));
+    }
+    return std::optional<violation>();
+  }
+
+  violation referenced_by(const foreign_key& key, std::uint64_t count,
+                          bool is_delete = false) const {
+    const bool follows = key.on_delete == foreign_key::action::cascade
+                         || key.on_delete == foreign_key::action::set_null;
+    const auto rows = grouped(count) + (count == 1 ? " row of " : " rows of ") + key.child
+                      + (count == 1 ? " refers" : " refer") + " to it";
+    if (is_shared(key.child_table))
+      return {true,
+              rows
+                  + ". That table is shared, so no retry helps; their writer must delete or "
+                    "change them",
+              true};
+    if (is_delete && !follows)
+      return {true,
+              rows
+                  + ". The foreign key does not cascade, so no retry helps; the row goes when "
+                    "nothing refers to it",
+              true};
+    return {true, rows};
+  }
+
+  /// Returns whether the column has taken one.
+  result<bool> set_placeholder(const goal& row, const local_column& column) {
+    for (const auto& content : placeholders(column, ++placeholder_serial_)) {
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
+        return replica_.update(table_of(row), {{column.name, content}}, row.condition);
+      }));
+      if (!reason) return true;
+    }
+    return false;
+  }
+
+  /// Changing it could make the database change or refuse other rows.
+  bool is_referenced(const goal& row, const std::string& column) const {
+    return std::ranges::any_of(keys_into(row), [&](const foreign_key* key) {
+      return std::ranges::count(key->parts, column, &foreign_key::part::parent) > 0;
+    });
+  }
+
+  /// R4.2
+  result<void> remove_erased_values(goal& row) {
+    if (is(row, row_write::kind::replace)) { // if it cannot go, it is overwritten
+      const auto keys = keys_into(row);
+      const auto acts = [](const foreign_key* key) {
+        return key->on_delete != foreign_key::action::none;
+      };
+      if (row.binding->fires_triggers
+          || (!replica_.skips_foreign_keys() && std::ranges::any_of(keys, acts)))
+        return {};
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
+        return replica_.remove_alone(table_of(row), row.condition);
+      }));
+      row.is_taken_out = !reason;
+      row.exists = !row.is_taken_out;
+      return {};
+    }
+    row.values.emplace();
+    cleared_.insert(row.key);
+    std::vector<std::string> kept;
+    for (const auto* shared : row.binding->columns()) {
+      if (shared->column.is_key || shared->column.is_generated) continue;
+      TALLYMESH_TRY(const bool is_cleared, is_referenced(row, shared->column.name)
+                                               ? false
+                                               : set_placeholder(row, shared->column));
+      if (!is_cleared) kept.push_back(shared->column.name);
+    }
+    if (!kept.empty()) not_cleared_[row.key] = joined(kept);
+    return {};
+  }
+
+  /// R4.7
+  result<void> clear_anonymised_values(const goal& row) {
+    for (const auto& name : row.write->cleared) {
+      const auto* shared = row.binding->column_of(name);
+      if (shared == nullptr || shared->column.is_generated) continue;
+      cleared_.insert(row.key);
+      TALLYMESH_TRY(const bool is_cleared,
+                    row.referrers.empty() || !is_referenced(row, shared->column.name)
+                        ? set_placeholder(row, shared->column)
+                        : false);
+      if (!is_cleared)
+        blame(row, "it is anonymised, but the column " + shared->column.name
+                       + " takes no other value");
+    }
+    return {};
+  }
+
+  result<void> vacate_unique_values(const std::vector<std::size_t>& left) {
+    for (const auto i : left) {
+      const auto& row = goals_[i];
+      if (!row.exists || !row.values) continue;
+      for (const auto& name : row.outdated) {
+        const auto* shared = row.binding->column_of(name);
+        if (shared == nullptr || !shared->column.is_unique || shared->column.is_key
+            || (!replica_.skips_foreign_keys() && is_referenced(row, shared->column.name)))
+          continue;
+        TALLYMESH_CHECK(set_placeholder(row, shared->column));
+      }
+    }
+    return {};
+  }
+
+  /// Where foreign keys cannot be switched off, references are NULL for a moment.
+  result<void> cut_references(const std::vector<std::size_t>& left) {
+    TALLYMESH_CHECK(replica_.skip_foreign_keys());
+    if (replica_.skips_foreign_keys()) return {};
+    for (const auto i : left) {
+      auto& row = goals_[i];
+      if (row.exists == row.values.has_value()) continue;
+      auto cells = row.values ? whole_row(row) : exact_row();
+      for (const auto& key : replica_.foreign_keys())
+        for (const auto& part : key.parts)
+          if (const auto* column = table_of(row).find(part.child);
+              key.child_table == row.binding->table.sql_name && column != nullptr
+              && column->is_nullable && (!row.values || cells.contains(part.child)))
+            cells[part.child] = {};
+      TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
+        return row.values ? replica_.insert(table_of(row), cells)
+                          : replica_.update(table_of(row), cells, row.condition);
+      }));
+      row.exists = row.exists || !reason;
+    }
+    return {};
+  }
+
+  /// Whether it is an update of a column with this property.
+  bool writes_column(const goal& row, bool local_column::*property) const {
+    return is_update(row) && std::ranges::any_of(row.outdated, [&](const auto& name) {
+             const auto* shared = row.binding->column_of(name);
+             return shared != nullptr && !shared->column.is_key && shared->column.*property;
+           });
+  }
+
+  /// Deletes rows, to insert them again with their new values, where nothing else can notice
+  /// it.
+  result<void> take_out(const std::vector<std::size_t>& left) {
+    for (const auto i : left) {
+      auto& row = goals_[i];
+      const bool is_parent =
+          std::ranges::count(replica_.foreign_keys(), row.binding->table.sql_name,
+                             &foreign_key::parent_table)
+          > 0;
+      const bool helps = writes_column(row, &local_column::is_unique)
+                         || writes_column(row, &local_column::is_always_numbered);
+      if (!helps || row.is_taken_out || row.binding->fires_triggers
+          || (is_parent && !replica_.skips_foreign_keys()))
+        continue;
+      TALLYMESH_CHECK(replica_.read_catalog({row.binding}));
+      const auto read_and_remove = [&]() -> result<void> {
+        TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
+        if (found.size() != 1) return rejected("the row cannot be read");
+        row.old_row.merge(found.front());
+        return replica_.remove_alone(table_of(row), row.condition);
+      };
+      TALLYMESH_TRY(const auto reason, replica_.attempt(read_and_remove));
+      row.is_taken_out = !reason;
+      row.exists = !row.is_taken_out;
+    }
+    return {};
+  }
+
+  // --- After the writes
+
+  /// R2.3: rows that triggers have changed must get their old values back. Returns the number
+  /// of deletes among the captured changes.
+  result<std::uint64_t> note_side_effects(const row_key& cause) {
+    TALLYMESH_TRY(const auto captured, replica_.take_captured());
+    std::uint64_t deletes = 0;
+    for (const auto& change : captured) {
+      deletes += change.is_delete() ? 1 : 0;
+      if (change.table->is_keyless)
+        appended_[change.table].push_back(change.after && !change.before ? change.after->values
+                                                                         : value_map());
+      if (change.key.empty() || cleared_.contains(change.key)) continue;
+      const auto known = places_.find({change.table, change.key});
+      auto* row = known == places_.end() ? nullptr : &goals_[known->second];
+      if (row == nullptr) {
+        const auto binding =
+            std::ranges::find(plan_.tables, change.table,
+                              [](const table_binding& table) { return &table.rules; });
+        TALLYMESH_TRY(row, new_goal(*binding, change.key));
+        row->cause = cause;
+        if (change.before) row->values.emplace();
+      }
+      row->is_checked = false;
+      if (!change.old_key.empty()
+          || (change.is_delete() && row->values && !std::exchange(row->is_taken_out, false)))
+        violations_.try_emplace(
+            cause, violation{deleted_.contains(cause), "a trigger would remove a row of "
+                                                           + row->binding->settings.local
+                                                           + " that the chain has"});
+      if (!row->values || !change.before || change.is_delete()) continue;
+      for (const auto& [name, old] : change.before->values)
+        if (find(*row->values, name) == nullptr) put(*row->values, name, old);
+    }
+    return deletes;
+  }
+
+  /// Empty if the row is as it must be. Sets `outdated`.
+  result<std::string> deviation(goal& row) {
+    if (row.binding->rules.is_keyless) return std::string(); // see check_appended
+    const auto& table = row.binding->settings.local;
+    auto known = written_rows_.extract(row.key);
+    TALLYMESH_TRY(const auto now, known ? std::move(known.mapped())
+                                        : read_local_row(local_, *row.binding, row.key, ""));
+    const bool exists = now.state == local_row::presence::present;
+    if (!row.values) return exists ? "the database keeps a row of " + table : std::string();
+    if (!exists) return std::string("the database changes the key of the row");
+    row.outdated.clear();
+    for (const auto& [name, content] : *row.values)
+      if (const auto* written = find(now.values, name);
+          written == nullptr || *written != content)
+        row.outdated.insert(name);
+    if (row.outdated.empty()) return std::string();
+    const auto& column = row.binding->column_of(*row.outdated.begin())->column;
+    return "the column " + column.name + " (" + column.type + ") of " + table
+           + " would have another value than the chain"
+           + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns"
+                              : "; give it the type and the precision that the writer has");
+  }
+
+  /// Without triggers, one look at each row is enough.
+  result<void> read_written_rows() {
+    if (fires_triggers_ || goals_.size() < 2) return {};
+    std::vector<row_key> keys;
+    for (const auto& row : goals_)
+      keys.push_back(row.key);
+    TALLYMESH_CHECK(replica_.attempt([&]() -> result<void> {
+      TALLYMESH_TRY(written_rows_, read_together(local_, plan_, keys, ""));
+      return {};
+    }));
+    return {};
+  }
+
+  result<void> correct_all() {
+    for (int correction = 0; violations_.empty(); ++correction) {
+      TALLYMESH_CHECK(note_side_effects(goals_.empty() ? row_key() : goals_.front().cause));
+      bool has_corrected = false;
+      for (std::size_t i = 0; i < goals_.size(); ++i) {
+        if (std::exchange(goals_[i].is_checked, true)) continue;
+        TALLYMESH_TRY(auto problem, deviation(goals_[i]));
+        if (problem.empty()) continue;
+        std::optional<std::string> reason = std::move(problem);
+        if (fires_triggers_ && correction < max_corrections) {
+          TALLYMESH_TRY(reason, replica_.attempt([&] { return write(goals_[i]); }));
+          goals_[i].is_checked = false;
+          has_corrected = true;
+        }
+        if (reason) blame(goals_[i], std::move(*reason));
+      }
+      if (!has_corrected) break;
+    }
+    return {};
+  }
+
+  /// R2.4, R2.5
+  result<void> check(goal& row) {
+    if (row.write == nullptr || is(row, row_write::kind::clear)) return {};
+    if (row.binding->rules.is_keyless) {
+      TALLYMESH_TRY(auto problem, replica_.missing_parent(table_of(row), whole_row(row)));
+      if (!problem.empty()) blame(row, std::move(problem));
+    } else if (row.values && !row.meets_constraints) {
+      const auto changed = cells_for(*row.binding, row.write->values);
+      TALLYMESH_TRY(auto problem, replica_.violated_constraint(
+                                      table_of(row), row.condition,
+                                      is(row, row_write::kind::update) ? &changed : nullptr));
+      if (!problem.empty()) blame(row, std::move(problem));
+    }
+    for (const auto& [key, children] : row.referrers) {
+      TALLYMESH_TRY(const auto orphans, replica_.count_orphans(key, children));
+      if (orphans > 0) blame(row, referenced_by(key, orphans, !row.values));
+    }
+    return {};
+  }
+
+  /// New rows are checked together. Only a group with a fault is checked row by row.
+  result<void> check_inserts(const table_binding& binding) {
+    constexpr std::size_t rows_at_once = 100;
+    std::vector<goal*> inserted;
+    for (auto& row : goals_)
+      if (row.binding == &binding && is(row, row_write::kind::insert)
+          && !binding.rules.is_keyless)
+        inserted.push_back(&row);
+    const auto check_part = [&](const auto& part) -> result<void> {
+      const auto any = "("
+                       + join(
+                           part, [](const goal* row) { return row->condition; }, " or ")
+                       + ")";
+      TALLYMESH_TRY(const auto failure, replica_.attempt([&]() -> result<void> {
+        TALLYMESH_TRY(const auto problem,
+                      replica_.violated_constraint(replica_.table_of(binding), any, nullptr));
+        return problem.empty() ? result<void>() : rejected(problem);
+      }));
+      for (auto* row : part)
+        row->meets_constraints = !failure;
+      return {};
+    };
+    return inserted.size() < 2 ? result<void>() : in_parts(inserted, check_part, rows_at_once);
+  }
+
+  result<void> check_all() {
+    if (goals_.empty()) return {};
+    // Our writes now keep others from adding a key or a trigger to these tables.
+    std::set<const table_binding*> written;
+    for (const auto& row : goals_)
+      if (row.write != nullptr && written.insert(row.binding).second) {
+        TALLYMESH_CHECK(replica_.check_triggers(*row.binding));
+      }
+    TALLYMESH_CHECK(replica_.refresh_foreign_keys(false));
+    for (const auto* binding : written) {
+      TALLYMESH_CHECK(check_inserts(*binding));
+    }
+    TALLYMESH_CHECK(for_each_goal(std::bind_front(&row_writer::check, this)));
+    if (!violations_.empty()) return {};
+    // Only constraint triggers are left, and their error names no row.
+    TALLYMESH_TRY(const auto reason,
+                  replica_.attempt([&] { return local_.execute("check_constraints"); }));
+    for (const auto& row : goals_)
+      if (reason && (row.binding->fires_triggers || !fires_triggers_)) blame(row, *reason);
+    if (reason && violations_.empty()) return rejected(*reason);
+    return fires_triggers_ && violations_.empty() ? correct_all() : result<void>();
+  }
+
+  /// R2.3, R7.5: only the triggers show what has become of a row without a key. In SQLite they
+  /// can be off.
+  result<void> check_appended() {
+    for (const auto& binding : plan_.tables) {
+      if (!appended_.contains(&binding.rules)) continue;
+      const auto& table = binding.settings.local;
+      row_counts captured(binding);
+      for (const auto& values : appended_.at(&binding.rules))
+        captured.add(values);
+      for (const auto& row : goals_)
+        if (row.binding == &binding && !captured.take(*row.values))
+          blame(row, "a column of " + table + " would have another value than the chain");
+      if (!violations_.empty() || captured.size() == 0) continue;
+      const violation found{false, "a trigger would change " + table
+                                       + ", which has no key, so that cannot be taken back"};
+      for (const auto& row : goals_)
+        if (row.binding->fires_triggers) violations_.try_emplace(row.cause, found);
+      if (violations_.empty())
+        violations_.try_emplace(goals_.empty() ? row_key() : goals_.front().cause, found);
+    }
+    return {};
+  }
+
+  replica& replica_;
+  local_database& local_;
+  const plan& plan_;
+  const std::uint64_t height_;
+  const bool fires_triggers_;
+  std::deque<goal> goals_;
+  std::map<std::pair<const captured_table*, row_key>, std::size_t> places_; ///< in `goals_`
+  std::set<row_key> deleted_, cleared_;
+  std::map<row_key, local_row> written_rows_;
+  std::map<std::string, followed_table> followed_; ///< by name
+  std::size_t placeholder_serial_ = 0, cascaded_ = 0;
+  std::map<row_key, std::string> not_cleared_;
+  std::map<const captured_table*, std::vector<value_map>>
+      appended_; ///< captured, of tables without a key
+  std::map<row_key, violation> violations_;
+};
+
+} // namespace
+
+result<std::map<row_key, local_row>> lock_local_rows(local_database& local, const plan& planned,
+                                                     const applying::lock_rows& request) {
+  const auto for_update = local.sql().fill("lock_for_update"),
+             for_delete = local.sql().fill("lock_for_delete");
+  std::map<row_key, local_row> rows;
+  std::optional<error> fatal;
+  // A busy row only waits. Without this, `attempt` would give up the transaction.
+  const auto not_locked = [](const error& cause) {
+    return cause.code == errc::overloaded ? rejected(cause.context) : cause;
+  };
+  const auto lock = [&](const row_key& key) -> result<void> {
+    auto row = read_local_row(local, *planned.receiver_of(key.table), key,
+                              request.deleted.contains(key) ? for_delete : for_update);
+    const bool is_locked = !row && row.error().code == errc::overloaded;
+    // A key that does not fit its column is an error in some databases, and then has no row.
+    rows[key] =
+        row ? std::move(*row)
+            : local_row{is_locked ? local_row::presence::locked : local_row::presence::absent};
+    if (row) return {};
+    if (!is_locked && row.error().code != errc::refused) fatal = row.error();
+    return fatal.value_or(not_locked(row.error()));
+  };
+  TALLYMESH_TRY(const auto failure, local.attempt([&]() -> result<void> {
+    std::vector<row_key> kept;
+    std::ranges::set_difference(request.keys, request.deleted, std::back_inserter(kept));
+    if (auto found = read_together(local, planned, kept, for_update))
+      rows = std::move(*found);
+    else
+      return not_locked(found.error());
+    for (const auto& key : request.keys)
+      if (!rows.contains(key)) {
+        TALLYMESH_CHECK(lock(key));
+      }
+    return {};
+  }));
+  for (const auto& key : request.keys)
+    if (failure && !fatal) {
+      TALLYMESH_CHECK(local.attempt([&] { return lock(key); }));
+    }
+  if (fatal) return *fatal;
+  return rows;
+}
+
+result<void> wait_for_row(replica& transaction, const plan& planned, const row_key& key) {
+  auto& local = transaction.local;
+  const auto lock = [&]() -> result<void> {
+    TALLYMESH_CHECK(read_local_row(local, *planned.receiver_of(key.table), key,
+                                   local.sql().fill("wait_for_row")));
+    return {};
+  };
+  return transaction.with_limited_waits([&]() -> result<void> {
+    TALLYMESH_CHECK(transaction.attempt(lock));
+    return {};
+  });
+}
+
+result<applying::rows_written> write_local_rows(replica& transaction, const plan& planned,
+                                                std::span<const row_write> writes,
+                                                std::uint64_t height) {
+  applying::rows_written written;
+  const auto write = [&]() -> result<void> {
+    TALLYMESH_TRY(written, row_writer(transaction, planned, height).run(writes));
+    return {};
+  };
+  TALLYMESH_CHECK(writes.empty() ? write() : transaction.with_limited_waits(write));
+  return written;
+}
+
+result<std::uint64_t> count_dependents(local_database& local, const plan& planned) {
+  TALLYMESH_TRY(
+      const auto rows,
+      local.select("inbox_keys_with_status", {{"status", constant(inbox_status::referenced)}}));
+  std::vector<row_write> writes;
+  for (const auto& row : rows)
+    if (const auto key = row_key::from_text(row["row_key"]);
+        planned.receiver_of(key.table) != nullptr)
+      writes.push_back({.key = key, .action = row_write::kind::erase, .cascades = true});
+  replica transaction(local, planned);
+  const auto begun = transaction.begin();
+  const auto count =
+      begun ? row_writer(transaction, planned, 0).cascade_only(writes) : begun.error();
+  TALLYMESH_CHECK(local.run("rollback"));
+  return count;
+}
+
+} // namespace tallymesh::tally::sync
