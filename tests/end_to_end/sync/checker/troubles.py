@@ -404,8 +404,10 @@ def steady_writes(scenario):
 def huge_transaction(scenario):
     """Rows are inserted in smaller transactions, and then updated in one. That must not need much more memory."""
     application, rows = scenario.applications[0], scenario.options.huge_rows
-    for _ in range(rows // BUFFERED_ROWS):
-        scenario.await_arrival(application.commit('insert', lambda statements: statements.insert('huge', BUFFERED_ROWS)))
+    with stopped(scenario, scenario.source):  # Kafka's client reads ahead, so it needs a backlog of as many rows
+        inserts = [application.commit('insert', lambda statements: statements.insert('huge', BUFFERED_ROWS)) for _ in range(rows // BUFFERED_ROWS)]
+    for insert in inserts:
+        scenario.await_arrival(insert)
     peaks = [site.peak_memory_bytes() for site in scenario.sites]
     update = application.commit('huge update', lambda statements: statements.execute('huge', 'id > 0', 'update huge set amount = 1 where id > 0'))
     scenario.await_arrival(update, 10 * scenario.options.patience)
