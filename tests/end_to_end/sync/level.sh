@@ -402,6 +402,32 @@ a_corrected_row_frees_its_transaction() {
   both_give 'select count(*) from orders' 0
 }
 
+scenario a_row_of_the_initial_load_can_be_corrected
+a_row_of_the_initial_load_can_be_corrected() {
+  create_orders
+  db "insert into orders (id, amount) values ('a', 1000), ('b', 1)"
+  init 0 --both-ways orders=trade.orders
+  once 1
+  db 'update orders set amount = 2'
+  on 0 retry "$(first_stuck)" --corrected
+  once
+  both_give 'select id from orders where amount = 2 order by id' a b
+}
+
+scenario a_correction_tells_apart_two_rows_with_a_deferred_key postgresql
+a_correction_tells_apart_two_rows_with_a_deferred_key() {
+  db "create table orders (id varchar(8) primary key deferrable initially deferred, amount decimal(9,2)); insert into orders values ('a', 1)"
+  init 0 --both-ways orders=trade.orders
+  once
+  db "begin; insert into orders values ('a', 1000); delete from orders where amount = 1; commit"
+  once 1
+  on 2 retry "$(first_stuck)" --corrected
+  db 'update orders set amount = 2'
+  on 0 retry "$(first_stuck)" --corrected
+  once
+  both_give 'select id from orders where amount = 2' a
+}
+
 scenario the_chain_wins_only_over_whole_transactions postgresql mariadb
 the_chain_wins_only_over_whole_transactions() {
   share_accounts --on-conflict chain

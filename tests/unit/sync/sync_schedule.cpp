@@ -87,7 +87,8 @@ BOOST_AUTO_TEST_CASE(nothing_overtakes_a_merged_operation_that_has_no_outcome) {
   all[0].steps.emplace_back();
   all[1].before = all[1].after = row_image{all[1].key, {{"n", "old"}}};
   all[1].after->values = {{"n", "new"}};
-  sending::sender sender(sending::options{"000000"});
+  sending::sender sender(
+      sending::options{.instance = "000000", .min_window = 2, .max_window = 2});
   const auto first_effect = [&](sending::window_read window) {
     sender.handle(sending::round_started{});
     return sender.handle(std::move(window)).front();

@@ -157,13 +157,17 @@ void sender::on(window_read window) {
     return on(round_started{});
   }
   // An operation can be sent again only whole. If it is merged, transactions that depend on it
-  // can be before the cut, and would overtake it. So it gets a round of its own.
+  // can be before the cut, and would overtake it. So if it does not fit into the largest
+  // window, it gets a round of its own.
   const auto is_cut_off = [&](const entry& change) {
     return window.unfinished.contains(change.operation);
   };
   if (const auto cut = std::ranges::find_if(window.entries, is_cut_off);
       cut != window.entries.end()) {
-    effects_.emplace_back(read_window{selected_, max_unit_steps + 1, false, cut->operation});
+    const bool is_largest = std::exchange(window_, options_.max_window) == options_.max_window;
+    effects_.emplace_back(
+        is_largest ? read_window{selected_, max_unit_steps + 1, false, cut->operation}
+                   : read_window{selected_, window_});
     return;
   }
   round_.entries = std::move(window.entries);
@@ -464,6 +468,13 @@ void sender::merge_loads(const std::vector<bool>& may_merge) {
 bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,
                                 std::uint64_t height) {
   using enum store_effect;
+  const auto fail = [&](outcome failure) {
+    if (is_merged(entries, options_.instance))
+      unmerge(entries, failure.cause, false);
+    else
+      round_.failures.push_back(std::move(failure));
+    return true;
+  };
   for (auto* change : entries) {
     if (!needs_dry_run(*change)) continue;
     const auto result = std::exchange(effects, effects.subspan(1)).front();
@@ -472,12 +483,9 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
       return true;
     }
     if (change->action == entry_action::backfill) continue;
-    if (result == retired) { // R4.2: it may also be erased, so its values are not sent
-      round_.failures.push_back({entries, entry_status::refused, "retired",
-                                 "the row is older than the table keeps its rows", height,
-                                 change});
-      return true;
-    }
+    if (result == retired) // R4.2: it may also be erased, so its values are not sent
+      return fail({entries, entry_status::refused, "retired",
+                   "the row is older than the table keeps its rows", height, change});
     const bool loads = change->action == entry_action::load
                        && change->decision != decision::overwrite && !change->seen;
     if (loads && result == unchanged) {
@@ -499,9 +507,7 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
       store_whole_counters(entries, *change, result == unknown);
     guard_against_erasure(entries, *change, was_found);
     if (why == nullptr) continue;
-    round_.failures.push_back(
-        {entries, entry_status::conflict, "conflict", why, height, change});
-    return true;
+    return fail({entries, entry_status::conflict, "conflict", why, height, change});
   }
   return false;
 }

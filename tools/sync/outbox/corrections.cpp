@@ -6,13 +6,42 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// Gives a row in JSON the columns of `source`, where it has them too (R7.8).
-std::string with_columns(const std::string& text,
-                         const std::map<std::string, json::value>& sources) {
+/// A refused entry, and those that follow it until its row is deleted or has another key.
+using row_history = std::vector<stored_entry>;
+
+/// Empty if the entry has no new row. With a deferred key, other rows can have the same key for
+/// a moment, and only their values tell them apart (R6.5).
+result<row_history> read_history(local_database& local, const plan& planned,
+                                 std::uint64_t number, const row_key& key) {
+  TALLYMESH_TRY(auto found, read_entries_of_rows(local, planned, nullptr, {key}, INT64_MAX));
+  row_history history;
+  for (auto& row : found[key]) {
+    const auto& change = row.change;
+    if (change.number < number) continue;
+    if (change.table == nullptr || change.problem) return row_history();
+    if (history.empty() && !change.after) break;
+    if (!history.empty()) {
+      const auto& last = history.back().change;
+      if (!last.after || last.key != key) break;
+      if (!change.before || change.before->key != key
+          || (change.table->has_deferred_key && change.before->values != last.after->values))
+        continue;
+    }
+    history.push_back(std::move(row));
+  }
+  return history;
+}
+
+/// Gives a row in JSON the fields of `sources`, where it has them too (R7.8). A column can have
+/// had another name.
+std::string with_fields(const table_binding& binding, const std::string& text,
+                        const std::map<std::string, json::value>& sources) {
   auto row = parse_exactly(text);
   if (!row || !row->is_object()) return text;
-  for (const auto& [column, source] : sources) {
-    const std::array names{column, no_unicode_mark + column, too_long_mark + column};
+  for (const auto& [field, source] : sources) {
+    std::vector<std::string> names;
+    for (const auto& column : binding.column_names_of({field}))
+      names.insert(names.end(), {column, no_unicode_mark + column, too_long_mark + column});
     std::size_t removed = 0;
     for (const auto& name : names)
       removed += row->get_object().erase(name);
@@ -23,16 +52,16 @@ std::string with_columns(const std::string& text,
   return json::serialize(*row);
 }
 
-/// `entries`: the refused one, and those that follow it until its row is deleted or has another
-/// key. Returns whether they had a correction.
-result<bool> correct(local_database& local, const table_binding& binding,
-                     std::span<const stored_entry> entries) {
+/// Returns whether the history had a correction.
+result<bool> correct(local_database& local, const plan& planned, const row_history& history) {
+  if (history.size() < 2) return false;
   const auto& sql = local.sql();
-  const auto& refused = entries.front();
-  const bool is_deleted = entries.size() > 1 && entries.back().change.is_delete();
-  if (is_deleted && refused.change.is_new_row()) {
+  const auto& refused = history.front();
+  const auto& binding = *planned.of_local(refused.stored.local_table);
+  const bool is_deleted = history.back().change.is_delete();
+  if (is_deleted && refused.change.action == entry_action::insert) {
     std::vector<std::uint64_t> numbers;
-    for (const auto& row : entries)
+    for (const auto& row : history)
       numbers.push_back(row.change.number);
     TALLYMESH_CHECK(in_parts(numbers, [&](const auto& part) {
       return local.execute("drop_entries", {{"numbers", number_list(part)}});
@@ -44,68 +73,58 @@ result<bool> correct(local_database& local, const table_binding& binding,
     return binding.rules.counters.contains(name)
            || std::ranges::count(binding.rules.key, name) > 0;
   });
-  std::map<std::string, json::value> sources; // by column, the row that has its right value
-  for (const auto& later : entries.subspan(1)) {
-    auto changed = changed_fields(later.change);
-    std::erase_if(changed, [&](const auto& name) { return !fields.contains(name); });
-    const auto row = parse_exactly(is_deleted ? refused.stored.expect : later.stored.arguments);
-    for (const auto& column : row ? binding.column_names_of(changed) : field_names())
-      sources[column] = *row;
-  }
+  std::map<std::string, json::value> sources; // by field, the row that has its right value
+  for (const auto& later : std::span(history).subspan(1))
+    if (const auto row =
+            parse_exactly(is_deleted ? refused.stored.expect : later.stored.arguments))
+      for (const auto& field : changed_fields(later.change))
+        if (fields.contains(field)) sources[field] = *row;
   if (sources.empty()) return false;
-  for (const auto& row : entries) {
+  const auto corrected = [&](const std::string& text) {
+    return sql.parameter(text_or_null(with_fields(binding, text, sources)));
+  };
+  for (const auto& row : history) {
     const auto& old = row.stored.expect;
     TALLYMESH_CHECK(local.execute(
         "replace_entry_rows",
         {{"number", row.change.number},
-         {"arguments",
-          sql.parameter(text_or_null(with_columns(row.stored.arguments, sources)))},
-         {"expect",
-          sql.parameter(text_or_null(&row == &refused ? old : with_columns(old, sources)))}}));
+         {"arguments", corrected(row.stored.arguments)},
+         {"expect", &row == &refused ? sql.parameter(text_or_null(old)) : corrected(old)}}));
   }
   return true;
 }
 
-result<bool> correct_row(local_database& local, const plan& planned, std::uint64_t number,
-                         const row_key& key) {
-  TALLYMESH_TRY(auto found, read_entries_of_rows(local, planned, nullptr, {key}, INT64_MAX));
-  auto& entries = found[key];
-  std::erase_if(entries, [&](const stored_entry& row) { return row.change.number < number; });
-  const auto is_readable = [](const stored_entry& row) {
-    return row.change.table != nullptr && !row.change.problem;
-  };
-  if (entries.empty() || !entries.front().change.after
-      || !std::ranges::all_of(entries, is_readable))
-    return false;
-  const auto last =
-      std::find_if(entries.begin() + 1, entries.end(), [&](const stored_entry& row) {
-        return row.change.is_delete() || row.change.old_key == key;
-      });
-  return correct(local, *planned.of_local(entries.front().stored.local_table),
-                 {entries.begin(), last == entries.end() ? last : last + 1});
-}
-
 } // namespace
 
+/// The application goes on meanwhile. So the corrections are read first, and then each of them
+/// is among the transactions that are joined. A row of an initial load belongs to no
+/// transaction.
 result<std::uint64_t> take_corrections(local_database& local, const entry_decoder& decoder,
                                        const std::string& failed) {
-  TALLYMESH_TRY(const auto open, unfinished_transactions::read(local, decoder, failed));
-  const auto joined = open.with_dependents(open.selected());
-  TALLYMESH_CHECK(open.join(local, joined));
-  const auto later = joined.size() - open.selected().size();
-  bool has_correction = later > 0;
   TALLYMESH_TRY(const auto causes,
                 local.select("refused_entries_of_rows", {{"condition", failed}}));
+  std::vector<row_history> histories;
   for (const auto& cause : causes) {
-    TALLYMESH_TRY(const bool is_corrected,
-                  correct_row(local, decoder.planned, cause.number("number"),
-                              row_key::from_text(cause["row_key"])));
+    TALLYMESH_TRY(histories.emplace_back(),
+                  read_history(local, decoder.planned, cause.number("first_entry"),
+                               row_key::from_text(cause["row_key"])));
+  }
+  std::uint64_t later = 0;
+  if (histories.size() != 1 || histories.front().empty()
+      || histories.front().front().change.action != entry_action::load) {
+    TALLYMESH_TRY(const auto open, unfinished_transactions::read(local, decoder, failed));
+    const auto joined = open.with_dependents(open.selected());
+    TALLYMESH_CHECK(open.join(local, joined));
+    later = joined.size() - open.selected().size();
+  }
+  bool has_correction = later > 0;
+  for (const auto& history : histories) {
+    TALLYMESH_TRY(const bool is_corrected, correct(local, decoder.planned, history));
     has_correction = has_correction || is_corrected;
   }
   if (has_correction) return later;
-  return make_error(
-      errc::refused,
-      "the application has not changed these rows since; correct them in the database first");
+  return make_error(errc::refused, "the application has not corrected the values that the "
+                                   "chain has refused; update them in the database first");
 }
 
 } // namespace tallymesh::tally::sync

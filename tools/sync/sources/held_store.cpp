@@ -130,15 +130,15 @@ error awaits_repair(const table_binding& binding) {
           + " was truncated or altered, and `tally sync run` has not repaired it yet");
 }
 
-result<std::set<row_key>> held_store::waiting_among(const table_binding& binding,
-                                                    std::set<row_key> keys) {
-  const auto all_rows = streaming::all_rows_of(binding.settings.chain);
-  keys.insert(all_rows);
-  TALLYMESH_TRY(const auto known, look_up(keys));
-  std::erase_if(keys, [&](const row_key& key) {
-    return !known.contains(key) || known.at(key).group == 0;
-  });
-  if (keys.contains(all_rows)) return awaits_repair(binding);
+result<std::set<row_key>> held_store::keys_of(const table_binding& binding) {
+  const auto& table = binding.settings.chain;
+  std::set<row_key> keys;
+  TALLYMESH_CHECK(each_page(table, std::nullopt, {}, [&](const held_rows& page) {
+    for (const auto& [key, row] : page)
+      if (row.group != 0) keys.insert(key);
+    return result<void>();
+  }));
+  if (keys.contains(streaming::all_rows_of(table))) return awaits_repair(binding);
   return keys;
 }
 

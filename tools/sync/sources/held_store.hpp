@@ -38,8 +38,8 @@ public:
   /// The rows of a table of the chain. `group`: none for all. `condition`: a section.
   result<void> each_page(const std::string& table, std::optional<std::uint64_t> group,
                          std::string_view condition, const page_visitor& visit);
-  /// Those of these rows of the table that wait. Errors: also conflict, if all its rows do.
-  result<std::set<row_key>> waiting_among(const table_binding& binding, std::set<row_key> keys);
+  /// The rows of a table that wait. Errors: also conflict, if all its rows do.
+  result<std::set<row_key>> keys_of(const table_binding& binding);
 
   /// Can be repeated for one operation. `height`: of the chain now. Returns the staged digest.
   result<std::string> stage(const streaming::held_update& update, std::uint64_t operation,

@@ -125,9 +125,9 @@ public:
     if (is_whole_)
       TALLYMESH_CHECK(binding_.rules.is_keyless ? compare_without_key() : compare());
     if (has_given_up_ || binding_.receives) // L9
-      return job_.local.suspect(binding_.settings.local, has_given_up_
-                                                             ? "changes of it were discarded"
-                                                             : "it was repaired");
+      return job_.held.suspect(binding_.settings.local, has_given_up_
+                                                            ? "changes of it were discarded"
+                                                            : "it was repaired");
     return {};
   }
 

@@ -40,12 +40,17 @@ result<void> stream_sender::open() {
   const bool is_ours = stored.digest == digest || stored.staged_digest == digest;
   if (!is_ours) TALLYMESH_CHECK(held_.start_over(digest != nothing_held));
   if (is_ours && stored.digest != digest) TALLYMESH_CHECK(held_.keep_staged());
-  for (const auto& binding : plan_.tables)
-    if (binding.sends_by_log && stored.suspected_ms < position_.suspected_ms)
-      TALLYMESH_CHECK(
-          held_.suspect(binding.settings.local,
-                        "the state is older than the last time that a table was unverified",
-                        position_.suspected_ms));
+  const auto suspect_all = [&]() -> result<void> {
+    for (const auto& binding : plan_.tables)
+      if (binding.sends_by_log)
+        TALLYMESH_CHECK(
+            held_.suspect(binding.settings.local,
+                          "the state is older than the last time that a table was unverified",
+                          position_.suspected_ms));
+    return {};
+  };
+  if (stored.suspected_ms < position_.suspected_ms)
+    TALLYMESH_CHECK(local_.ours().transaction(suspect_all));
   // A repair that was interrupted ends its own transaction.
   TALLYMESH_TRY(const auto repairs,
                 held_.look_up({{streaming::open_table, position_.open_id}}));

@@ -404,8 +404,9 @@ where ({is_stuck} or status = 'pending' and operation_id is null) and {members}
 select number from {tally_outbox} where {condition}
 
 -- name: refused_entries_of_rows
-select number, row_key from {tally_outbox}
+select min(number) as first_entry, row_key from {tally_outbox}
 where status = 'refused' and reason not in ('transaction', 'outcome_unknown') and row_key <> '-' and {condition}
+group by row_key
 
 -- name: replace_entry_rows
 update {tally_outbox} set arguments = {arguments}, expect = {expect} where number = {number}

@@ -98,6 +98,7 @@ public:
     const auto read_all = [&]() -> result<void> {
       TALLYMESH_TRY(snapshot_, transaction_snapshot::read(local_));
       TALLYMESH_CHECK(read_state());
+      TALLYMESH_TRY(waiting_, held_.keys_of(binding_));
       return each_local_row(local_, binding_, visit);
     };
     return local_.transaction(read_all, "begin_snapshot");
@@ -105,7 +106,8 @@ public:
 
   result<std::set<row_key>> unsent_among(std::set<row_key> keys,
                                          std::uint64_t height) override {
-    TALLYMESH_TRY(auto unsent, held_.waiting_among(binding_, keys));
+    auto unsent = std::exchange(waiting_, {});
+    std::erase_if(unsent, [&](const row_key& key) { return !keys.contains(key); });
     TALLYMESH_CHECK(each_unsent(height, [&](const log_backlog::unsent_change& logged) {
       for (const auto* key : {&logged.change->key, &logged.change->old_key})
         if (keys.contains(*key)) unsent.insert(*key);
@@ -140,6 +142,7 @@ private:
   held_store held_;
   log_backlog backlog_;
   transaction_snapshot snapshot_;
+  std::set<row_key> waiting_;
 };
 
 } // namespace

@@ -110,6 +110,7 @@ result<void> sender_driver::read_entries(sending::window_read& window,
                                          const sending::read_window& request) {
   std::vector<outbox_row> rows;
   std::size_t size = 0;
+  const auto max_bytes = request.operation.empty() ? max_window_bytes : SIZE_MAX;
   TALLYMESH_CHECK(local_.each_row(
       "read_window",
       {{"condition", condition},
@@ -122,11 +123,11 @@ result<void> sender_driver::read_entries(sending::window_read& window,
        {"status", constant(request.status)},
        {"count", request.max_entries}},
       [&](database::session::row values) {
-        if (size >= max_window_bytes) return;
+        if (size >= max_bytes) return;
         const auto& row = rows.emplace_back(outbox_row::from(local_.sql(), values));
         size += row.arguments.size() + row.expect.size() + row.request.size();
       }));
-  window.is_cut = rows.size() == request.max_entries || size >= max_window_bytes;
+  window.is_cut = rows.size() == request.max_entries || size >= max_bytes;
   window.size_bytes = size;
   window.entries.reserve(rows.size());
   const entry_decoder decoder{plan_, chain_};

@@ -126,6 +126,7 @@ public:
   result<void> read(const std::function<result<void>()>& read_state,
                     const row_visitor& visit) override {
     TALLYMESH_CHECK(read_state());
+    TALLYMESH_TRY(waiting_, held_store(plan_, local_).keys_of(binding_));
     return local_.topics().each_row(binding_, [&](const value_map& columns) {
       return visit(kafka::image_of(binding_, columns));
     });
@@ -133,7 +134,8 @@ public:
 
   result<std::set<row_key>> unsent_among(std::set<row_key> keys,
                                          std::uint64_t height) override {
-    TALLYMESH_TRY(auto unsent, held_store(plan_, local_).waiting_among(binding_, keys));
+    auto unsent = std::exchange(waiting_, {});
+    std::erase_if(unsent, [&](const row_key& key) { return !keys.contains(key); });
     const auto note = [&](const row_image& row) {
       if (keys.contains(row.key)) unsent.insert(row.key);
       return unsent.size() < keys.size();
@@ -156,6 +158,7 @@ private:
   const plan& plan_;
   local_database& local_;
   chain_view& chain_;
+  std::set<row_key> waiting_;
 };
 
 } // namespace

@@ -148,13 +148,16 @@ result<void> replica::with_limited_waits(const std::function<result<void>()>& wo
 result<std::optional<std::string>> replica::attempt(const std::function<result<void>()>& work) {
   constexpr std::chrono::seconds pause(30);
   const auto began = clock::now();
-  TALLYMESH_TRY(auto reason, local.attempt([&]() -> result<void> {
+  std::optional<error> lock;
+  auto reason = local.attempt([&]() -> result<void> {
     auto done = work();
     if (done || on_lock_ == lock_policy::fail || done.error().code != errc::overloaded)
       return done;
+    lock = done.error();
     return make_error(errc::refused, locked_problem);
-  }));
-  if (reason != locked_problem || on_lock_ != lock_policy::wait) return reason;
+  });
+  if (lock && !reason) return *lock; // in MySQL, a deadlock ends the whole transaction
+  if (!lock || on_lock_ != lock_policy::wait) return reason;
   lost_time_ += clock::now() - began;
   next_wait_ = clock::now() + pause;
   on_lock_ = lock_policy::refuse;

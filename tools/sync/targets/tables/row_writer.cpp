@@ -553,6 +553,10 @@ private:
       TALLYMESH_CHECK((this->*remedy)(left));
       TALLYMESH_TRY(reasons, in_passes(replica_, left, write_one));
     }
+    // The others can have failed only because these have.
+    for (std::size_t i = 0; i < left.size(); ++i)
+      if (reasons[i] == locked_problem) blame(goals_[left[i]], reasons[i]);
+    if (std::ranges::count(reasons, locked_problem) > 0) return {};
     for (std::size_t i = 0; i < left.size(); ++i) {
       TALLYMESH_TRY(const auto dependents, dependents_of(goals_[left[i]], false));
       blame(goals_[left[i]], dependents.value_or(violation{false, reasons[i]}));
