@@ -499,6 +499,45 @@ a_locked_parent_holds_up_only_the_transactions_that_need_it() {
   stop
 }
 
+scenario a_locked_table_holds_up_no_other postgresql mariadb
+a_locked_table_holds_up_no_other() {
+  local lock='begin; lock table items, mirrored;'
+  is postgresql || lock='lock tables items write, mirrored write;'
+  create_items
+  create_orders
+  fill_items 30
+  put counters '{"id":1,"n":1}'
+  init 0 --both-ways items=trade.items --both-ways orders=trade.orders --mirror trade.counters=mirrored
+  start
+  soon state_is '.state == "running" and .pending == 0 and .lag_blocks == 0'
+  open_session "$lock"
+  delete items {1..12}
+  put counters '{"id":2,"n":2}'
+  erase counters 1
+  put orders "$(new_order a 1)"
+  soon db_is 'select id from orders' a
+  db_gives 'select count(*) from tally_inbox where was_erased = 1' 1
+  exec 4>&-
+  soon db_is 'select id from mirrored' 2
+  soon db_is 'select count(*) from items' 18
+  stop
+}
+
+scenario a_stopped_process_does_not_hide_a_restore sqlite
+a_stopped_process_does_not_hide_a_restore() {
+  create_items
+  share_items 2 --capture
+  db 'pragma wal_checkpoint(truncate)' > /dev/null
+  cp "$scratch/erp.db" backup.db
+  db 'update items set quantity = 5'
+  once
+  on 0 status
+  rm "$scratch"/erp.db*
+  cp backup.db "$scratch/erp.db"
+  on 1 status
+  out_has 'restored from an older copy'
+}
+
 scenario a_row_that_is_never_free_gets_its_change postgresql mariadb
 a_row_that_is_never_free_gets_its_change() {
   local hold='select pg_sleep(0.2)' sessions=()

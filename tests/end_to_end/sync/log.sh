@@ -235,6 +235,26 @@ a_logged_child_waits_for_its_refused_parent() {
   app_gives 'select id from parts' 1 2 3 4 5
 }
 
+scenario a_repair_that_waits_is_reported_although_its_row_keeps_changing postgresql
+a_repair_that_waits_is_reported_although_its_row_keeps_changing() {
+  db "$log_items; create table unshared (id int)"
+  share_log --except unshared
+  sed -i '1i max_lag_seconds = 5' sync.toml
+  db "insert into items values (1, 'a', 'NaN', 0)"
+  once 1
+  open_session 'begin; insert into unshared values (1);'
+  start
+  is_late_after_a_change() {
+    db 'update items set quantity = 1, cost = cost + 1'
+    state_is '(.problem | contains("the snapshot waits")) and .sending_lag_ms > 5000'
+  }
+  soon is_late_after_a_change
+  echo 'rollback;' >&4
+  soon state_is '.pending == 0'
+  stop
+  app_gives 'select id from items' 1
+}
+
 scenario a_deferred_key_in_the_log_sends_its_net_effect postgresql
 a_deferred_key_in_the_log_sends_its_net_effect() {
   db "create table items (id int primary key deferrable initially deferred, name text); alter table items replica identity full;

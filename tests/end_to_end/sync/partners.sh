@@ -398,6 +398,20 @@ a_mirror_claims_no_height_until_the_chain_ends_a_transaction() {
   db_gives "$claim" 1
 }
 
+scenario a_mirror_shows_no_row_before_the_one_that_it_refers_to sqlite
+a_mirror_shows_no_row_before_the_one_that_it_refers_to() {
+  init 0 --mirror trade.orders=mirrored --mirror trade.lines=mirrored_lines
+  once
+  send_part a "$(new_order part 1)"
+  once 1
+  put lines '{"orderId":"part","n":1}'
+  once 1
+  db_gives 'select count(*) from mirrored_lines' 0
+  end_parts a
+  once
+  db_gives 'select count(*) from mirrored_lines' 1
+}
+
 scenario a_text_in_a_boolean_column_is_refused sqlite
 a_text_in_a_boolean_column_is_refused() {
   db "create table kinds (id varchar(8) primary key, flag boolean); insert into kinds values ('a', 1), ('b', 'true')"

@@ -9,6 +9,7 @@
 #include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/topic_target.hpp"
+#include "tools/sync/feed.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
@@ -254,6 +255,25 @@ result<void> notice_crash(const settings& file, examined& both, process_view& pr
   return {};
 }
 
+/// What a process finds out when it starts. Until then, a restored database, or one that has
+/// the lost blocks of a recovery, looks as if it were in sync.
+result<void> notice_unexamined_events(const settings& file, examined& both,
+                                      const sync_state& state, status& now) {
+  auto& [local, chain, planned] = both;
+  const std::string not_yet = ", and `tally sync run` has not examined that yet";
+  TALLYMESH_TRY(const auto recovery, unseen_recovery(chain.self, state.recoveries));
+  for (const auto& binding : planned.tables)
+    if (recovery && !recovery->lossless)
+      now.unverified.try_emplace(binding.settings.local, "the mesh was recovered" + not_yet);
+  TALLYMESH_TRY(const auto restored, file.reads_log()
+                                         ? lost_operations()
+                                         : find_restore(local, chain, planned, file.keep_days));
+  for (const auto& [binding, operation] : restored)
+    now.unverified.try_emplace(binding->settings.local,
+                               "the database was restored from an older copy" + not_yet);
+  return {};
+}
+
 /// Looks at the catalog and the log itself, so it is right also while no process runs.
 result<status> examine_database(const settings& file, examined& both,
                                 health_evidence& evidence) {
@@ -276,6 +296,8 @@ result<status> examine_database(const settings& file, examined& both,
     TALLYMESH_TRY(now.expired, expired_transactions(planned, chain));
   }
 
+  if (process.head && process.state == process_state::stopped && now.is_loaded)
+    TALLYMESH_CHECK(notice_unexamined_events(file, both, state, now));
   if (process.head && file.has_state_file()) {
     TALLYMESH_TRY(const auto check, origin_check::open(file, local, chain.node));
     TALLYMESH_TRY(now.waiting_at_other_host, check.waiting_at_other_host());

@@ -192,6 +192,7 @@ void applier::on(inbox_read inbox) {
   if (reads_linked_rows(inbox)) return;
   batch_.asked = {};
   batch_.table_sizes = std::move(inbox.table_sizes);
+  batch_.locked_tables = std::move(inbox.locked_tables);
   add_stored(std::move(inbox.changes));
   auto received = std::exchange(batch_.input.changes, {});
   for (auto first = received.begin(); first != received.end();) {
@@ -215,7 +216,8 @@ void applier::on(inbox_read inbox) {
         || (status == inbox_status::paused && !row.stored.empty())
         || (!may_go_alone && std::ranges::any_of(row.stored, is_unreleased)))
       row.held = status;
-    else if (batch_.input.has_sequel && row.needs_fetch())
+    else if ((batch_.input.has_sequel && row.needs_fetch())
+             || batch_.locked_tables.contains(key.table))
       row.held = status == inbox_status::behind ? inbox_status::waiting : status;
   }
   hold_dependents();
@@ -272,7 +274,9 @@ void applier::brake_transaction(std::span<row_change> transaction,
   };
   table_changes changes;
   for (const auto& change : transaction) {
-    if (change.kind == row_kind::open_transaction) return;
+    if (change.kind == row_kind::open_transaction
+        || batch_.locked_tables.contains(change.key.table))
+      return;
     if (!is_counted(change)) continue;
     if (change.action == change_action::remove) ++changes[change.key.table].removed;
     if (change.is_new) ++changes[change.key.table].added;
@@ -853,6 +857,8 @@ bool applier::hold_dependents() {
 
 /// Leaves the row in the inbox, or the steps that it has not applied.
 void applier::store_held(task& row, commit& done) {
+  const bool keeps_erased_row =
+      row.is_erased() && !row.write; // R4.2: a lock has prevented its delete
   auto change = row.held ? std::move(row.change)
                          : merged(std::span(row.steps).subspan(row.applied_steps));
   if (change.status != inbox_status::paused) // R4.3: only a person ends that
@@ -876,7 +882,8 @@ void applier::store_held(task& row, commit& done) {
   }
   if (change.kind == row_kind::mirrored) {
     change.action = change_action::refresh;
-    change.was_erased = change.was_deleted = false;
+    change.was_erased = keeps_erased_row;
+    change.was_deleted = false;
   } else if (change.action <= change_action::refresh && !change.is_delete()) {
     change.action = row.catches_up ? change_action::catch_up : change_action::refresh;
   }

@@ -91,6 +91,7 @@ struct inbox_read {
   std::vector<row_change> changes; ///< ascending
   std::set<row_key> linked{};      ///< see read_inbox::moves
   std::map<std::string, std::uint64_t> table_sizes{};
+  std::set<std::string> locked_tables{}; ///< these could not be counted
 };
 
 struct rows_fetched {
@@ -266,6 +267,7 @@ private:
     batch_received input{};
     read_inbox asked{};
     std::map<std::string, std::uint64_t> table_sizes{};
+    std::set<std::string> locked_tables{};
     std::map<row_key, row_key>
         moving{}; ///< by new key, the origins of rows that have not arrived
     std::map<row_key, task> tasks{};

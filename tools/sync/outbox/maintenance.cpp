@@ -408,11 +408,12 @@ result<std::optional<api::recovery>> notice_recovery(local_database& local, chai
   return recovered;
 }
 
-result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,
-                            std::uint64_t keep_days) {
+result<lost_operations> find_restore(local_database& local, chain_view& chain,
+                                     const plan& planned, std::uint64_t keep_days) {
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(const auto now_ms, local.number("read_clock"));
   TALLYMESH_TRY(const auto known_height, local.number("newest_height"));
+  lost_operations found;
   for (const auto& binding : planned.tables) {
     const auto& table = binding.settings;
     if (!table.sends()) continue;
@@ -427,15 +428,23 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
     };
     TALLYMESH_TRY(const auto lost,
                   newest_own_change(chain, table.chain, known_height, is_lost));
-    if (lost.empty() || lost == state.table(table.local).verified.restore_seen) continue;
-    const auto note = [&]() -> result<void> {
-      TALLYMESH_CHECK(local.execute("doubt_entries"));
-      return local.change_table(table.local,
-                                table_events::restore_noticed{lost, binding.receives});
-    };
-    TALLYMESH_CHECK(local.transaction(note));
+    if (!lost.empty() && lost != state.table(table.local).verified.restore_seen)
+      found[&binding] = lost;
   }
-  return {};
+  return found;
+}
+
+result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,
+                            std::uint64_t keep_days) {
+  TALLYMESH_TRY(const auto found, find_restore(local, chain, planned, keep_days));
+  const auto note = [&]() -> result<void> {
+    for (const auto& [binding, lost] : found) {
+      TALLYMESH_CHECK(local.change_table(
+          binding->settings.local, table_events::restore_noticed{lost, binding->receives}));
+    }
+    return local.execute("doubt_entries");
+  };
+  return found.empty() ? result<void>() : local.transaction(note);
 }
 
 std::vector<std::string> bypassed_tables(const sync_state& state, const plan& planned) {

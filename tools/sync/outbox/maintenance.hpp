@@ -12,8 +12,13 @@ result<bool> apply_erasures(local_database& local, chain_view& chain, const plan
 /// After a recovery of the mesh, sends the entries again whose blocks may be lost. They keep
 /// their ids, so none is executed twice. Returns whether there was one.
 result<std::optional<api::recovery>> notice_recovery(local_database& local, chain_view& chain);
-/// E6: if the chain has an operation of this outbox that the outbox lacks, its unfinished
-/// entries are in doubt, and the tables that only send are compared.
+/// E6: for each table, an operation of this outbox that the chain has and the outbox lacks,
+/// unless that has been noticed before. No process may be sending.
+using lost_operations = std::map<const table_binding*, std::string>;
+result<lost_operations> find_restore(local_database& local, chain_view& chain,
+                                     const plan& planned, std::uint64_t keep_days);
+/// If there is one, the unfinished entries are in doubt, and the tables that only send are
+/// compared.
 result<void> notice_restore(local_database& local, chain_view& chain, const plan& planned,
                             std::uint64_t keep_days);
 /// R6.1: the captured tables whose catalog has changed since `note_fingerprints`.

@@ -151,9 +151,11 @@ void add_link(table_binding& child, std::vector<std::string> from, table_binding
 
 /// By the foreign keys of the database, and the references of the contract.
 void link_tables(plan& planned) {
-  std::map<std::string, table_binding*> by_sql_name, by_chain;
+  std::map<std::string, table_binding*> by_sql_name, by_chain, mirrors;
   for (auto& binding : planned.tables)
-    if (!binding.settings.is_mirror())
+    if (binding.settings.is_mirror())
+      mirrors[binding.settings.chain] = &binding;
+    else
       by_sql_name[binding.table.sql_name] = by_chain[binding.settings.chain] = &binding;
   for (const auto& key : planned.foreign_keys)
     if (by_sql_name.contains(key.child_table) && by_sql_name.contains(key.parent_table)) {
@@ -162,14 +164,15 @@ void link_tables(plan& planned) {
       add_link(child, fields_of(child, key, &foreign_key::part::child), parent,
                fields_of(parent, key, &foreign_key::part::parent));
     }
-  for (const auto& [name, child] : by_sql_name)
-    for (const auto& reference : child->declared->references) {
-      if (!by_chain.contains(reference.table)) continue;
+  for (auto& child : planned.tables)
+    for (const auto& reference : child.declared->references) {
+      const auto& parents = child.settings.is_mirror() ? mirrors : by_chain;
+      if (!parents.contains(reference.table)) continue;
       std::vector<std::string> from;
       for (const auto number : reference.fields)
-        from.push_back(child->declared->fields[number].name);
-      auto& parent = *by_chain.at(reference.table);
-      add_link(*child, std::move(from), parent, parent.rules.key);
+        from.push_back(child.declared->fields[number].name);
+      auto& parent = *parents.at(reference.table);
+      add_link(child, std::move(from), parent, parent.rules.key);
     }
 }
 

@@ -23,6 +23,17 @@ public:
   virtual bool is_drained() const = 0;
 };
 
+/// For change_source::is_emptied, if the database cannot be asked.
+inline result<bool> is_emptied_on_chain(chain_view& chain, const table_binding& binding,
+                                        std::uint64_t lost_rows) {
+  if (!may_read_some(*binding.declared, binding.account)) return false;
+  std::uint64_t rows = 0;
+  TALLYMESH_CHECK(chain.node.each_row(
+      binding.settings.chain, {}, [&](const client::row&) { return ++rows <= lost_rows; },
+      std::min<std::size_t>(lost_rows + 1, client::connection::max_page_rows)));
+  return rows <= lost_rows;
+}
+
 class change_source {
 public:
   virtual ~change_source() = default;

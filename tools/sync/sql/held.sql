@@ -32,6 +32,9 @@ update {tally_held} set group_id = {group} where group_id in {groups}
 update {tally_held} set stage = 'removed' where group_id in {groups} and stage <> 'added'
 
 -- name: keep_staged_rows
+-- A row that keeps changing has still waited since its first change.
+update {tally_held} as added set created_at = (select min(created_at) from {tally_held} where row_key = added.row_key and group_id > 0)
+where stage = 'added' and group_id > 0;
 delete from {tally_held} where stage = 'removed';
 delete from {tally_held} where row_key in (select row_key from {tally_held} where stage = 'added') and stage <> 'added';
 update {tally_held} set stage = 'kept' where stage = 'added';

@@ -78,6 +78,7 @@ for update
 -- name: lock_for_update
 -- name: lock_for_delete
 -- name: lock_parent
+-- name: lock_for_writing
 -- name: refuse_locks
 -- name: wait_for_locks
 -- name: overriding

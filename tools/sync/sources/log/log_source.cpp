@@ -24,6 +24,7 @@ struct snapshot_export {
   std::optional<log_snapshot> rows{}; ///< once it is there
   std::uint64_t lsn = 0;
   bool is_reached = false; ///< all transactions before it were yielded
+  std::chrono::steady_clock::time_point requested = std::chrono::steady_clock::now();
 };
 
 class log_source final : public change_source {
@@ -84,9 +85,11 @@ public:
 
   result<sending::end_round> read(transaction_sink& sink) override {
     sending::end_round end;
-    if (!has_slot_ && !(snapshot_ && snapshot_->rows))
-      return sending::end_round{
-          false, "the snapshot waits for transactions that are open in the database"};
+    constexpr char wait[] = "the snapshot waits for transactions that are open in the database";
+    if (!has_slot_ && !(snapshot_ && snapshot_->rows)) return sending::end_round{false, wait};
+    if (snapshot_ && !snapshot_->rows
+        && std::chrono::steady_clock::now() > snapshot_->requested + 5s)
+      end.delay = wait;
     if (sink.is_full() || has_reached_snapshot()) return end;
     if (!has_slot_) {
       cursor_->jump_to_snapshot(snapshot_->lsn);
@@ -152,12 +155,15 @@ public:
       std::this_thread::sleep_for(pause);
   }
 
-  result<bool> is_emptied(const table_binding& binding, std::uint64_t) override {
-    TALLYMESH_TRY(const bool has_rows,
-                  local_.exists("has_matching_rows",
-                                {{"table", binding.table.sql_name},
-                                 {"condition", binding.logged_condition(local_.sql())}}));
-    return !has_rows;
+  result<bool> is_emptied(const table_binding& binding, std::uint64_t lost_rows) override {
+    const auto has_rows = local_.exists(
+        "has_matching_rows", {{"table", binding.table.sql_name},
+                              {"condition", binding.logged_condition(local_.sql())}});
+    if (has_rows) return !*has_rows;
+    // A lock, such as that of VACUUM FULL, must not stop the other tables.
+    return has_rows.error().code == errc::overloaded
+               ? is_emptied_on_chain(chain_, binding, lost_rows)
+               : has_rows.error();
   }
 
   source::backlog unsent(std::uint64_t queued) const override {

@@ -104,12 +104,7 @@ public:
   /// Kafka cannot tell, so the rows of the chain are counted.
   result<bool> is_emptied(const table_binding& binding, std::uint64_t lost_rows) override {
     if (truncated_.contains(&binding)) return true;
-    if (!may_read_some(*binding.declared, binding.account)) return false;
-    std::uint64_t rows = 0;
-    TALLYMESH_CHECK(chain_.node.each_row(
-        binding.settings.chain, {}, [&](const client::row&) { return ++rows <= lost_rows; },
-        std::min<std::size_t>(lost_rows + 1, client::connection::max_page_rows)));
-    return rows <= lost_rows;
+    return is_emptied_on_chain(chain_, binding, lost_rows);
   }
 
   source::backlog unsent(std::uint64_t) const override {

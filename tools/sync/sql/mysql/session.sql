@@ -64,6 +64,8 @@ for update nowait
 for update
 -- name: lock_parent
 lock in share mode
+-- name: lock_for_writing
+select 1 from {table} where false for update nowait
 -- name: refuse_locks
 -- MySQL waits at least a second.
 set @tally_wait = @@innodb_lock_wait_timeout, innodb_lock_wait_timeout = 1 /*M! - 1 */

@@ -97,6 +97,8 @@ for update nowait
 for no key update
 -- name: lock_parent
 for key share
+-- name: lock_for_writing
+lock table only {table} in row exclusive mode nowait
 -- name: refuse_locks
 set local lock_timeout = '1ms'
 -- name: wait_for_locks

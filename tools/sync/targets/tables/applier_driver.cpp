@@ -206,7 +206,7 @@ result<void> applier_driver::load_mirror(const table_binding& binding, std::uint
             TALLYMESH_TRY(auto values, decode<value_map>(row));
             rows.push_back({.values = std::move(values), .is_new = true});
           }
-          TALLYMESH_CHECK(load_mirror_rows(local_, binding, rows));
+          TALLYMESH_CHECK(load_mirror_rows(replica_, binding, rows));
           return count(rows.size()) ? result<void>() : load_stopped();
         },
         rows_at_once);
@@ -226,7 +226,7 @@ result<void> applier_driver::load_retired_rows(const table_binding& binding,
     for (const auto& row : page)
       if (auto values = fitting_values(declared, row); row_key_of(declared, values))
         rows.push_back({.values = std::move(values), .is_new = true});
-    TALLYMESH_CHECK(load_mirror_rows(local_, binding, rows));
+    TALLYMESH_CHECK(load_mirror_rows(replica_, binding, rows));
     TALLYMESH_CHECK(local_.execute("keep_alive"));
     return count(rows.size()) ? result<void>() : load_stopped();
   };
@@ -486,7 +486,7 @@ result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> eve
   }
   const auto written = [&]() -> result<bool> {
     TALLYMESH_CHECK(replica_.begin());
-    TALLYMESH_TRY(const auto rejected, write_mirrors(local_, plan_, std::move(newest)));
+    TALLYMESH_TRY(const auto rejected, write_mirrors(replica_, plan_, std::move(newest)));
     if (!rejected.empty()) return false;
     TALLYMESH_CHECK(take_back_side_effects());
     uncommitted_deletes_ = deletes_;
@@ -703,7 +703,6 @@ std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) c
   const auto& binding = *plan_.receiver_of(change.key.table);
   change.fields = present_names(*binding.declared, words_in(row["fields"]));
   change.anonymised = present_names(*binding.declared, words_in(row["anonymised"]));
-  if (change.kind == row_kind::mirrored) return change;
   change.is_new = change.fields.contains(binding.rules.key.front());
   if (const auto key =
           binding.identities.empty() ? value_map() : key_values(*binding.declared, change.key))
@@ -715,9 +714,17 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
   applying::inbox_read found;
   for (const auto& [table, count] : request.counted)
     if (const auto* binding = plan_.receiver_of(table); is_local(binding)) {
-      TALLYMESH_TRY(found.table_sizes[table],
-                    local_.number("count_rows_up_to",
-                                  {{"table", binding->table.sql_name}, {"count", count}}));
+      TALLYMESH_TRY(const bool is_locked,
+                    batch_.is_nested ? replica_.is_locked(binding->table) : false);
+      const auto size =
+          is_locked ? make_error(errc::overloaded, locked_problem)
+                    : local_.number("count_rows_up_to",
+                                    {{"table", binding->table.sql_name}, {"count", count}});
+      if (!size && size.error().code != errc::overloaded) return size.error();
+      if (size)
+        found.table_sizes[table] = *size;
+      else
+        found.locked_tables.insert(table);
     }
   TALLYMESH_TRY(const bool has_rows, local_.exists("has_inbox_rows"));
   if (!has_rows) return found;
@@ -869,7 +876,17 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
     TALLYMESH_CHECK(wait_for_row(replica_, plan_, std::exchange(busy_row_, {})));
   applying::rows_locked found;
   if (request.keys.empty()) return found;
-  TALLYMESH_TRY(found.rows, lock_local_rows(local_, plan_, request));
+  auto possible = request;
+  for (auto key = request.keys.begin(); key != request.keys.end();) {
+    const auto& table = key->table;
+    TALLYMESH_TRY(const bool is_locked, replica_.is_locked(plan_.receiver_of(table)->table));
+    for (; key != request.keys.end() && key->table == table; ++key)
+      if (is_locked)
+        found.rows[possible.keys.extract(*key).value()].state =
+            applying::local_row::presence::locked;
+  }
+  TALLYMESH_TRY(auto rows_of_free_tables, lock_local_rows(local_, plan_, possible));
+  found.rows.merge(rows_of_free_tables);
   TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, batch_.height, request.keys));
   batch_.was_locked = false;
   for (auto& [key, row] : found.rows) {
@@ -942,7 +959,7 @@ applier_driver::answer applier_driver::carry_out(applying::write_rows& request) 
                 [&](const auto& write) { return mirrored.contains(write.key); });
   TALLYMESH_TRY(auto written, write_local_rows(replica_, plan_, request.writes, batch_.height));
   if (written.violations.empty() && !mirrored.empty()) {
-    TALLYMESH_TRY(written.violations, write_mirrors(local_, plan_, std::move(mirrored)));
+    TALLYMESH_TRY(written.violations, write_mirrors(replica_, plan_, std::move(mirrored)));
     TALLYMESH_CHECK(take_back_side_effects());
   }
   std::set<const table_binding*> overwritten;

@@ -112,6 +112,8 @@ std::optional<row_change> mirrored_change_in(const table_binding& binding,
   } else if (auto values = typed_row(*binding.declared, event.after.json)) {
     change.action = change_action::upsert;
     change.values = std::move(*values);
+    change.identities = ids_of(binding.identities, change.values);
+    change.parents = ids_of(binding.parents, change.values);
   }
   return change;
 }

@@ -28,16 +28,17 @@ result<void> delete_mirrored(local_database& local, const table_binding& binding
 result<void> note_rejected(rejected_rows& rejected, const table_binding& binding,
                            const mirrored_row& row, const std::string& problem) {
   TALLYMESH_TRY(const auto key, row_key_of(*binding.declared, row.values));
-  rejected[key].problem = problem;
+  rejected[key] = {.problem = problem, .is_locked = problem == locked_problem};
   return {};
 }
 
 /// Halves the rows until it has found those that the database rejects.
-result<void> store_mirrored(local_database& local, const table_binding& binding,
+result<void> store_mirrored(replica& transaction, const table_binding& binding,
                             std::span<const mirrored_row* const> rows,
                             std::span<const cell_row> cells, bool are_new,
                             rejected_rows& rejected) {
   if (rows.empty()) return {};
+  auto& local = transaction.local;
   std::vector<std::string> names;
   for (const auto* shared : binding.columns())
     names.push_back(shared->column.name);
@@ -51,20 +52,24 @@ result<void> store_mirrored(local_database& local, const table_binding& binding,
                                                    binding.declared->key.size(), cells)));
     return local.execute("leave_application");
   };
-  TALLYMESH_TRY(const auto problem, local.attempt(store));
+  TALLYMESH_TRY(const auto problem, transaction.attempt(store));
   if (!problem) return {};
-  if (const auto half = rows.size() / 2; half > 0) {
-    TALLYMESH_CHECK(
-        store_mirrored(local, binding, rows.first(half), cells.first(half), false, rejected));
-    return store_mirrored(local, binding, rows.subspan(half), cells.subspan(half), false,
+  TALLYMESH_TRY(const bool is_locked,
+                problem == locked_problem ? transaction.is_locked(binding.table) : false);
+  if (const auto half = rows.size() / 2; half > 0 && !is_locked) {
+    TALLYMESH_CHECK(store_mirrored(transaction, binding, rows.first(half), cells.first(half),
+                                   false, rejected));
+    return store_mirrored(transaction, binding, rows.subspan(half), cells.subspan(half), false,
                           rejected);
   }
-  return note_rejected(rejected, binding, *rows.front(), *problem);
+  for (const auto* row : rows) {
+    TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *problem));
+  }
+  return {};
 }
 
-} // namespace
-
-result<rejected_rows> write_mirror(local_database& local, const table_binding& binding,
+/// The rows have different keys.
+result<rejected_rows> write_mirror(replica& transaction, const table_binding& binding,
                                    std::span<const mirrored_row> rows) {
   rejected_rows rejected;
   const auto columns = binding.columns();
@@ -75,8 +80,8 @@ result<rejected_rows> write_mirror(local_database& local, const table_binding& b
       deleted.push_back(&row);
       continue;
     }
-    if (const auto problem = binding.decryption_problem(row.values); !problem.empty()) {
-      TALLYMESH_CHECK(note_rejected(rejected, binding, row, problem));
+    if (const auto cause = binding.decryption_problem(row.values); !cause.empty()) {
+      TALLYMESH_CHECK(note_rejected(rejected, binding, row, cause));
       continue;
     }
     stored.push_back(&row);
@@ -85,16 +90,24 @@ result<rejected_rows> write_mirror(local_database& local, const table_binding& b
     for (const auto* shared : columns)
       line.push_back(cell_for(*shared, row.values));
   }
-  TALLYMESH_CHECK(delete_mirrored(local, binding, deleted));
+  TALLYMESH_TRY(const auto problem,
+                deleted.empty() ? std::optional<std::string>() : transaction.attempt([&] {
+                  return delete_mirrored(transaction.local, binding, deleted);
+                }));
+  if (problem && problem != locked_problem) return make_error(errc::refused, *problem);
+  for (const auto* row : deleted)
+    if (problem) TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *problem));
   // If the table has one of them after all, both halves are written as upserts.
   constexpr std::size_t min_copied_rows = 20;
   const bool are_new =
       stored.size() >= min_copied_rows && std::ranges::all_of(stored, &mirrored_row::is_new);
-  TALLYMESH_CHECK(store_mirrored(local, binding, stored, cells, are_new, rejected));
+  TALLYMESH_CHECK(store_mirrored(transaction, binding, stored, cells, are_new, rejected));
   return rejected;
 }
 
-result<rejected_rows> write_mirrors(local_database& local, const plan& planned,
+} // namespace
+
+result<rejected_rows> write_mirrors(replica& transaction, const plan& planned,
                                     std::map<row_key, mirrored_row> rows) {
   rejected_rows rejected;
   for (auto row = rows.begin(); row != rows.end();) {
@@ -107,19 +120,22 @@ result<rejected_rows> write_mirrors(local_database& local, const plan& planned,
       else if (auto key = key_values(*binding.declared, row->first))
         of_table.push_back({std::move(*key), false});
     }
-    TALLYMESH_TRY(auto more, write_mirror(local, binding, of_table));
-    rejected.merge(more);
+    TALLYMESH_CHECK(transaction.with_limited_waits([&]() -> result<void> {
+      TALLYMESH_TRY(auto more, write_mirror(transaction, binding, of_table));
+      rejected.merge(more);
+      return {};
+    }));
   }
   return rejected;
 }
 
-result<void> load_mirror_rows(local_database& local, const table_binding& binding,
+result<void> load_mirror_rows(replica& transaction, const table_binding& binding,
                               std::span<const mirrored_row> rows) {
-  TALLYMESH_TRY(const auto rejected, write_mirror(local, binding, rows));
+  TALLYMESH_TRY(const auto rejected, write_mirror(transaction, binding, rows));
   std::vector<row_change> held;
   for (const auto& [key, cause] : rejected)
     held.push_back({.key = key, .status = inbox_status::rejected, .problem = cause.problem});
-  return local.append_to_inbox(held);
+  return transaction.local.append_to_inbox(held);
 }
 
 result<void> claim_mirror_height(local_database& local, const plan& planned,

@@ -4,6 +4,7 @@
 #include "tools/sync/machines/applier.hpp"
 #include "tools/sync/survey.hpp"
 #include "tools/sync/target.hpp"
+#include "tools/sync/targets/tables/replica.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -13,17 +14,14 @@ struct mirrored_row {
   bool is_new = false; ///< the table probably lacks it
 };
 
-/// Those that the database rejects, or that cannot be decrypted.
+/// Those that the database rejects, that are locked, or that cannot be decrypted.
 using rejected_rows = std::map<row_key, applying::violation>;
 
-/// The rows have different keys. It writes those that are not rejected.
-result<rejected_rows> write_mirror(local_database& local, const table_binding& binding,
-                                   std::span<const mirrored_row> rows);
-/// The same for rows of all mirrors.
-result<rejected_rows> write_mirrors(local_database& local, const plan& planned,
+/// Writes the rows of all mirrors, except those that are rejected.
+result<rejected_rows> write_mirrors(replica& transaction, const plan& planned,
                                     std::map<row_key, mirrored_row> rows);
 /// For rows that the mirror does not have yet. The rejected ones wait in the inbox.
-result<void> load_mirror_rows(local_database& local, const table_binding& binding,
+result<void> load_mirror_rows(replica& transaction, const table_binding& binding,
                               std::span<const mirrored_row> rows);
 
 /// Readers take the height in tally_state for that of all mirrors. So there is none while one

@@ -165,6 +165,18 @@ result<std::optional<std::string>> replica::attempt(const std::function<result<v
   return reason;
 }
 
+result<bool> replica::is_locked(const local_table& table) {
+  const auto lock = local.sql().fill("lock_for_writing", {{"table", table.sql_name}});
+  if (lock.empty()) return false;
+  TALLYMESH_TRY(const auto reason, local.attempt([&]() -> result<void> {
+    const auto done = local.run_all({lock});
+    return done || done.error().code != errc::overloaded
+               ? done
+               : make_error(errc::refused, locked_problem);
+  }));
+  return reason == locked_problem;
+}
+
 result<void> replica::begin_page() {
   skips_foreign_keys_ = plan_.acts_as_replica;
   TALLYMESH_CHECK(local.execute("begin_applying"));

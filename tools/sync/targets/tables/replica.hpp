@@ -57,6 +57,8 @@ public:
   result<void> with_limited_waits(const std::function<result<void>()>& work);
   /// See local_database::attempt.
   result<std::optional<std::string>> attempt(const std::function<result<void>()>& work);
+  /// Whether another session keeps us from writing any of its rows, as for ALTER TABLE.
+  result<bool> is_locked(const local_table& table);
   bool may_wait() const { return clock::now() >= next_wait_; }
   /// Of the waits that have run out since the last call.
   clock::duration take_lost_time() { return std::exchange(lost_time_, {}); }
