@@ -280,7 +280,6 @@ if(DEFINED ENV{TALLYMESH_FULL_TESTS})
     foreach(first 1 101 201)
       script_test(sync_seeds_${name}_${first} ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/run $<TARGET_FILE_DIR:tallyd>
         --source ${source} --seed ${first} --count 100)
-      extended(end_to_end_sync_seeds_${name}_${first})
     endforeach()
   endforeach()
 endif()
