@@ -540,7 +540,7 @@ a_stopped_process_does_not_hide_a_restore() {
 
 scenario a_row_that_is_never_free_gets_its_change postgresql mariadb
 a_row_that_is_never_free_gets_its_change() {
-  local hold='select pg_sleep(0.2)' sessions=()
+  local hold='select pg_sleep(0.2)' sessions=() session
   is postgresql || hold='select sleep(0.2)'
   create_items
   share_items 1 --both-ways
@@ -554,7 +554,7 @@ a_row_that_is_never_free_gets_its_change() {
   soon db_is 'select quantity from items' 5
   stop
   touch enough
-  wait "${sessions[0]}" && wait "${sessions[1]}" || fail 'a statement of the application has failed'
+  for session in "${sessions[@]}"; do wait "$session" || fail 'a statement of the application has failed'; done
 }
 
 scenario replacing_rows_pauses_nothing

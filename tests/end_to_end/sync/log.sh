@@ -235,6 +235,11 @@ a_logged_child_waits_for_its_refused_parent() {
   app_gives 'select id from parts' 1 2 3 4 5
 }
 
+is_late_after_a_change() {
+  db 'update items set quantity = 1, cost = cost + 1'
+  state_is '(.problem | contains("the snapshot waits")) and .sending_lag_ms > 5000'
+}
+
 scenario a_repair_that_waits_is_reported_although_its_row_keeps_changing postgresql
 a_repair_that_waits_is_reported_although_its_row_keeps_changing() {
   db "$log_items; create table unshared (id int)"
@@ -244,10 +249,6 @@ a_repair_that_waits_is_reported_although_its_row_keeps_changing() {
   once 1
   open_session 'begin; insert into unshared values (1);'
   start
-  is_late_after_a_change() {
-    db 'update items set quantity = 1, cost = cost + 1'
-    state_is '(.problem | contains("the snapshot waits")) and .sending_lag_ms > 5000'
-  }
   soon is_late_after_a_change
   echo 'rollback;' >&4
   soon state_is '.pending == 0'
