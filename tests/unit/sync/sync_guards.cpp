@@ -77,4 +77,11 @@ BOOST_AUTO_TEST_CASE(a_clock_that_goes_back_forgets_no_delete) {
   BOOST_TEST(!deletes.tables_to_pause(three, 5, 0).empty());
 }
 
+BOOST_AUTO_TEST_CASE(only_the_tables_pause_that_cause_the_pause) {
+  const table_changes losses{
+      {"a", {.removed = 2}}, {"b", {.removed = 9}}, {"c", {.removed = 4}}};
+  BOOST_TEST((brake().tables_to_pause(losses, 6, 0) == std::set<std::string>{"b"}));
+  BOOST_TEST((brake().tables_to_pause(losses, 5, 0) == std::set<std::string>{"b", "c"}));
+}
+
 } // namespace sync_guards_tests

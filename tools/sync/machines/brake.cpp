@@ -14,11 +14,17 @@ std::set<std::string> brake::tables_to_pause(const table_changes& transaction,
   std::uint64_t total = 0;
   for (const auto& [table, lost] : after.tables_)
     total += lost.current + lost.previous;
+  // A person who keeps the paused rows should not have to keep the few of other tables too.
+  std::multimap<std::uint64_t, const table_changes::value_type*, std::greater<>> by_loss;
+  for (const auto& table : transaction)
+    if (loses_rows(table)) by_loss.emplace(table.second.lost(), &table);
   std::set<std::string> paused;
-  for (const auto& [table, change] : transaction)
-    if ((change.lost() > 0 && total > max_deletes)
-        || (change.lost() >= min_emptying_deletes && change.leaves_empty))
-      paused.insert(table);
+  for (const auto& [lost, table] : by_loss) {
+    if (total <= max_deletes && !(lost >= min_emptying_deletes && table->second.leaves_empty))
+      continue;
+    paused.insert(table->first);
+    total -= lost;
+  }
   return paused;
 }
 

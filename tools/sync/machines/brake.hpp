@@ -25,7 +25,7 @@ class brake {
 public:
   static constexpr std::uint64_t interval_ms = 300'000;
 
-  /// The tables because of which the transaction must pause. Empty if it may go on.
+  /// The fewest tables because of which the transaction must pause. Empty if it may go on.
   std::set<std::string> tables_to_pause(const table_changes& transaction,
                                         std::uint64_t max_deletes, std::uint64_t time_ms) const;
   /// For a transaction that goes on.

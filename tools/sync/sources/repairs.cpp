@@ -211,8 +211,10 @@ private:
                                  : change_of_key(key, treatment::skip);
     if (now != nullptr && row.is_erased()) {
       change.is_erased = true;
-    } else if (now != nullptr && row.version() != nullptr && row.version()->is_inserted) {
-      change = as_new(std::move(change));
+    } else if (now != nullptr && row.version() != nullptr
+               && (row.version()->is_inserted || row.version()->origin.empty())) {
+      // An insert that is read again (L6) takes no erased key, but the brake must count it.
+      if (row.version()->is_inserted) change = as_new(std::move(change));
       change.is_insert = !removes; // otherwise it replaces a row
     }
     // L9: the application may have taken back its change of another writer's row.

@@ -130,6 +130,11 @@ where row_key = {key} and {is_in_inbox_group} and status = 'behind'
 update {tally_inbox} set status = 'paused'
 where {is_in_inbox_group} and action = 'delete' and confirmed = 'none' and chain_table in {targets}
 
+-- name: pause_lost_rows
+-- Not those that only get a new key. MySQL reads the table that it updates only through a derived table.
+{pause_group} and row_key not in (
+  select * from (select distinct origin_key from {tally_inbox} where {is_in_inbox_group} and origin_key is not null) moved)
+
 -- name: delete_inbox_rows
 delete from {tally_inbox} where number in {numbers}
 

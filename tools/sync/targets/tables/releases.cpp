@@ -228,9 +228,12 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
                      {name_of(inbox_status::rejected), name_of(inbox_status::referenced)});
     TALLYMESH_CHECK(local_.execute("forget_causes",
                                    {{"group", name}, {"statuses", sql.text_list(refuted)}}));
-    if (!paused.empty())
-      return local_.execute("pause_group",
-                            {{"group", name}, {"targets", sql.text_list(paused)}});
+    if (!paused.empty()) {
+      const sql_arguments arguments{{"group", name}, {"targets", sql.text_list(paused)}};
+      TALLYMESH_TRY(const auto count, local_.run(sql.fill("pause_lost_rows", arguments)));
+      // Otherwise the table loses rows only because others take their keys.
+      return count > 0 ? result<void>() : local_.execute("pause_group", arguments);
+    }
     for (const auto& cause : progress.causes) {
       TALLYMESH_CHECK(local_.execute("note_cause",
                                      {{"group", name},
