@@ -63,8 +63,9 @@ class Mesh:
         return {(table, int(key)): int(amount) for table, key, amount in re.findall(r'^(\w+),(\d+),(\d+)$', lines, re.M)}
 
     def open_transactions(self):
-        """The state of each: open or expired."""
-        return [each['row']['state'] for each in json.loads(self._request('/v1/tables/distribution.open_transactions/rows'))['rows']]
+        """The state of each one of a site: open or expired. Those of another client can have a later deadline."""
+        rows = [each['row'] for each in json.loads(self._request('/v1/tables/distribution.open_transactions/rows'))['rows']]
+        return [row['state'] for row in rows if row['account'].startswith('sync-')]
 
     def has_row(self, row):
         try:
