@@ -126,14 +126,16 @@ private:
   result<void>
   each_unsent(std::uint64_t height,
               const std::function<void(const log_backlog::unsent_change&)>& visit) {
-    bool is_unknown = false;
+    result<void> visited;
     TALLYMESH_CHECK(backlog_.read(chain_, height, std::nullopt,
                                   [&](const log_backlog::unsent_change& logged) {
                                     if (&logged.binding != &binding_) return;
-                                    is_unknown = is_unknown || !logged.change;
-                                    if (logged.change) visit(logged);
+                                    if (logged.change)
+                                      visit(logged);
+                                    else
+                                      visited = awaits_repair(binding_);
                                   }));
-    return is_unknown ? awaits_repair(binding_) : result<void>();
+    return visited;
   }
 
   const table_binding& binding_;

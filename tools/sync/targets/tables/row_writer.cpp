@@ -709,6 +709,7 @@ private:
       TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
         return replica_.remove_alone(table_of(row), row.condition);
       }));
+      if (reason == locked_problem) blame(row, *reason); // it can go later
       row.is_taken_out = !reason;
       row.exists = !row.is_taken_out;
       return {};
