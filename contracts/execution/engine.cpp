@@ -231,7 +231,8 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
   }
   auto* fields = word != nullptr ? &no_fields : expected.as<value_map>();
   if (fields == nullptr
-      || (word != nullptr && *word != "absent" && *word != "present" && *word != "new"))
+      || (word != nullptr && *word != "absent" && *word != "present" && *word != "new"
+          && *word != "deleted"))
     return refuse(outcome::malformed_arguments, "expect");
   TALLYMESH_TRY(const auto digests, take_digests(tx, table, *fields, owners));
   TALLYMESH_CHECK(replace_aliases(tx, table, *fields));
@@ -247,6 +248,9 @@ result<void, refusal> check_expected(transaction& tx, const table& table, bytes_
     return refuse(outcome::retired, table.name);
   if (present.row.has_value() != must_exist || is_reused)
     return refuse(outcome::conflict, table.name);
+  if (word != nullptr && *word == "deleted")
+    return present.last_change.height != 0 ? check_not_erased(tx, table, encoded)
+                                           : refuse(outcome::conflict, table.name);
   if (values.empty() && digests.empty()) return {};
   TALLYMESH_TRY(const auto row, tx.decoded(*present.row));
   for (const auto& [name, each] : values)

@@ -234,7 +234,8 @@ result<void> typed_fields(const contracts::table& table, const json::object& fie
 }
 
 bool is_condition_word(const json::value& given) {
-  return given == "absent" || given == "present" || given == "new" || given == "not_erased";
+  return given == "absent" || given == "present" || given == "new" || given == "deleted"
+         || given == "not_erased";
 }
 
 /// Old values, and digests of old values.
@@ -492,7 +493,7 @@ private:
     if (!expect->is_object())
       return make_refusal(
           outcome::malformed_arguments,
-          R"("expect" must be an object with old values, "absent", "present", "new" or "not_erased")");
+          R"("expect" must be an object with old values, "absent", "present", "new", "deleted" or "not_erased")");
     value_map values;
     if (const auto typed = typed_expectations(*table_, expect->get_object(), values); !typed)
       return within("expect", typed.error());
@@ -591,7 +592,7 @@ private:
         && !(expect_->is_array() && expect_->get_array().size() == rows->size()))
       return make_refusal(
           outcome::malformed_arguments,
-          R"("expect" must be "absent", "present", "new", "not_erased", or an array with a condition for each row)");
+          R"("expect" must be "absent", "present", "new", "deleted", "not_erased", or an array with a condition for each row)");
     TALLYMESH_TRY(const bool is_atomic, read_flag("atomic", true));
     TALLYMESH_CHECK(read_flag("independent", !is_atomic));
     TALLYMESH_CHECK(read_columns(fields));

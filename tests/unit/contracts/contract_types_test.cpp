@@ -413,6 +413,21 @@ BOOST_AUTO_TEST_CASE(a_store_can_refuse_to_bring_an_erased_row_back_without_the_
   BOOST_TEST(overwrite(5) == "done");
 }
 
+BOOST_AUTO_TEST_CASE(a_store_can_bring_back_only_a_deleted_row) {
+  install(shop(1, "n = int64"));
+  const auto restore = [&] {
+    return perform("store",
+                   {{"expect", "deleted"}, {"row", make_row({{"id", 1L}, {"n", 1L}})}});
+  };
+  BOOST_TEST(restore() == "conflict items");
+  store({{"id", 1L}, {"n", 4L}});
+  BOOST_TEST(restore() == "conflict items");
+  BOOST_TEST(perform("delete", {{"key", value_list{1L}}}) == "done");
+  BOOST_TEST(restore() == "done");
+  BOOST_TEST(perform("erase", {{"key", value_list{1L}}, {"reason", "asked"}}) == "done");
+  BOOST_TEST(restore() == "conflict items");
+}
+
 BOOST_AUTO_TEST_CASE(a_renamed_field_keeps_its_values_and_its_alias_until_that_is_removed) {
   const std::string renamed = "index = { {'pay'} }, renamed = { wage = 'pay' }";
   install(shop(1, "wage = int64", "index = { {'wage'} }"));

@@ -178,7 +178,7 @@ class Table:
             digests = {name: each for name, each in given.items() if str(name).startswith("sha256(")}  # the node checks them
             values = {name: each for name, each in given.items() if name not in digests}
             return {**canonical_fields(self.fields, values, self.name), **digests}
-        if given not in (None, "absent", "present", "new", "not_erased"):
+        if given not in (None, "absent", "present", "new", "deleted", "not_erased"):
             raise InvalidValueError("malformed_arguments", 'expect must be a word such as "absent", or old values')
         return given
 

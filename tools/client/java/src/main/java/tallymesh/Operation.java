@@ -157,7 +157,7 @@ public final class Operation {
 
   /**
    * Adds a condition.
-   * @param state "absent", "present", "new" or "not_erased"
+   * @param state "absent", "present", "new", "deleted" or "not_erased"
    * @return a new operation
    */
   public Operation expecting(String state) { return with("expect", state); }

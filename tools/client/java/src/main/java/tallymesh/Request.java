@@ -103,10 +103,10 @@ final class Request {
 
   private Object condition(Schema.Table table, Object given) {
     if (given instanceof Map) return oldValues(table, Json.map(given));
-    if (Arrays.asList(null, "absent", "present", "new", "not_erased").contains(given)) return given;
+    if (Arrays.asList(null, "absent", "present", "new", "deleted", "not_erased").contains(given)) return given;
     if (!(given instanceof List))
       throw new InvalidValueException(
-          "malformed_arguments", "expect must be \"absent\", \"present\", \"new\", \"not_erased\" or old values");
+          "malformed_arguments", "expect must be \"absent\", \"present\", \"new\", \"deleted\", \"not_erased\" or old values");
     List<Object> conditions = new ArrayList<>(Json.list(given));
     conditions.replaceAll(each -> condition(table, each));
     return conditions;
