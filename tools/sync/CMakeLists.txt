@@ -27,9 +27,9 @@ target_link_libraries(tallymesh_sync_dialects
 add_library(tallymesh_sync_planning STATIC
   model/binding.cpp
   model/columns.cpp
-  model/row_digests.cpp
   model/settings.cpp
   model/state.cpp
+  model/table_diff.cpp
   model/table_state.cpp
   planning/column_plans.cpp
   planning/created_tables.cpp
@@ -76,6 +76,7 @@ add_library(tallymesh_sync STATIC
   targets/tables/chain_changes.cpp
   targets/tables/comparison.cpp
   targets/tables/keyless.cpp
+  targets/tables/loads.cpp
   targets/tables/mirror_writer.cpp
   targets/tables/releases.cpp
   targets/tables/replica.cpp
@@ -103,6 +104,7 @@ add_library(tallymesh_sync_sources STATIC
   sources/stream.cpp
   sources/stream_position.cpp
   sources/stream_sender.cpp
+  sources/topics/deferred_keys.cpp
   sources/topics/event_changes.cpp
   sources/topics/positions.cpp
   sources/topics/topic_source.cpp

@@ -2,6 +2,7 @@
 
 #include "tools/client/declaration.hpp"
 #include "tools/client/request_signer.hpp"
+#include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <unistd.h>
 
@@ -207,6 +208,83 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
     return last.past.size() < max_past;
   }));
   return last;
+}
+
+namespace {
+
+/// A row has left a key, or has been stored there.
+struct key_change {
+  std::string operation;
+  bool is_delete = false, is_erased = false;
+  row_key other{}; ///< of a rekey
+
+  bool operator==(const key_change&) const = default;
+};
+
+/// The oldest first.
+result<std::vector<key_change>> key_changes_since(client::connection& node,
+                                                  const table_binding& binding,
+                                                  const row_key& key, std::uint64_t since,
+                                                  std::uint64_t through) {
+  std::vector<key_change> changes;
+  TALLYMESH_CHECK(
+      each_change(node, *binding.declared, key, through, [&](const api::row_change& change) {
+        if (change.height <= since) return false;
+        const bool is_delete = change.action != "store";
+        const auto& other = is_delete ? change.new_key : change.old_key;
+        changes.push_back(
+            {change.author + " " + change.operation, is_delete,
+             !other && change.erased.value_or(false),
+             other ? key_of(binding, other->json).value_or(row_key()) : row_key()});
+        return true;
+      }));
+  std::ranges::reverse(changes);
+  return changes;
+}
+
+} // namespace
+
+/// One operation can move several rows between the same two keys. They arrive in the order in
+/// which they have left.
+result<row_key> present_key_of(client::connection& node, const table_binding& binding,
+                               row_key key, std::uint64_t since, std::uint64_t through) {
+  TALLYMESH_TRY(auto changes, key_changes_since(node, binding, key, since, through));
+  for (std::size_t place = 0; place < changes.size(); ++place) {
+    const auto departure = changes[place];
+    if (!departure.is_delete) continue;
+    if (departure.other.empty()) {
+      if (!departure.is_erased) return row_key();
+      const bool is_anonymised = place + 1 < changes.size() && changes[place + 1].other.empty()
+                                 && changes[place + 1].operation == departure.operation;
+      if (is_anonymised) continue;
+      return key;
+    }
+    auto earlier = std::ranges::count(std::span(changes).first(place), departure);
+    const key_change arrival{.operation = departure.operation,
+                             .other = std::exchange(key, departure.other)};
+    TALLYMESH_TRY(changes, key_changes_since(node, binding, key, since, through));
+    for (place = 0; place < changes.size() && (changes[place] != arrival || earlier-- > 0);)
+      ++place;
+  }
+  return key;
+}
+
+result<void>
+each_chain_row(client::connection& node, const table_binding& binding, std::uint64_t height,
+               const std::function<result<void>(std::size_t)>& on_page,
+               const std::function<result<void>(row_key, const value_map&)>& visit) {
+  const auto& table = binding.settings.chain;
+  const auto visit_page = [&](const table_page& page) -> result<void> {
+    if (on_page) TALLYMESH_CHECK(on_page(page.rows.size()));
+    for (const auto& [key, encoded] : page.rows) {
+      TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+      if (binding.has_constants(row, false)) TALLYMESH_CHECK(visit({table, to_hex(key)}, row));
+    }
+    return {};
+  };
+  TALLYMESH_CHECK(
+      read_snapshot(node, table, height, visit_page, !binding.settings.is_mirror()));
+  return {};
 }
 
 } // namespace tallymesh::tally::sync

@@ -99,4 +99,16 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
                                    const row_key& key, std::uint64_t through = UINT64_MAX,
                                    std::uint64_t since = UINT64_MAX);
 
+/// R6.3: follows the row that had `key` at the height `since` through its new keys, up to the
+/// height `through`. Empty if it was deleted. An erased row keeps its last key.
+result<row_key> present_key_of(client::connection& node, const table_binding& binding,
+                               row_key key, std::uint64_t since, std::uint64_t through);
+
+/// The rows of a snapshot that have the constants of the binding, with all fields and their
+/// last author. `on_page` gets the number of rows before they are visited.
+result<void>
+each_chain_row(client::connection& node, const table_binding& binding, std::uint64_t height,
+               const std::function<result<void>(std::size_t)>& on_page,
+               const std::function<result<void>(row_key, const value_map&)>& visit);
+
 } // namespace tallymesh::tally::sync

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "tools/sync/local_database.hpp"
-#include "tools/sync/model/row_digests.hpp"
+#include "tools/sync/model/table_diff.hpp"
 
 namespace tallymesh::tally::sync {
 

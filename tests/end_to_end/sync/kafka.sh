@@ -25,16 +25,18 @@ item_columns="$id_column,$(text_column name 8),$(text_column note 40)"
 # produce TOPIC PARTITION [OPTION...]: lines of a key, a tab and a value. An empty one is null.
 produce() { kcat -b "$brokers" -P -t "$1" -p "$2" -K $'\t' -Z "${@:3}"; }
 key_of() { [ "$table" = notes ] || printf '{"schema":{"type":"struct","fields":[%s]},"payload":{"id":%s}}' "$id_column" "$1"; }
-# event OPERATION ID [MEMBERS]: prints its line. With `snapshot`, that is its mark.
-table=items snapshot=false snapshot_ms=1
+# event OPERATION ID [MEMBERS]: prints its line. With `snapshot`, that is its mark. `before` is its old row.
+table=items snapshot=false snapshot_ms=1 connector=mysql before=null
 event() {
-  local row="{\"id\":$2${3:+,$3}}" time_ms=$binlog_position
+  local row="{\"id\":$2${3:+,$3}}" time_ms=${commit_ms:-$binlog_position}
   [[ $1 == [cur] ]] || row=null
   [ "$1" != r ] || time_ms=$snapshot_ms
   [ "$1" = t ] || key_of "$2"
   printf '\t{"schema":{"type":"struct","fields":[{"type":"struct","field":"after","fields":[%s]}]},"payload":{"after":%s,' "$item_columns" "$row"
-  printf '"source":{"connector":"mysql","name":"erp","db":"main","table":"%s","snapshot":"%s","ts_ms":%d,"file":"binlog.000001","pos":%d,"row":0},' \
-    "$table" "$snapshot" "$time_ms" "$binlog_position"
+  local place="\"file\":\"binlog.000001\",\"pos\":$binlog_position,\"row\":0"
+  [ "$connector" = mysql ] || place="\"schema\":\"main\",\"lsn\":$binlog_position,\"sequence\":\"[\\\"1\\\",\\\"$binlog_position\\\"]\""
+  printf '"before":%s,"source":{"connector":"%s","name":"erp","db":"main","table":"%s","snapshot":"%s","ts_ms":%d,%s},' \
+    "$before" "$connector" "$table" "$snapshot" "$time_ms" "$place"
   printf '"transaction":%s,"op":"%s"}}\n' "$transaction" "$1"
 }
 named() { echo "\"name\":\"$1\",\"note\":\"${2:-n}\""; }
@@ -296,23 +298,43 @@ events_wait_with_their_transaction_and_lose_erased_values() {
   [[ $(held_values) != *SECRET* ]] || fail 'the state has an erased value'
 }
 
+no_values='"name":null,"note":null'
+
 scenario a_deferred_key_in_events_sends_its_net_effect sqlite
 a_deferred_key_in_events_sends_its_net_effect() {
+  connector=postgresql
   more_topics=erp.transaction:1 share_topic 1
-  # As PostgreSQL's connector writes it for a table with REPLICA IDENTITY FULL. OPERATION BEFORE [MEMBERS]
-  emit_with_old_row() {
-    binlog_position=$((binlog_position + 10))
-    local key value
-    IFS=$'\t' read -r key value < <(event "$1" 1 "${3:-}")
-    printf '%s\t%s\n' "$key" "$(jq -c --argjson before "$2" '.payload |= (.before = $before
-      | .source |= {connector: "postgresql", name, schema: .db, table, ts_ms, lsn: .pos, sequence: (["1", "\(.pos)"] | tojson)})' <<< "$value")" | produce erp.main.items 1
-  }
-  transaction='{"id":"a:1"}'
-  emit_with_old_row c null "$(named new)"
-  emit_with_old_row d "{\"id\":1,$(named row1)}"
-  end_transaction a:1 2
+  transaction='{"id":"a:1"}' commit_ms=100
+  emit c 1 "$(named new)"
+  before="{\"id\":1,$(named row1)}" emit d 1
+  emit c 2 "$no_values"
+  end_transaction a:1 3
+  # Both old rows have only a key. The first is real, and the producer has made up the second.
+  transaction='{"id":"a:2"}' commit_ms=200
+  emit c 2 "$(named kept)"
+  before="{\"id\":2,$no_values}" emit d 2
+  emit c 3 "$(named gone)"
+  before="{\"id\":3,$no_values}" emit d 3
+  end_transaction a:2 4
   once
-  items_are '1|new'
+  items_are '1|new' '2|kept'
+}
+
+scenario a_deferred_key_without_transaction_metadata_is_reported sqlite
+a_deferred_key_without_transaction_metadata_is_reported() {
+  connector=postgresql
+  share_topic 1
+  commit_ms=100
+  emit c 3 "$(named gone)"
+  before="{\"id\":3,$no_values}" emit d 3
+  once
+  commit_ms=200
+  emit c 1 "$(named new)"
+  once
+  before="{\"id\":1,$(named row1)}" emit d 1
+  once 1
+  on 1 status
+  out_has 'two of its rows may have had one key'
 }
 
 scenario an_erased_row_does_not_return sqlite

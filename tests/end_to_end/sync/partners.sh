@@ -272,6 +272,23 @@ many_keys_shift_in_few_blocks() {
   [ "$(height)" -lt 30 ] || fail "$(height) blocks"
 }
 
+scenario unshared_columns_follow_a_long_shift_of_keys
+unshared_columns_follow_a_long_shift_of_keys() {
+  share_items_with_partner
+  db "delete from items; insert into items (id) $(series 800) select i + 800 * k from s, (select 0 k union select 1 union select 2) t order by 1"
+  once
+  at_partner once
+  at_partner create_children notes 'restrict on update cascade'
+  at_partner db 'update items set cost = id % 100; insert into notes select id, id from items'
+  at_partner db 'delete from tally_undo'
+  db "update items set id = id - 1 $(! is mariadb || echo order by id)"
+  once
+  at_partner once
+  at_partner db_gives 'select min(id), max(id), count(*) from items where cost = (id + 1) % 100' '0|2399|2400'
+  at_partner db_gives 'select count(*) from notes where parent = id - 1' 2400
+  at_partner db_gives 'select count(*) from tally_undo' 0
+}
+
 # Its last row is refused, so the first parts are on the chain without the rest.
 send_half_a_transaction() {
   create_orders
@@ -429,4 +446,132 @@ a_long_row_with_a_key_of_text_is_updated() {
   put kinds '{"id":"a","body":"short"}'
   once
   db_gives 'select body from kinds' short
+}
+
+scenario a_cleared_column_is_no_local_change sqlite
+a_cleared_column_is_no_local_change() {
+  create_items
+  put items '{"id":1,"name":"a"}'
+  init 0 --receive items=trade.items
+  once
+  put items '{"id":1,"name":null}'
+  once
+  db_gives 'select count(*) from items where name is null' 1
+  db_gives 'select count(*) from tally_undo' 0
+}
+
+scenario a_large_transaction_needs_its_references_only_at_its_end postgresql
+a_large_transaction_needs_its_references_only_at_its_end() {
+  create_orders
+  db 'create table lines ("orderId" varchar(8) references orders on delete cascade deferrable initially deferred, n int, primary key ("orderId", n))'
+  init 0 --both-ways orders=trade.orders --both-ways lines=trade.lines
+  once
+  db "insert into orders (id, amount) values ('b', 1); insert into lines values ('b', 1)"
+  db "begin; insert into lines select 'a', n from generate_series(1, 12000) n; update lines set n = 0 where n = 7;
+    insert into orders (id, amount) values ('a', 1); commit"
+  once
+  both_give 'select min(n), count(*) from lines' '0|12001'
+  db "delete from orders where id = 'a'"
+  once 1
+  on 0 retry --deletes --yes
+  once
+  both_give 'select count(*) from lines' 1
+  both_give 'select id from orders' b
+}
+
+scenario two_writers_end_equal_despite_a_constraint_that_the_contract_lacks
+two_writers_end_equal_despite_a_constraint_that_the_contract_lacks() {
+  share_items_with_partner
+  db 'create unique index names on items (name)'
+  at_partner db 'create unique index names on items (name)'
+  db "insert into items values (4, 'same')"
+  at_partner db "insert into items (id, name) values (5, 'same')"
+  once
+  at_partner once 1
+  on 1 run --once
+  take_advice 1 'replace or delete that row on the chain' --yes
+  once
+  at_partner once
+  both_give 'select id from items where id > 3' 4
+  at_partner db_gives 'select id from items where id > 3' 4
+}
+
+scenario keeping_deleted_rows_asks_before_the_rest_is_applied sqlite
+keeping_deleted_rows_asks_before_the_rest_is_applied() {
+  create_items
+  share_items 5
+  limit_deletes 1
+  transact "$(delete_step items 1)" "$(delete_step items 2)" "$(store_step items '{"id":3,"quantity":3}')"
+  once 1
+  on 2 discard --deletes --from chain
+  err_has 'lets 1 other change of the same transactions go on'
+  db_gives 'select quantity from items where id = 3' 1
+}
+
+scenario a_repair_of_several_tables_is_one_transaction sqlite
+a_repair_of_several_tables_is_one_transaction() {
+  create_orders
+  create_items
+  init 0 --both-ways items=trade.items --both-ways orders=trade.orders
+  once
+  db "$(db "select name from sqlite_master where type = 'trigger'" | sed 's/.*/drop trigger &;/')
+    insert into items (id) values (1); insert into orders (id, amount) values ('a', 1000)"
+  once 1
+  on 1 verify --repair-from local
+  once 1 # the order is refused
+  chain_gives 'select count(*) from trade.items' 0
+}
+
+scenario the_deletes_of_a_large_repair_pause_until_a_person_confirms sqlite
+the_deletes_of_a_large_repair_pause_until_a_person_confirms() {
+  create_items
+  share_items 1200
+  mapfile -t keys < <(seq 1150)
+  delete items "${keys[@]}"
+  once 1
+  on 0 discard --deletes --yes
+  once 1
+  on 1 verify --repair-from chain --yes
+  once 1
+  on 0 retry --deletes --yes
+  once
+  db_gives 'select count(*) from items' 50
+}
+
+scenario a_repair_sends_the_rows_without_a_key_that_a_discard_has_left
+a_repair_sends_the_rows_without_a_key_that_a_discard_has_left() {
+  propose_app 'events = { key = { "row_id" }, append_only = true, read = all, store = all, fields = { row_id = uuid, what = text{max=8} } }'
+  create_orders
+  db "create table events (what varchar(8)); insert into events values ('paid')"
+  init 0 --both-ways events=app.events --both-ways orders=trade.orders
+  once
+  db "begin; insert into events values ('paid'); insert into orders (id, amount) values ('a', 1000); commit"
+  once 1
+  on 0 discard --all --yes
+  once 1
+  on 1 verify --repair-from local
+  on 0 verify --repair-from local # they are on their way
+  once
+  chain_gives 'select count(*) from app.events' 2
+  db_gives 'select count(*) from events' 2
+}
+
+[ "$parts" -ne 1 ] || # parts also run under a sanitizer, which needs more memory
+  scenario wide_rows_of_a_transaction_are_fetched_in_small_pages sqlite
+wide_rows_of_a_transaction_are_fetched_in_small_pages() {
+  local table='create table pages (id int primary key, body text not null)'
+  db "$table"
+  init 0 --capture pages=trade.pages
+  once
+  new_database partner
+  at_partner db "$table"
+  add_partner --receive pages=trade.pages
+  db "insert into pages $(series 400) select i, printf('%.*c', 190000, 'x') from s"
+  once
+  "$tally" sync run partner.toml 2> sync.log &
+  local pid=$! peak_kb
+  background+=("$pid")
+  soon at_partner db_is 'select count(*) from pages' 400
+  peak_kb=$(awk '/^VmHWM/ { print $2 }' "/proc/$pid/status")
+  [ "$peak_kb" -lt 200000 ] || fail "76 MB of rows have taken $peak_kb kB"
 }

@@ -214,15 +214,6 @@ void world::check_counters(database& db, const unit& entries, const records& bef
   }
   for (const auto& [row, sum] : added) {
     if (replaced.contains(row) || !before.contains(row)) continue;
-    // An overwrite stores the whole row if its dry run could not find it.
-    const auto* seen = chain_.version_at(row, prepared_at_.at(entries.front()->operation));
-    const auto is_found = [&](const version& change) {
-      return change.height < seen->height || change.after;
-    };
-    if (!is_ledger_
-        && (db.rights_version > 1 || !seen
-            || !std::ranges::all_of(chain_.history[row], is_found)))
-      continue;
     if (sum != 0) note(db.name, "adds to counter of", row);
     require(chain_.rows.at(row).cells[stock] == before.at(row).cells[stock] + sum, "R7.1", db,
             row, "has a counter that has not changed by the local additions");
@@ -252,9 +243,6 @@ void world::check_executed(database& db, const unit& entries, const records& bef
   for (const auto* change : entries) {
     const auto& row = db.data.outbox.at(change->number);
     const auto& [serial, from, to, old, now, parent_entry] = row.write;
-    // R7.7: a person can have a row loaded that the chain has had.
-    if (db.was_restored && change->action == entry_action::load && confirmed_.contains(serial))
-      executed_.erase(serial);
     require(executed_.insert(serial).second, "once", db, std::max(from, to),
             "has a change that took effect twice");
     auto& path = paths.try_emplace((old ? old : now)->serial, from, from).first->second;
@@ -493,10 +481,14 @@ void world::check_row(database& db, row_id row, const record& old) {
     require(unexecuted(db, row).empty(), "E3", db, row, "is deleted with an unsent change");
     require(now || facts.is_repaired || facts.is_withdrawn
                 || old.serial != facts.inserted_serial || chain_had(db.listed)
-                || (facts.is_excused && !db.sees(row)) || is_news([&](auto& change) {
+                || is_news([&](auto& change) {
                      return !change.after && change.height > facts.inserted_at;
                    }),
             "R1.4", db, row, "is deleted for a delete that is older than the row");
+    require(now || has_moved || facts.is_withdrawn || is_gone || !last
+                || old.serial != facts.inserted_serial
+                || !created_ms_of(last->operation, db.options.instance),
+            "R1.4", db, row, "is deleted although the chain has got it from here since");
     require(has_moved || has_copy([&](auto& copy) { return copy == old; }), "R4.1", db, row,
             "is deleted without a copy");
     if (!facts.may_delete && !has_moved && !now && last && !facts.is_repaired

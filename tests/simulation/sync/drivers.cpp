@@ -155,7 +155,9 @@ sending::window_read world::read(database& db, const sending::read_window& reque
     if (size_of(db.data.rows, table) == 0) window.empty_tables.insert(table_names[table]);
   for (const auto& [number, row] : db.data.outbox) {
     const auto& change = row.stored;
-    if (db.is_held(row) && !window.split) window.held.push_back({number, footprint_of(change)});
+    if (window.split ? row.is_postponed() && change.transaction == db.round_split
+                     : db.is_held(row))
+      window.held.push_back({number, footprint_of(change)});
     if (row.status != request.status
         || (!request.operation.empty() && change.operation != request.operation)
         || (window.split ? change.transaction != db.round_split : change.is_split))
@@ -225,6 +227,8 @@ void world::persist(database& db, const sending::persist& request) {
     row.status = update.status;
     row.has_taken_effect = update.status == entry_status::done && update.reason != "no_change"
                            && executed_.contains(row.write.serial);
+    row.was_postponed = update.reason == sending::postponed_reason;
+    if (row.was_postponed) note(db.name, "postpones a part");
     row.has_chain_row = update.on_chain.has_value();
     row.is_outcome_unknown = update.reason == "outcome_unknown";
     note(db.name, names_of(row.status)[static_cast<std::size_t>(row.status)], "entry",
@@ -535,7 +539,7 @@ applying::rows_written world::write(database& db, const applying::write_rows& re
         (change.action == remove || change.action == displace) && !change.has_moved;
     if (is_lost) open.undo.emplace(row, *content);
     if (is_lost && change.action == displace && db.data.notes.contains(row))
-      displaced[change.key] = {false, "its notes would get another parent"};
+      displaced[change.key] = {.problem = "its notes would get another parent"};
     if (!change.copied.empty()) {
       auto& copy = open.undo.emplace(row, record())->second;
       for (const auto field : all_columns)

@@ -49,7 +49,8 @@ static sending::receipt::outcome check_condition(const step& change, row_id row,
   const auto old = lookup(rows, row);
   if (change.expect.is_null() || change.expect == value("not_erased")) return done;
   if (hides && is_restricted(row)) return refused;
-  if (old.has_value() == (change.expect == value("absent") || change.expect == value("new")))
+  if (old.has_value()
+      == (change.expect.as<std::string>() != nullptr && change.expect != value("present")))
     return conflict;
   const auto* expected = change.expect.as<value_map>();
   return expected != nullptr && with_fields(*old, *expected) != *old ? conflict : done;
@@ -124,6 +125,8 @@ struct operation_run {
 
 bool chain_model::allows(const step& change, const records& now) {
   const auto row = row_of(change);
+  if (change.expect == value("deleted"))
+    return !history[row].empty() && !history[row].back().is_erasure;
   if (now.contains(row) || history[row].empty()) return true;
   return change.expect != value("new")
          && (change.expect != value("not_erased") || !history[row].back().is_erasure);
@@ -288,7 +291,8 @@ void database::append(row_change change) {
 
 void database::release_waiting() {
   for (auto& [number, change] : data.outbox)
-    if (change.status == entry_status::waiting) change.status = entry_status::pending;
+    if (change.status == entry_status::waiting && !change.was_postponed)
+      change.status = entry_status::pending;
 }
 
 void commit_rows(const transaction& changes, records& rows, std::set<row_id>& notes) {
@@ -315,7 +319,7 @@ std::map<row_key, applying::violation> database::violations(const transaction& c
     const auto& row = change.first;
     if (!change.second) {
       if (notes.contains(row) || (has_foreign_key && has_children(rows, row)))
-        found[key_of(row)] = {true, "other rows refer to it"};
+        found[key_of(row)] = {applying::violation::kind::referenced, "other rows refer to it"};
       continue;
     }
     const auto& cells = change.second->cells;
@@ -325,7 +329,7 @@ std::map<row_key, applying::violation> database::violations(const transaction& c
     if (cells[amount] % 10 > max_length
         || (has_foreign_key && cells[parent] && !rows.contains(cells[parent]))
         || (has_unique_code && cells[code] && std::ranges::any_of(rows, has_same_code)))
-      found[key_of(row)] = {false, "constraint"};
+      found[key_of(row)] = {.problem = "constraint"};
   }
   return found;
 }

@@ -149,6 +149,8 @@ struct outbox_row {
   bool is_stuck() const {
     return status >= entry_status::paused && status <= entry_status::conflict;
   }
+  bool was_postponed = false;
+  bool is_postponed() const { return status == entry_status::waiting && was_postponed; }
   bool touches(row_id row) const { return write.from == row || write.to == row; }
 };
 

@@ -41,7 +41,7 @@ void world::choose_split(database& db, const sending::read_window& request,
     if (number < last && db.is_held(row)) earlier.hold(number, footprint_of(row.stored));
   for (const auto& [number, row] : db.data.outbox) {
     if (row.stored.transaction != name) continue;
-    if (row.is_stuck())
+    if (row.is_stuck() && !row.is_postponed())
       (row.status == entry_status::paused ? whole.is_paused : whole.is_blocked) = true;
     if (row.status != entry_status::pending || !is_queued) continue;
     const auto change = db.decode(row);
@@ -61,7 +61,15 @@ void world::split(database& db, const entry& first) {
 
 void world::finish_splits(database& db) {
   for (const auto& [name, mark] : std::map(db.data.splits)) {
-    if (has_part(db, name, [](auto& row) { return row.status < entry_status::done; })) continue;
+    if (has_part(db, name, [](auto& row) {
+          return row.status < entry_status::done && !row.is_postponed();
+        }))
+      continue;
+    for (auto& [number, row] : db.data.outbox)
+      if (row.stored.transaction == name && row.is_postponed())
+        row.status = entry_status::pending;
+    if (has_part(db, name, [](auto& row) { return row.status == entry_status::pending; }))
+      continue;
     std::vector<outbox_row> sent;
     if (has_part(db, name,
                  [](auto& row) {

@@ -102,6 +102,11 @@ BOOST_AUTO_TEST_CASE(a_retried_transaction_does_not_wait_for_one_that_waits_for_
   BOOST_TEST(run_seed(6400, reached) == "");
 }
 
+BOOST_AUTO_TEST_CASE(a_missed_change_is_not_skipped_for_an_overwrite_that_is_then_discarded) {
+  counters reached;
+  BOOST_TEST(run_seed(8116, reached) == "");
+}
+
 BOOST_AUTO_TEST_CASE(a_seed_decides_the_whole_run) {
   BOOST_TEST((trace_of(1) == trace_of(1)));
   BOOST_TEST((trace_of(1) != trace_of(2)));

@@ -387,6 +387,13 @@ void world::decide_entries(database& db, bool discards_all) {
   std::vector<std::uint64_t> discards;
   std::map<std::string, decision>
       choices; // by operation or split transaction; "" for all paused deletes
+  // E6: as `status` advises, a person looks into the history, and discards what the chain has.
+  for (const auto& [number, row] : db.data.outbox)
+    if (const auto& change = row.stored;
+        row.is_stuck() && row.status != entry_status::paused
+        && (row.is_outcome_unknown || change.action == entry_action::load)
+        && !change.operation.empty() && executed_.contains(row.write.serial))
+      choices[change.is_split ? change.transaction : change.operation] = decision::discard;
   for (auto& [number, row] : db.data.outbox) {
     const bool is_paused = row.status == entry_status::paused;
     if (!is_paused && row.status != entry_status::refused
@@ -418,11 +425,7 @@ void world::decide_entries(database& db, bool discards_all) {
                                     "person confirms"};
     note(db.name, situations[static_cast<std::size_t>(choice)], "entry", number);
     confirmed_.insert(row.write.serial);
-    // E6: it may take effect again if a person asks for it who was told of the restore.
-    if (row.is_outcome_unknown) {
-      change.is_in_doubt = false;
-      executed_.erase(row.write.serial);
-    }
+    if (row.is_outcome_unknown) change.is_in_doubt = false;
     if (choice == decision::overwrite) overwriting_.insert(row.write.serial);
 
     row.status = entry_status::pending;

@@ -1,8 +1,8 @@
 // The real driver of the streamer behind a scripted log and scripted topics, and a mirror that
 // must show whole transactions after each step (README.md).
-#include "tests/long_tests.hpp"
 #include "tests/simulation/sync_drivers/organisation.hpp"
 #include "tests/simulation/sync_drivers/scripted_log.hpp"
+#include "tests/simulation/sync_drivers/seeds.hpp"
 #include "tools/sync/sources/stream.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -13,12 +13,13 @@ namespace tallymesh::sync_drivers::logs {
 
 namespace {
 
-/// The reader refuses a grade of 10. Only the chain knows that a code is unique.
+/// The reader refuses a grade of 10. Only the chain knows that a code is unique, and which tag
+/// a row has.
 constexpr char contract[] = R"(
 local all = { "anyone" }
 return { contract = "shop", version = 1, tables = {
   lines = { key = {"id"},
-            fields = { id = int64, serial = int64, grade = int64{max=9}, code = optional(int64) },
+            fields = { id = int64, serial = int64, grade = int64{max=9}, code = optional(int64), tag = optional(int64) },
             unique = { {"code"} }, read = all, store = all, delete = all },
 } })";
 
@@ -34,12 +35,28 @@ public:
     writer_.open_source = std::bind_front(&run::open_log, this);
   }
 
-  void play() {
-    commit([&] {
-      for (int rows = 0; rows < 12; ++rows)
-        insert(next_id_++);
-    });
+  /// The answer to the first part of the repair is lost, so the process starts again. By then
+  /// the application has moved the rows on.
+  void play_interrupted_shift(int second_shift) {
+    load();
+    const auto shift = [&](int distance) {
+      std::map<int, int> new_ids;
+      for (const auto& [id, row] : rows_)
+        new_ids[id] = id + distance;
+      commit([&] { move_all(new_ids); });
+    };
+    shift(1);
+    requests_until_fault_ = 2; // the first one holds the transaction
+    writer_.send();
+    BOOST_TEST_REQUIRE(has_open_transaction());
+    if (second_shift != 0) shift(second_shift);
     settle();
+    for (const auto& [id, row] : rows_)
+      BOOST_TEST(tag_at(id) == std::to_string(row.first_id));
+  }
+
+  void play() {
+    load();
     is_settling_ = false;
     fault_permille_ = chance(30) ? 0 : pick(12);
     for (int steps = 50 + pick(100); steps > 0; --steps)
@@ -51,6 +68,22 @@ public:
   }
 
 private:
+  void load() {
+    commit([&] {
+      for (; next_id_ <= 12; ++next_id_) {
+        insert(next_id_);
+        rows_[next_id_].first_id = writes_.back().after->first_id = next_id_;
+      }
+    });
+    settle();
+    auto member = chain_.connect(mirror_.name);
+    for (const auto& [id, row] : rows_) {
+      const boost::json::object tagged{{"id", id}, {"tag", id}};
+      BOOST_TEST_REQUIRE(
+          member.submit({"shop", "store", {{"table", "lines"}, {"row", tagged}}}).value().ok);
+    }
+  }
+
   int pick(int count) { return static_cast<int>(random_() % static_cast<unsigned>(count)); }
   bool chance(int percent) { return pick(100) < percent; }
   void note(const std::string& situation, const std::string& details = "") {
@@ -70,16 +103,20 @@ private:
   std::unique_ptr<source> open_log(plan& planned, local_database& local, chain_view& chain) {
     planned.log.slot = "scripted";
     planned.tables.at(0).sends_by_log = true;
-    return open_stream(
-        planned, local, chain,
-        [&] { return make_scripted_log(database_, planned.tables.at(0)); },
-        {.limits = {.max_deletes = loses_state_ ? 10'000u : 3,
-                    .max_changes = 5,
-                    .max_operations = 4},
-         .spool_folder = std::filesystem::temp_directory_path(),
-         .connect =
-             [this] { return chain_.connect(writer_.name, [this] { return between(); }); },
-         .launch = std::launch::deferred});
+    return open_stream(planned, local, chain,
+                       [&] { return make_scripted_log(database_, planned.tables.at(0)); },
+                       {.limits = {.max_deletes = loses_state_ ? 10'000u : 3,
+                                   .max_changes = 5,
+                                   .max_operations = 4},
+                        .spool_folder = std::filesystem::temp_directory_path(),
+                        .connect =
+                            [this] {
+                              return chain_.connect(writer_.name, [this] {
+                                return --requests_until_fault_ == 0 ? fault::answer_lost
+                                                                    : between();
+                              });
+                            },
+                        .launch = std::launch::deferred});
   }
 
   fault between() {
@@ -120,10 +157,10 @@ private:
     note("commits", to_text(writes_));
     database_.transactions.push_back(writes_);
   }
-  line new_line(int id) {
+  line new_line(int id, int first_id = 0) {
     const bool may_fail = !is_settling_ && !has_restored_;
     return {id, static_cast<int>(database_.transactions.size()), may_fail && chance(3) ? 10 : 1,
-            may_fail && chance(12) ? 1 + pick(2) : 0};
+            may_fail && chance(12) ? 1 + pick(2) : 0, first_id};
   }
   int any_id() { return std::next(rows_.begin(), pick(static_cast<int>(rows_.size())))->first; }
 
@@ -131,12 +168,14 @@ private:
   void remove(int id) { writes_.push_back({rows_.extract(id).mapped(), std::nullopt}); }
   void update(int id, int new_id) {
     const auto before = rows_.extract(id).mapped();
-    writes_.push_back({before, rows_[new_id] = new_line(new_id)});
+    writes_.push_back({before, rows_[new_id] = new_line(new_id, before.first_id)});
   }
   /// In the order of the keys, so with a deferred key each row meets the next one.
   void move_all(const std::map<int, int>& new_ids) {
-    for (const auto& [id, new_id] : new_ids)
-      writes_.push_back({rows_.extract(id).mapped(), new_line(new_id), true});
+    for (const auto& [id, new_id] : new_ids) {
+      const auto before = rows_.extract(id).mapped();
+      writes_.push_back({before, new_line(new_id, before.first_id), true});
+    }
     for (const auto& moved : writes_)
       rows_[moved.after->id] = *moved.after;
   }
@@ -219,7 +258,12 @@ private:
   }
 
   void settle() {
-    for (int round = 0; round < 3 || database_.confirmed < database_.transactions.size();
+    // L2: until a TRUNCATE is repaired, each new row builds on it.
+    const auto awaits_repair = [&] {
+      return !writer_.query("select 1 from tally_held where row_key like '%*'").empty();
+    };
+    for (int round = 0;
+         round < 3 || database_.confirmed < database_.transactions.size() || awaits_repair();
          ++round) {
       BOOST_TEST_REQUIRE(round < 200, "the log does not go on");
       chain_.make_block();
@@ -241,6 +285,10 @@ private:
     return serials;
   }
 
+  std::string tag_at(int id) {
+    return mirror_.query("select tag from lines where id = " + std::to_string(id)).at(0);
+  }
+
   /// Finds the fewest transactions that explain the mirror: those whose rows it shows, those
   /// that have removed the rows that it lacks, and all earlier ones that share a row with
   /// these.
@@ -254,7 +302,8 @@ private:
       const auto before = states.empty() ? lines() : states.back();
       states.push_back(after_transaction(before, writes));
       for (const auto id : ids_in(before, writes))
-        writers[id].push_back(serial);
+        if (before.contains(id) || states.back().contains(id)) // else no reader could see it
+          writers[id].push_back(serial);
     }
     // A row that has come and gone within one repair never reaches the mirror. So while that
     // repair waits there, a new row under the same key need not.
@@ -314,6 +363,15 @@ private:
     BOOST_TEST_REQUIRE(held.empty(), "still held: " << cli::joined(held));
     BOOST_TEST_REQUIRE((shown_serials() == serials), "the mirror differs at the end");
     BOOST_TEST_REQUIRE(!has_open_transaction());
+    // R6.3. A gap hides new keys. In a long circle one row is inserted anew, and like any
+    // insert it can replace a row that is deleted.
+    std::set<std::string> living;
+    for (const auto& [id, row] : rows_)
+      living.insert(std::to_string(row.first_id));
+    for (const auto& [id, row] : has_restored_ ? lines() : rows_)
+      BOOST_TEST_REQUIRE((row.first_id == 0 || tag_at(id) == std::to_string(row.first_id)
+                          || !living.contains(tag_at(id))),
+                         "row " << id << " has become another one");
   }
 
   std::mt19937_64 random_;
@@ -322,7 +380,7 @@ private:
   const bool loses_state_;
   lines rows_;
   std::vector<row_write> writes_; ///< of the open transaction
-  int next_id_ = 1, fault_permille_ = 0, depth_ = 0;
+  int next_id_ = 1, fault_permille_ = 0, depth_ = 0, requests_until_fault_ = 0;
   bool is_settling_ = true, has_started_ = false, has_restored_ = false;
   mesh chain_{contract, {"guest-writer", "guest-mirror"}};
   organisation writer_{chain_, "guest-writer", file_with(direction::capture),
@@ -334,9 +392,7 @@ private:
 } // namespace
 
 BOOST_AUTO_TEST_CASE(a_log_keeps_its_transactions_whole) {
-  const auto* chosen = std::getenv("TALLYMESH_SYNC_SEED");
-  const auto count = chosen ? 1 : long_test_size(60);
-  const auto first = chosen ? std::stoull(chosen) : long_test_offset(60) + 1;
+  const auto [first, count] = seeds_to_run(60, 4000);
   situations reached;
   for (auto seed = first; seed < first + count; ++seed)
     BOOST_TEST_CONTEXT("TALLYMESH_SYNC_SEED=" << seed) { run(seed, reached).play(); }
@@ -345,6 +401,20 @@ BOOST_AUTO_TEST_CASE(a_log_keeps_its_transactions_whole) {
        {"refused malformed", "refused not_unique", "paused null", "rotates keys", "shifts keys",
         "truncates", "crashes in a transaction", "restores the state"})
     BOOST_TEST(reached[situation] > 0, "no seed has reached: " << situation);
+}
+
+BOOST_AUTO_TEST_CASE(the_log_goes_on_if_a_group_is_refused_while_its_repair_is_prepared) {
+  situations reached;
+  run(292, reached).play();
+}
+
+BOOST_AUTO_TEST_CASE(rows_keep_their_identity_when_a_repair_is_interrupted) {
+  situations reached;
+  for (const auto seed : {1u, 2u}) // topics and a log
+    for (const int second_shift : {0, 1, -1})
+      BOOST_TEST_CONTEXT(seed << ' ' << second_shift) {
+        run(seed, reached).play_interrupted_shift(second_shift);
+      }
 }
 
 } // namespace tallymesh::sync_drivers::logs

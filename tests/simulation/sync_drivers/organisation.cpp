@@ -146,8 +146,12 @@ void organisation::step(bool& is_busy, const std::function<result<void>()>& work
   is_starting_ = false;
   if (done) done = work();
   is_busy = false;
-  BOOST_TEST_REQUIRE((done || done.error().context.find("planted fault") != std::string::npos),
-                     name << ": " << (done ? "" : done.error().context));
+  // A block that was late can move the position, and then a real process starts again too.
+  BOOST_TEST_REQUIRE(
+      (done || done.error().context.find("planted fault") != std::string::npos
+       || (done.error().code == errc::expired
+           && done.error().context.find("the position in the log") != std::string::npos)),
+      name << ": " << (done ? "" : done.error().context));
   has_failed_ = has_failed_ || !done;
   if (--steps_ == 0 && has_failed_) crash();
 }

@@ -9,6 +9,7 @@ namespace tallymesh::sync_drivers::logs {
 struct line {
   int id = 0, serial = 0;  ///< the transaction that has written it
   int grade = 0, code = 0; ///< 0 is NULL
+  int first_id = 0; ///< of the first rows. It is no column, and the chain has it as their `tag`
 
   bool operator==(const line&) const = default;
 };

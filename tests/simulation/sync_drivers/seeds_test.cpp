@@ -1,8 +1,8 @@
 // What happens in a run, and what must hold (README.md). TALLYMESH_SYNC_SEED runs one seed, and
 // prints its trace.
 #define BOOST_TEST_MODULE simulation_sync_drivers
-#include "tests/long_tests.hpp"
 #include "tests/simulation/sync_drivers/organisation.hpp"
+#include "tests/simulation/sync_drivers/seeds.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 
 #include <boost/test/unit_test.hpp>
@@ -194,6 +194,13 @@ private:
       sql = change(ids[1], "amount = amount + (select amount from items where id = " + id + ")")
             + "delete from items where id = " + id + ";";
       deleted_ids_.insert(ids[0]);
+      // If its new keys are not sent yet, the chain can get only a delete of the first one.
+      for (const auto& earlier :
+           application.query("select expect ->> 'id' from tally_outbox where status = "
+                             "'pending' and action = 'update' "
+                             "and expect ->> 'name' = (select name from items where id = "
+                             + id + ")"))
+        deleted_ids_.insert(std::stoi(earlier));
     } else {
       const bool is_large = has_large_transactions_ && chance(20);
       sql = transfer({ids.begin(), ids.begin() + (is_large ? 3 : 2)}, is_large);
@@ -429,13 +436,9 @@ struct sqlite_with_uris {
 BOOST_TEST_GLOBAL_FIXTURE(sqlite_with_uris);
 
 BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
-
-  const auto* chosen = std::getenv("TALLYMESH_SYNC_SEED");
-  const auto seeds = chosen ? 1 : long_test_size(400);
-  const auto first = chosen ? std::stoull(chosen) : long_test_offset(400) + 1;
+  const auto [first, seeds] = seeds_to_run(400, 6000);
   situations reached;
   for (auto seed = first; seed < first + seeds; ++seed)
-
     BOOST_TEST_CONTEXT("seed " << seed) { run(seed, reached).play(); }
   for (const auto& [situation, count] : reached)
     BOOST_TEST_MESSAGE(situation << ": " << count);
@@ -479,6 +482,11 @@ BOOST_AUTO_TEST_CASE(rows_of_a_mirror_that_have_waited_together_arrive_together)
 BOOST_AUTO_TEST_CASE(a_row_that_returns_to_its_key_is_not_taken_for_an_erased_one) {
   situations reached;
   run(165, reached).play();
+}
+
+BOOST_AUTO_TEST_CASE(a_row_that_waits_for_its_move_outlasts_an_erasure_under_its_old_key) {
+  situations reached;
+  run(313, reached).play();
 }
 
 BOOST_AUTO_TEST_CASE(a_rejected_row_does_not_hide_a_lost_connection) {

@@ -48,6 +48,9 @@ result<void> confirm_deletes(const removals& rows, std::uint64_t dependents, boo
     effects.push_back("gives up only " + counted(rows.omitted, "change", "changes")
                       + " of a large transaction and sends all its others, because the chain "
                         "already has parts that cannot be taken back");
+  if (rows.released > 0)
+    effects.push_back("lets " + counted(rows.released, "other change", "other changes")
+                      + " of the same transactions go on without the deletes");
   if (rows.dependents > 0)
     effects.push_back("also discards " + dependents_text(rows.dependents));
   if (rows.sent_parts > 0)
@@ -487,7 +490,11 @@ result<std::uint64_t> decide_held_rows(local_database& ours, selection& rows,
   std::optional<std::uint64_t> deletes;
   if (!options.is_confirmed) {
     TALLYMESH_TRY(deletes, held_deletes_sent_by(ours, rows, choice));
-    TALLYMESH_CHECK(confirm_deletes({.on_chain = *deletes}, 0, false, args));
+    TALLYMESH_TRY(const auto released, choice == decision::discard && rows.local_deletes
+                                           ? ours.number("count_changes_with_paused_rows")
+                                           : 0);
+    TALLYMESH_CHECK(
+        confirm_deletes({.on_chain = *deletes, .released = released}, 0, false, args));
   }
   const auto count =
       decide_held(ours, rows, options.overwrites ? decision::overwrite : choice, deletes);
@@ -779,9 +786,10 @@ outcome verify(const settings& file, const verify_options& options, const invoca
                                             + " would be deleted now; nothing was changed. "
                                               "Run the command again");
   }
-  for (const auto& [compared, repaired] : tables) {
-    TALLYMESH_CHECK(start_repair(*compared.binding, repaired, planned, local));
-  }
+  std::map<const table_binding*, repair> repairs;
+  for (const auto& [compared, repaired] : tables)
+    if (repaired.rows() > 0) repairs[compared.binding] = repaired;
+  TALLYMESH_CHECK(start_repairs(std::move(repairs), planned, local));
   print_comparisons(file, tables, mode, args);
   const auto differs = [](const verified_table& table) {
     return !table.compared.differences.empty();

@@ -227,6 +227,38 @@ void print_stuck_rows(const status& now, inbox_status state, const std::string& 
   print_lines(title, lines);
 }
 
+/// A partner has chosen the key, and a person pastes it.
+std::string shell_word(const std::string& text) {
+  const auto is_plain = [](unsigned char letter) {
+    return std::isalnum(letter)
+           || std::string_view("_.,=-").find(letter) != std::string_view::npos;
+  };
+  if (std::ranges::all_of(text, is_plain)) return text;
+  std::string word = "'";
+  for (const char letter : text)
+    word += letter == '\'' ? "'\\''" : std::string(1, letter);
+  return word + "'";
+}
+
+/// For the first rejected row that this database can send. Without the node, its key has no
+/// name.
+void print_overruling(const settings& file, const status& now) {
+  for (const auto& stuck : now.stuck_rows) {
+    const auto sends_it = [&](const table_settings& table) {
+      return table.chain == stuck.key.table && table.sends();
+    };
+    if (stuck.state != inbox_status::rejected || stuck.has_moved || file.reads_log()
+        || !stuck.name.starts_with(stuck.key.table + ' ')
+        || std::ranges::none_of(file.tables, sends_it))
+      continue;
+    auto row = stuck.name;
+    row[stuck.key.table.size()] = '=';
+    return print_commands(file, "if this database is right, and not the chain:",
+                          {{"verify", " --repair-from local --row " + shell_word(row),
+                            "replace or delete that row on the chain"}});
+  }
+}
+
 /// Offers only the commands that change something.
 void print_chain_deletes(const settings& file, const status& now) {
   print_stuck_rows(now, inbox_status::referenced,
@@ -379,6 +411,7 @@ void print_status(const settings& file, const status& now, const health_evidence
   print_chain_deletes(file, now);
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");
+  print_overruling(file, now);
   if (now.keeps_lost_rows)
     print_commands(
         file,

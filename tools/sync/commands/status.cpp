@@ -132,8 +132,9 @@ static result<void> read_inbox(local_database& local, status& now) {
     TALLYMESH_TRY(const auto rows,
                   local.select("first_inbox_problems", {{"status", constant(state)}}));
     for (const auto& row : rows)
-      now.stuck_rows.push_back(
-          {row_key::from_text(row["row_key"]), state, row["problem"], row["row_key"]});
+      now.stuck_rows.push_back({row_key::from_text(row["row_key"]), state, row["problem"],
+                                !row["origin_key"].empty() || row.is_true("has_left"),
+                                row["row_key"]});
   }
   return {};
 }

@@ -236,14 +236,15 @@ void decoder::find_old_key(event& out) const {
 /// If the log has only the old key, Debezium fills in the other columns: with their defaults,
 /// with NULL, or else with a zero of their type. One value that is none of these shows that it
 /// has not.
-bool decoder::has_whole_old_row(const event& change) const {
+void decoder::read_old_row(event& out) const {
   const auto* before = member(value_.payload, "before");
   if (before == nullptr || !before->is_object() || table_->family == database_family::mysql)
-    return false;
+    return;
+  out.before = value_.row_at("/before", table_->columns);
   const auto is_real = [&](const json::value& column) {
     const auto name = text_at(column, "field");
     const auto *content = member(*before, name), *usual = member(column, "default");
-    if (content == nullptr || content->is_null() || find(change.key, name) != nullptr
+    if (content == nullptr || content->is_null() || find(out.key, name) != nullptr
         || (usual != nullptr && *usual == *content))
       return false;
     const bool is_text = text_at(column, "type") == "string" && !member(column, "name");
@@ -251,10 +252,11 @@ bool decoder::has_whole_old_row(const event& change) const {
            || (content->is_int64() && content->get_int64() != 0)
            || (is_text && *content != json::value(""));
   };
-  return std::ranges::any_of(list_at(value_.schema, "fields"), [&](const json::value& part) {
-    return text_at(part, "field") == "after"
-           && std::ranges::any_of(list_at(part, "fields"), is_real);
-  });
+  out.is_before_whole =
+      std::ranges::any_of(list_at(value_.schema, "fields"), [&](const json::value& part) {
+        return text_at(part, "field") == "after"
+               && std::ranges::any_of(list_at(part, "fields"), is_real);
+      });
 }
 
 event decoder::decode(const record& received) {
@@ -265,8 +267,7 @@ event decoder::decode(const record& received) {
   if (out.type > event_kind::unreadable) return out;
   if (const auto has_key = read_key(received, out); done) done = has_key;
   if (done && out.type == event_kind::update) find_old_key(out);
-  if (done && out.is_in_log() && has_whole_old_row(out))
-    out.before = value_.row_at("/before", table_->columns);
+  if (done && out.is_in_log()) read_old_row(out);
   if (done && out.after.empty() && out.has_row())
     done = make_error(errc::malformed, "an event lacks its row");
   if (done) return out;

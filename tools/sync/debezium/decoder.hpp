@@ -59,9 +59,10 @@ struct event {
   kind type = kind::ignored;
   std::int64_t offset = 0;
   std::shared_ptr<const table_description> table{};
-  value_map key{}, after{}; ///< by column, as `packed` makes them
-  value_map old_key{};      ///< if the key has changed
-  value_map before{};       ///< R6.5: only if it is whole, and the database can defer keys
+  value_map key{}, after{};     ///< by column, as `packed` makes them
+  value_map old_key{};          ///< if the key has changed
+  value_map before{};           ///< R6.5: only if the database can defer keys
+  bool is_before_whole = false; ///< else the producer may have made up all but its key
   std::vector<std::string> key_order{};
   bool changes_key = false; ///< the delete of the old key, or the create of the new one
   source_position position{};
@@ -101,7 +102,7 @@ private:
   result<void> read_key(const record& received, event& out);
   result<void> read_value(std::string_view text, event& out);
   void find_old_key(event& out) const;
-  bool has_whole_old_row(const event& change) const;
+  void read_old_row(event& out) const;
 
   envelope key_, value_;
   std::vector<event_column> key_columns_;

@@ -523,11 +523,11 @@ std::optional<merged_event> merger::merge_key_change(partition_state& partition)
     return out;
   }
   take(*old_side, out);
-  auto old_key = std::move(out.content.key);
-  auto before = std::move(out.content.before);
+  auto removal = std::move(out.content);
   take(*new_side, out);
-  out.content.before = std::move(before);
-  out.content.old_key = std::move(old_key);
+  out.content.before = std::move(removal.before);
+  out.content.is_before_whole = removal.is_before_whole;
+  out.content.old_key = std::move(removal.key);
   return out;
 }
 

@@ -39,7 +39,7 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
                     change.status, change.confirmed, change.problem, change.origin,
                     change.has_left, change.was_deleted, change.is_emptied,
-                    change.is_beyond_retry, change.anonymised, change.replaced);
+                    change.is_beyond_retry, change.anonymised, change.replaced, change.weight);
   };
   return stored(left) == stored(right);
 }
@@ -51,7 +51,8 @@ violation cause_of_wait(const row_change& change, violation found) {
     found.problem.insert(0, failed);
   } else if (change.problem.starts_with(failed)) {
     found.problem = change.problem.substr(0, change.problem.find(erased_note));
-    found.is_beyond_retry = change.is_beyond_retry;
+    found.cause =
+        change.is_beyond_retry ? violation::kind::beyond_retry : violation::kind::referenced;
   }
   return found;
 }
@@ -72,6 +73,15 @@ std::uint64_t digest_of_values(const value_map& row, const field_names& names) {
     all ^= std::stoull(one.hex().substr(0, 15), nullptr, 16);
   }
   return all;
+}
+
+std::uint64_t weight_of(const value_map& row) {
+  std::size_t size_bytes = 0;
+  for (const auto& [name, content] : row)
+    size_bytes += content.as<std::string>() ? content.as<std::string>()->size()
+                  : content.as<bytes>()     ? content.as<bytes>()->size()
+                                            : 0;
+  return 1 + size_bytes / 4096;
 }
 
 /// R4.2: an erased row that cannot be deleted loses its shared values instead.
@@ -139,8 +149,8 @@ bool is_self_contained(const row_change& change) {
 }
 
 inbox_status status_for(const violation& found) {
-  if (found.is_locked) return inbox_status::waiting;
-  return found.is_referenced ? inbox_status::referenced : inbox_status::rejected;
+  if (found.cause == violation::kind::locked) return inbox_status::waiting;
+  return found.is_referenced() ? inbox_status::referenced : inbox_status::rejected;
 }
 
 } // namespace
@@ -168,7 +178,9 @@ void applier::on(batch_received batch) {
   for (auto& [table, count] : asked.counted)
     ++count;
   // Only a page can release a part of a group. Other batches have the whole group, or leave it.
-  if (batch_.input.is_page) asked.moves = read_inbox::reach::all;
+  if (batch_.input.is_page)
+    asked.moves =
+        batch_.input.vacated.empty() ? read_inbox::reach::all : read_inbox::reach::none;
   if (asked.keys.empty()) return finish();
   effects_.emplace_back(asked);
 }
@@ -241,6 +253,11 @@ void applier::add_stored(std::vector<row_change> changes) {
     fold(change, group_of(change));
     auto& row = batch_.tasks.at(change.key);
     row.stored.push_back(std::move(change));
+  }
+  if (const auto cut = batch_.tasks.find(batch_.input.vacated); cut != batch_.tasks.end()) {
+    cut->second.is_vacated = true;
+    cut->second.change.action = change_action::remove;
+    cut->second.change.origin = {};
   }
 }
 
@@ -425,10 +442,19 @@ void applier::tie_transactions() {
   }
 }
 
+/// R1.2: while a delete has waited, the application can have sent a new row with that key. If
+/// the account cannot see that one, only the history tells it from no row.
+bool applier::needs_proof_of_delete(const task& row) const {
+  const auto& change = row.change;
+  return change.kind == row_kind::local && change.action == change_action::remove
+         && !change.has_left && options_.may_be_hidden(change.key);
+}
+
 void applier::fetch() {
   fetch_rows missing;
   for (const auto& [key, row] : batch_.tasks) {
-    const bool repairs = row.change.action == change_action::repair;
+    const bool repairs =
+        row.change.action == change_action::repair || needs_proof_of_delete(row);
     const bool has_moved = !row.change.origin.empty();
     const bool needs_history =
         row.change.kind == row_kind::local && (row.catches_up || repairs || has_moved);
@@ -448,7 +474,8 @@ void applier::on(rows_fetched answer) {
     row.fetched = std::move(fetched);
     row.is_inserted_again = answer.inserted_again.contains(key);
     // R1.2: the row has come back while its delete waited, and the account could not see that.
-    if (row.change.is_delete() && row.fetched.state == chain_row::presence::present) {
+    if ((row.change.is_delete() && row.fetched.state == chain_row::presence::present)
+        || (needs_proof_of_delete(row) && row.fetched.state == chain_row::presence::unknown)) {
       row.change.was_erased = row.change.action == change_action::erase;
       row.change.action = change_action::catch_up;
       row.change.confirmed = consent::none;
@@ -604,6 +631,9 @@ std::optional<value_map> applier::with_unsent(const task& row, const local_row& 
     return std::nullopt;
   auto values = change.values;
   field_names left_alone;
+  const auto is_news = [&](const std::string& name) {
+    return row.catches_up || change.fields.contains(name);
+  };
   for (const auto& update : local.unsent_entries) {
     if (update.action != entry_action::update || !update.old_key.empty() || !update.before
         || !update.after || !update.before->problem.empty() || !update.after->problem.empty())
@@ -618,7 +648,7 @@ std::optional<value_map> applier::with_unsent(const task& row, const local_row& 
         content = std::move(*sum);
       } else if (changed.contains(name) || is_overwritten) {
         const auto* sent = find(update.after->values, name);
-        if (change.fields.contains(name) && !has_value(update.before->values, name, content))
+        if (is_news(name) && !has_value(update.before->values, name, content))
           return std::nullopt;
         if (sent != nullptr) content = *sent;
         left_alone.insert(name);
@@ -627,7 +657,7 @@ std::optional<value_map> applier::with_unsent(const task& row, const local_row& 
   }
   // After a discard, the local row can lack what an earlier update has written.
   for (const auto& name : left_alone)
-    if (change.fields.contains(name) && !has_value(local.values, name, *find(values, name)))
+    if (is_news(name) && !has_value(local.values, name, *find(values, name)))
       return std::nullopt;
   std::erase_if(values, [&](const auto& field) { return left_alone.contains(field.first); });
   return values;
@@ -673,12 +703,10 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
       continue;
     }
     write.values.emplace_back(name, target);
-    // The history does not show the values of a field that a vote has removed.
-    const bool is_of_chain = present != nullptr
-                             && (present->is_null()
-                                 || (!target.is_null()
-                                     && (has_value(change.before, name, *find(sent, name))
-                                         || (is_as_before && stored->fields.contains(name)))));
+    const bool is_of_chain =
+        present != nullptr
+        && (present->is_null() || has_value(change.before, name, *find(sent, name))
+            || (is_as_before && stored->fields.contains(name)));
     if (!is_of_chain) write.copied.insert(name); // R4.1
   }
   if (!write.values.empty()) row.write = std::move(write);
@@ -803,7 +831,7 @@ void applier::reject(task& row, violation found) {
     row.rejects_anonymising = true;
     if (row.held != inbox_status::waiting && row.held != inbox_status::behind) return;
   }
-  if (found.is_referenced) found = cause_of_wait(row.change, std::move(found));
+  if (found.is_referenced()) found = cause_of_wait(row.change, std::move(found));
   // The table may well take the values that the row had before its last transaction.
   if (!row.held && !row.steps.empty() && row.applied_steps == row.steps.size()
       && row.transactions.front() != row.transactions.back()) {
@@ -811,7 +839,7 @@ void applier::reject(task& row, violation found) {
     return batch_.transactions.hold(row.transactions.back());
   }
   hold(row, status_for(found), std::move(found.problem));
-  row.change.is_beyond_retry = found.is_beyond_retry;
+  row.change.is_beyond_retry = found.cause == violation::kind::beyond_retry;
 }
 
 void applier::hold(task& row, inbox_status status, std::string problem) {
@@ -834,6 +862,12 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
 /// transaction has begun to wait.
 bool applier::hold_dependents() {
   auto& transactions = batch_.transactions;
+  // R6.3: what is erased under its old key is another row, so the local one waits for its move.
+  for (const auto& [key, row] : batch_.tasks)
+    if (const auto former = batch_.tasks.find(row.change.origin);
+        row.held && former != batch_.tasks.end() && former->second.change.has_left
+        && former->second.is_erased() && !former->second.held)
+      hold(former->second, inbox_status::behind);
   for (const auto& [key, row] : batch_.tasks)
     if (row.held && !row.transactions.empty()
         && (row.change.action != change_action::erase || row.change.has_left))
@@ -878,7 +912,7 @@ void applier::store_held(task& row, commit& done) {
   if (row.of_last_step && change.status == inbox_status::behind) {
     change.status = status_for(*row.of_last_step);
     change.problem = std::move(row.of_last_step->problem);
-    change.is_beyond_retry = row.of_last_step->is_beyond_retry;
+    change.is_beyond_retry = row.of_last_step->cause == violation::kind::beyond_retry;
   }
   if (change.kind == row_kind::mirrored) {
     change.action = change_action::refresh;
@@ -898,7 +932,9 @@ void applier::store_held(task& row, commit& done) {
             : "";
   auto new_fields = change.fields;
   change.replaced = 0;
+  change.weight = weight_of(change.values);
   for (auto& stored : row.stored) {
+    change.weight = std::max(change.weight, stored.weight);
     std::erase_if(new_fields, [&](const auto& name) { return stored.fields.contains(name); });
     change.replaced ^= stored.replaced;
     if (done.merged.contains(stored.transaction))
@@ -937,6 +973,10 @@ void applier::finish() {
   for (const auto& [order, named] : ordered) {
     auto& [key, row] = *named;
     auto& change = row.change;
+    if (row.is_vacated) { // the inbox keeps what arrives there
+      if (row.held != inbox_status::waiting) continue;
+      change = row.stored.front();
+    }
     TALLYMESH_INVARIANT(!row.write || !row.held || row.is_erased() || row.is_anonymised
                         || row.write->action == row_write::kind::clear);
     if (!change.anonymised.empty()) done.anonymised[key] = change.anonymised;

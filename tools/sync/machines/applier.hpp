@@ -65,10 +65,16 @@ struct row_write {
 };
 
 struct violation {
-  bool is_referenced = false; ///< other rows depend on the row that is to be deleted
+  enum class kind {
+    rejected,
+    locked,       ///< the write needs a row or a value that another transaction holds
+    referenced,   ///< other rows depend on the row that is to be deleted
+    beyond_retry, ///< the same, and no consent lets the delete pass
+  };
+  kind cause = kind::rejected;
   std::string problem;
-  bool is_beyond_retry = false; ///< no consent lets the delete pass
-  bool is_locked = false; ///< the write needs a row or a value that another transaction holds
+
+  bool is_referenced() const { return cause >= kind::referenced; }
 };
 
 // --- Events
@@ -81,6 +87,9 @@ struct batch_received {
   /// `inbox_keys` are some rows of a large group. Each is applied if it can be, and the caller
   /// commits only when all of the group are.
   bool is_page = false;
+  /// Of a page that has the end of a long path of moves: the key at which the path is cut. Its
+  /// row leaves, and a later page brings the one that takes its place.
+  row_key vacated{};
   /// More changes follow up to the height of the batch, so a fetched row could have those.
   bool has_sequel = false;
   brake deletes{};
@@ -178,6 +187,8 @@ struct options {
   std::function<std::optional<value>(const std::string& table, const std::string& field,
                                      const value&, const value&, int sign)>
       sum_of{};
+  /// Whether the account may not see each row that has this key.
+  std::function<bool(const row_key&)> may_be_hidden = [](const row_key&) { return true; };
 };
 
 class applier {
@@ -202,6 +213,7 @@ private:
     bool is_separable = true;
     std::size_t order = 0; ///< of its last change
     bool catches_up = false;
+    bool is_vacated = false;        ///< see batch_received
     bool has_erasure = false;       ///< also if a later change has replaced it
     bool is_inserted_again = false; ///< see rows_fetched
     bool has_unsent = false;        ///< an erasure goes ahead of a local change
@@ -213,7 +225,7 @@ private:
     bool rejects_anonymising = false; ///< the table does, even without the other fields
 
     bool needs_fetch() const {
-      return change.kind != row_kind::open_transaction
+      return change.kind != row_kind::open_transaction && !is_vacated
              && (change.needs_values() || catches_up
                  || (change.is_delete() && !stored.empty()));
     }
@@ -238,6 +250,7 @@ private:
   void follow_own_update(row_change& change, const row_change& own) const;
   void follow_move(task& row, const row_change& later);
   void tie_transactions();
+  bool needs_proof_of_delete(const task& row) const;
   void fetch();
 
   void lock();

@@ -241,6 +241,9 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   else if (change.is_attached && deleted && !transaction.is_repair)
     version = *deleted;
   version.is_erased = version.is_erased || change.is_erased;
+  if (!version.moved_since && !change.is_delete() && !version.origin.empty()
+      && version.origin != change.key)
+    version.moved_since = change.moved_since;
   if (&former != &row && former.versions.empty()) set_status(former, entry_status::waiting);
   if (change.is_delete()) judge_row(row, change, transaction);
   // The chain should lack a row under a key that it has only got in held changes. But a repair

@@ -19,6 +19,10 @@ struct row_version {
   bool is_erased = false;
   std::string image{}; ///< see logged_change::old_image
   value_map columns{};
+  /// R6.3, once a held change has given it a new key. An interrupted repair can have moved it
+  /// on the chain too, so `origin` is its key at this height. 0 until the chain has passed that
+  /// change.
+  std::optional<std::uint64_t> moved_since{};
 };
 
 /// Besides the keys of rows, these have one: `all_rows_of` a table, the rows without a key, the

@@ -72,6 +72,8 @@ struct row_change {
   bool is_beyond_retry = false; ///< of a referenced row: no consent lets its delete pass
   /// R4.1: a digest of the values that `fields` had on the chain before the row began to wait.
   std::uint64_t replaced = 0;
+  /// What it counts as in a page: 1, and 1 more for each 4 KiB of its largest values so far.
+  std::uint64_t weight = 1;
   std::uint64_t time_ms = 0; ///< of the block of its first change; also in memory
 
   // Only in memory:

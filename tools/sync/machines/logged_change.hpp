@@ -36,7 +36,9 @@ struct logged_change {
   const captured_table* table = nullptr;
   row_key key{};     ///< without `hex` if the table has no key, or it cannot be read
   row_key old_key{}; ///< of a rekey
-  step request{};    ///< for `all_rows_of`, the action is `truncate` or else `load`
+  /// Of a rekey that the chain may have got already: a height at which it had not. Else 0.
+  std::uint64_t moved_since = 0;
+  step request{}; ///< for `all_rows_of`, the action is `truncate` or else `load`
   std::size_t size_bytes = 0;
   bool is_insert = false;
   bool is_confirmed = false; ///< a delete that a person has agreed to

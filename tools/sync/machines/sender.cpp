@@ -79,18 +79,27 @@ void guard_against_erasure(const unit& entries, entry& change, bool was_found) {
     expect = was_found && change.table->may_read ? "present" : "not_erased";
 }
 
-/// R7.1: for a row that was not found, so that there is nothing to add to. If it may only be
-/// hidden, the store must not replace what others have added.
-void store_whole_counters(const unit& entries, entry& change, bool may_exist) {
+/// R7.1: for a row that the dry run has not found, so that there is nothing to add to. It can
+/// be hidden, or another writer can be faster, and the store must not replace what that has
+/// added.
+void store_whole_counters(const unit& entries, entry& change, store_effect found) {
   change.steps = {unconditional_store(change)};
-  if (may_exist && change.before && first_of_row(entries, change.key) == &change)
-    change.steps.front().expect = "absent";
+  if (change.before && first_of_row(entries, change.key) == &change
+      && (change.table->may_read || found == store_effect::unknown))
+    change.steps.front().expect = found == store_effect::undeleted ? "deleted" : "absent";
 }
 
 /// R7.3: whether it has the id of an operation with several transactions.
 bool is_merged(const unit& entries, const std::string& instance) {
   const auto& first = *entries.front();
   return !first.operation.empty() && first.operation != operation_id_of(first, instance);
+}
+
+/// Each pass over the parts can end one more link of a chain. After so many it is refused, and
+/// a retry gets as many again.
+bool may_postpone(const unit& entries) {
+  constexpr std::uint64_t max_passes = 8;
+  return entries.front()->is_split && (entries.front()->attempts + 1) % max_passes != 0;
 }
 
 /// The row whose values the entry expects.
@@ -109,6 +118,20 @@ bool is_harmless(const entry& change, const chain_row& row) {
     return true;
   return (change.is_new_row() || change.action == entry_action::backfill) && exists
          && change.after && has_values(row, change.after->values);
+}
+
+/// Whether the row has come or gone since the dry run of an overwrite, which does not stop
+/// that.
+bool has_outdated_dry_run(const entry& change, const chain_row& row) {
+  constexpr std::uint64_t max_attempts = 100;
+  if (change.attempts >= max_attempts || !change.overwrites() || change.steps.size() != 1
+      || change.steps.front().action != entry_action::store)
+    return false;
+  const auto& expect = change.steps.front().expect;
+  const bool is_deleted = row.state == chain_row::presence::deleted;
+  if (expect == value("present")) return is_deleted;
+  return change.before && (expect == value("new") || expect == value("deleted"))
+         && (is_deleted || row.state == chain_row::presence::present);
 }
 
 /// R7.9: whether the entry is an insert with counters, and the first change of its row.
@@ -357,6 +380,11 @@ void sender::hold(const unit& entries) {
           "an earlier change that it depends on waits for a person"});
 }
 
+void sender::postpone(const unit& parts) {
+  record({parts, entry_status::waiting, postponed_reason,
+          "it needs a later change of its transaction"});
+}
+
 void sender::choose(const std::vector<unit>& units, std::vector<held_change> held) {
   std::size_t size = 0, count = 0;
   for (const auto& [entries, when] : schedule(units, {std::move(held), unmerged_})) {
@@ -365,7 +393,7 @@ void sender::choose(const std::vector<unit>& units, std::vector<held_change> hel
       round_.end.delay = "a contract is frozen";
     if (when == turn::later) continue;
     if (when == turn::blocked && !is_load(entries)) {
-      hold(entries);
+      entries.front()->is_split ? postpone(entries) : hold(entries);
       continue;
     }
     if (when == turn::blocked) round_.held_loads.insert(entries.front());
@@ -504,7 +532,7 @@ bool sender::settles_by_dry_run(const unit& entries, std::span<const store_effec
     if (was_found && change->restores_row()) why = "the chain has this row again";
     if (!was_found && change->overwrites() && !change->table->counters.empty()
         && first_additions(*change).empty() && !moved_keys(entries).contains(change->key))
-      store_whole_counters(entries, *change, result == unknown);
+      store_whole_counters(entries, *change, result);
     guard_against_erasure(entries, *change, was_found);
     if (why == nullptr) continue;
     return fail({entries, entry_status::conflict, "conflict", why, height, change});
@@ -550,6 +578,9 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
   } else if (is_merged(entries, options_.instance)) {
     if (answer.result == postponed) round_.end.delay = answer.detail;
     unmerge(entries, decided.cause, answer.result == too_large);
+  } else if (answer.result == needs_other_row && may_postpone(entries)) {
+    send_again(entries);
+    postpone(entries);
   } else if (answer.result == postponed || (answer.result == needs_other_row && has_gap)) {
     round_.end.delay = answer.detail;
     send_again(entries);
@@ -577,11 +608,7 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
     if (is_conflict && needs_another_way(failure.entries, *change, row))
       return send_again(failure.entries);
     if (row.state == chain_row::presence::present) failure.on_chain = row.values;
-    // The row was deleted after its dry run, which does not stop an overwrite.
-    if (is_conflict && row.state == chain_row::presence::deleted && change->overwrites()
-        && change->steps.size() == 1 && change->steps.front().action == entry_action::store
-        && change->steps.front().expect == value("present"))
-      return send_again(failure.entries);
+    if (is_conflict && has_outdated_dry_run(*change, row)) return send_again(failure.entries);
     if ((is_conflict && failure.entries.size() > 1) || !is_harmless(*change, row)) continue;
     std::erase(failure.entries, change);
     send_again(failure.entries);

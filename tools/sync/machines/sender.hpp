@@ -6,7 +6,10 @@
 // operation is *split*: the database marks all its entries, and later windows have either only
 // parts of one such transaction, or none. Its turn comes when all earlier transactions have an
 // outcome or are held. Then the driver sums it up, so that it is judged whole although it never
-// is in memory. Its parts go before all later transactions, until one of them fails.
+// is in memory. Its parts go before all later transactions, until one of them fails. The
+// chain checks references and unique values after each part, and a database can check them only
+// at the end. So a part that lacks another row is *postponed*, with those that depend on it,
+// until all others have their outcome.
 #pragma once
 
 #include "tools/sync/machines/brake.hpp"
@@ -19,6 +22,9 @@
 namespace tallymesh::tally::sync::sending {
 
 constexpr std::size_t max_unit_steps = 1000;
+
+/// The reason of a waiting entry that is postponed.
+inline const std::string postponed_reason = "later_part";
 
 /// What a store without a condition would do.
 enum class store_effect { unknown, created, changed, unchanged, undeleted, unerased, retired };
@@ -194,6 +200,7 @@ private:
   void judge_split(std::vector<unit>& units, window_read& window);
   void choose(const std::vector<unit>& units, std::vector<held_change> held);
   void hold(const unit& entries);
+  void postpone(const unit& parts);
   void prepare(const chain_inspected& chain);
   void merge_loads(const std::vector<bool>& may_merge);
   bool settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,

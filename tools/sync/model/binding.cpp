@@ -624,6 +624,12 @@ result<row_key> row_key_of(const contracts::table& declared, const value_map& ro
                std::string(to_string(why))};
 }
 
+std::optional<row_key> key_of(const table_binding& binding, const json::value& key) {
+  const auto values = typed_key(*binding.declared, key);
+  auto encoded = values ? row_key_of(*binding.declared, *values) : values.error();
+  return encoded ? std::optional(std::move(*encoded)) : std::nullopt;
+}
+
 result<value_map> key_values(const contracts::table& declared, const row_key& key) {
   const auto encoded = from_hex(key.hex).value_or(bytes());
   TALLYMESH_TRY(auto values, contracts::decode_key(declared, declared.key, encoded));

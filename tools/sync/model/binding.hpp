@@ -129,6 +129,9 @@ std::string json_text(const value& content);
 
 /// Errors: malformed.
 result<row_key> row_key_of(const contracts::table& declared, const value_map& row);
+/// For a key as a node writes it. Nothing if it is of an earlier version, and does not fit any
+/// more.
+std::optional<row_key> key_of(const table_binding& binding, const json::value& key);
 /// Errors: malformed.
 result<value_map> key_values(const contracts::table& declared, const row_key& key);
 client::row_key key_texts(const contracts::table& declared, const value_map& row);

@@ -86,6 +86,8 @@ result<decision_scope> scope_of(local_database& local, const entry_decoder* deco
     return found;
   }
   TALLYMESH_TRY(rows.local, local.number("count_deletes_behind_entries", arguments));
+  TALLYMESH_TRY(const auto kept, chain_deletes_in(local, entries));
+  TALLYMESH_TRY(rows.released, kept ? local.number("count_changes_with_deletes", *kept) : 0);
   if (decoder == nullptr || decoder->planned.reads_log()) return found;
   TALLYMESH_TRY(found.outbox,
                 unfinished_transactions::read(local, *decoder, found.selected.either()));

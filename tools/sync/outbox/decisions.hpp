@@ -37,6 +37,8 @@ struct removals {
   std::uint64_t referenced = 0; ///< of `local`: other rows depend on these
   // Of a discard; see unfinished_transactions:
   std::uint64_t dependents = 0, added_rows = 0, sent_parts = 0, omitted = 0;
+  /// Changes that go on without the deletes that a discard gives up.
+  std::uint64_t released = 0;
 
   bool operator==(const removals&) const = default;
 };

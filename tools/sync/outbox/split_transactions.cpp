@@ -102,6 +102,9 @@ result<void> split_transactions::finish(const end_mark& mark) {
   const sql_arguments arguments{{"parts", is_part_of(mark)},
                                 {"number", mark.number},
                                 {"transaction", sql.text(mark.transaction)}};
+  TALLYMESH_TRY(const auto postponed,
+                local_.run(sql.fill("release_postponed_parts", arguments)));
+  if (postponed > 0) return {};
   TALLYMESH_TRY(const auto count, local_.run(sql.fill("add_reversals", arguments)));
   return count > 0 ? local_.execute("note_last_part", arguments)
                    : local_.execute("release_end_mark", arguments);
@@ -113,7 +116,7 @@ result<bool> split_transactions::finish() {
   for (const auto& mark : all) {
     if (mark.is_released) continue;
     TALLYMESH_TRY(const bool has_parts,
-                  local_.exists("has_unfinished_parts", {{"parts", is_part_of(mark)}}));
+                  local_.exists("has_unpostponed_parts", {{"parts", is_part_of(mark)}}));
     if (has_parts) continue;
     forget();
     TALLYMESH_CHECK(local_.transaction([&] { return finish(mark); }));

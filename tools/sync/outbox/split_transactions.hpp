@@ -35,8 +35,9 @@ public:
   /// parts, also those that the sender has not read.
   result<void> split(const entry& first);
   result<void> set_stage(const end_mark& mark, sending::split_stage stage);
-  /// Looks at the transactions whose parts all have their outcome. If some were discarded, it
-  /// takes the others back; else it releases the mark. Returns whether there was one.
+  /// Looks at the transactions whose parts all have their outcome, or are postponed. It lets
+  /// those go again. If some were discarded, it takes the others back; else it releases the
+  /// mark. Returns whether there was one.
   result<bool> finish();
   /// When a mark may have got its outcome.
   void forget() { marks_.reset(); }

@@ -44,6 +44,7 @@ public:
     bool has_lost_rows = false;     ///< L6: nobody knows any more which rows were held
     /// Then: where it was before they were held, unless the node has archived that.
     std::optional<streaming::positions> before_lost_rows{};
+    std::uint64_t lost_since = 0; ///< the height at which it was there
   };
   /// Returns the number of its streams. Errors: also bad_config, if a person must promote it.
   virtual result<std::size_t> open(const start& from) = 0;

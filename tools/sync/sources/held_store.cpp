@@ -28,11 +28,17 @@ std::string duplicates_text(const held_row& row) {
                          {"image", version.image},
                          {"is_erased", version.is_erased},
                          {"is_inserted", version.is_inserted},
+                         {"moved_since",
+                          version.moved_since ? std::to_string(*version.moved_since) : ""},
                          {"number", std::to_string(version.number)},
                          {"origin", version.origin.to_text()}})
             + " ";
   }
   return text;
+}
+
+std::optional<std::uint64_t> height_in_text(const std::string& text) {
+  return text.empty() ? std::nullopt : std::optional(number_in(text));
 }
 
 held_row held_row_in(const text_row& stored) {
@@ -46,17 +52,18 @@ held_row held_row_in(const text_row& stored) {
                stored.is_true("has_left")};
   for (const auto& word : words_in(stored["duplicates"]))
     if (const auto members = values_in_text(word);
-        members.size() == 6 && members[0].second.as<value_map>())
-      row.versions.push_back({number_in(members[4].second.to_text()),
-                              row_key::from_text(members[5].second.to_text()),
-                              members[3].second == value(true),
-                              members[2].second == value(true), members[1].second.to_text(),
-                              *members[0].second.as<value_map>()});
+        members.size() == 7 && members[0].second.as<value_map>())
+      row.versions.push_back(
+          {number_in(members[5].second.to_text()),
+           row_key::from_text(members[6].second.to_text()), members[3].second == value(true),
+           members[2].second == value(true), members[1].second.to_text(),
+           *members[0].second.as<value_map>(), height_in_text(members[4].second.to_text())});
   std::ranges::sort(row.versions, {}, &row_version::number);
   if (stored.number("written") > 0)
     row.versions.push_back({stored.number("written"), row_key::from_text(stored["origin_key"]),
                             stored.is_true("is_inserted"), stored.is_true("is_erased"),
-                            stored["row_digest"], values_in_text(stored["row_values"])});
+                            stored["row_digest"], values_in_text(stored["row_values"]),
+                            height_in_text(stored["moved_since"])});
   return row;
 }
 
@@ -153,33 +160,35 @@ result<void> held_store::insert(const held_rows& rows, const std::string& stage,
           const auto& version = row.version() ? *row.version() : none;
           const bool is_row =
               key.table != streaming::link_table && key.table != streaming::open_table;
-          all.push_back({text_or_null(key.to_text()),
-                         text_or_null(is_row ? key.table : ""),
-                         text_or_null(stage),
-                         number_cell(row.number),
-                         number_cell(row.last_change),
-                         number_cell(row.group),
-                         number_cell(height),
-                         text_or_null(name_of(row.status)),
-                         text_or_null(row.reason),
-                         text_or_null(valid_utf8(row.detail)),
-                         text_or_null(name_of(row.decision)),
-                         text_or_null(request_text(plan_.sender_of(key.table), key, row)),
-                         number_cell(row.has_left ? 1 : 0),
-                         row.version() ? number_cell(version.number) : database::cell(),
-                         text_or_null(version.origin.to_text()),
-                         number_cell(version.is_inserted ? 1 : 0),
-                         number_cell(version.is_erased ? 1 : 0),
-                         text_or_null(version.image),
-                         text_or_null(packed_text(version.columns)),
-                         text_or_null(duplicates_text(row))});
+          all.push_back(
+              {text_or_null(key.to_text()),
+               text_or_null(is_row ? key.table : ""),
+               text_or_null(stage),
+               number_cell(row.number),
+               number_cell(row.last_change),
+               number_cell(row.group),
+               number_cell(height),
+               text_or_null(name_of(row.status)),
+               text_or_null(row.reason),
+               text_or_null(valid_utf8(row.detail)),
+               text_or_null(name_of(row.decision)),
+               text_or_null(request_text(plan_.sender_of(key.table), key, row)),
+               number_cell(row.has_left ? 1 : 0),
+               row.version() ? number_cell(version.number) : database::cell(),
+               text_or_null(version.origin.to_text()),
+               version.moved_since ? number_cell(*version.moved_since) : database::cell(),
+               number_cell(version.is_inserted ? 1 : 0),
+               number_cell(version.is_erased ? 1 : 0),
+               text_or_null(version.image),
+               text_or_null(packed_text(version.columns)),
+               text_or_null(duplicates_text(row))});
         }
         return ours_.sql().insert(ours_.session(),
                                   ours_.sql().table("tally_held")
                                       + " (row_key, chain_table, stage, number, last_change, "
                                         "group_id, height, status, "
                                         "reason, detail, decision, request, has_left, written, "
-                                        "origin_key, is_inserted, "
+                                        "origin_key, moved_since, is_inserted, "
                                         "is_erased, row_digest, row_values, duplicates)",
                                   all);
       },
@@ -220,11 +229,11 @@ result<std::string> held_store::stage(const streaming::held_update& update,
   return staged;
 }
 
-result<void> held_store::keep_staged() {
+result<void> held_store::keep_staged(std::uint64_t height) {
   has_unchecked_rows_ = true;
   return ours_.transaction([&]() -> result<void> {
     TALLYMESH_TRY(const auto before, read_header());
-    TALLYMESH_CHECK(ours_.execute("keep_staged_rows"));
+    TALLYMESH_CHECK(ours_.execute("keep_staged_rows", {{"height", height}}));
     return ours_.set_state(
         {{state_key::held_digest, before.staged_digest}, {state_key::staged_digest, ""}});
   });
@@ -255,6 +264,19 @@ result<void> held_store::suspect(const std::string& table, const std::string& ca
   const auto time_ms = std::max(
       {static_cast<std::uint64_t>(wall_clock_ms()), before.suspected_ms + 1, seen_ms + 1});
   return ours_.set_state({{state_key::suspected_ms, std::to_string(time_ms)}});
+}
+
+result<void> held_store::correct_origin(const row_key& key, const row_key& former,
+                                        const row_key& origin, std::uint64_t height) {
+  const auto& sql = ours_.sql();
+  return ours_.transaction([&] {
+    return ours_.execute(
+        "correct_origin",
+        {{"key", sql.text(key.to_text())},
+         {"former", sql.text(former.to_text())},
+         {"origin", origin.empty() ? std::string("null") : sql.text(origin.to_text())},
+         {"height", height}});
+  });
 }
 
 result<void> held_store::add_compared(const std::set<row_key>& keys) {

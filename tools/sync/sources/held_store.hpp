@@ -44,7 +44,8 @@ public:
   /// Can be repeated for one operation. `height`: of the chain now. Returns the staged digest.
   result<std::string> stage(const streaming::held_update& update, std::uint64_t operation,
                             std::uint64_t height);
-  result<void> keep_staged();
+  /// `height`: the chain has the operation, and none of a later repair.
+  result<void> keep_staged(std::uint64_t height);
   result<void> drop_staged();
   /// L6: gives up its rows, which are those of another position. `has_lost_rows`: it matches no
   /// position until an update is kept.
@@ -55,6 +56,11 @@ public:
   /// `seen_ms`: stream_position::suspected_ms, if the clock of another host may be ahead.
   result<void> suspect(const std::string& table, const std::string& cause,
                        std::uint64_t seen_ms = 0);
+
+  /// R6.3: at this height, the chain has the row of `key` under `origin` instead of `former`.
+  /// `origin` is empty if the chain has deleted it.
+  result<void> correct_origin(const row_key& key, const row_key& former, const row_key& origin,
+                              std::uint64_t height);
 
   /// Within a transaction. These rows differ, and the next repair sends them together.
   result<void> add_compared(const std::set<row_key>& keys);

@@ -1,12 +1,13 @@
 #include "tools/sync/sources/repairs.hpp"
 
 #include "contracts/execution/floors.hpp"
-#include "tools/sync/model/row_digests.hpp"
+#include "tools/sync/model/table_diff.hpp"
 #include "tools/sync/sources/changes.hpp"
+#include "tools/sync/sources/number_set.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
-#include <bitset>
 #include <thread>
+#include <unordered_set>
 
 namespace tallymesh::tally::sync {
 
@@ -74,20 +75,6 @@ private:
   }
 };
 
-/// One bit for each number.
-class number_set {
-public:
-  bool contains(std::uint64_t number) const {
-    const auto found = blocks_.find(number / block_size);
-    return found != blocks_.end() && found->second[number % block_size];
-  }
-  void insert(std::uint64_t number) { blocks_[number / block_size].set(number % block_size); }
-
-private:
-  static constexpr std::size_t block_size = 1024;
-  std::map<std::uint64_t, std::bitset<block_size>> blocks_;
-};
-
 /// The changes of one table. Each held row yields at least one, even if nothing is to be sent,
 /// because they replace the group if it must wait again.
 class table_repairer {
@@ -107,7 +94,7 @@ public:
       else if (row.group == group_ && row.version() != nullptr)
         truncated_at_ = row.version()->number;
     }
-    return {};
+    return correct_origins();
   }
 
   /// They come first, and children before their parents, so that they free unique values.
@@ -134,10 +121,6 @@ public:
   std::uint64_t rows_read() const { return rows_; }
 
 private:
-  struct row_on_chain {
-    digest content;
-    bool is_ours = true;
-  };
   /// What has become of the row that the chain had under a key.
   enum class occupant { present, gone, stays };
 
@@ -202,8 +185,7 @@ private:
   /// `now`: null if the database has no such row.
   result<void> repair_in_place(const row_key& key, const held_row& row, logged_change* now,
                                occupant theirs) {
-    const auto compared = on_chain_.extract(key.hex);
-    if (is_whole_ && !compared) theirs = occupant::gone;
+    if (is_whole_ && !on_chain_.take(key)) theirs = occupant::gone;
     if (row.decision == decision::discard) return give_up(key, now != nullptr, row.is_erased());
     const bool removes = theirs == occupant::present && (row.has_left || is_whole_);
     auto change = now != nullptr ? std::move(*now)
@@ -255,6 +237,23 @@ private:
   // path is sent from its end, so that each row finds its key free, wherever the transaction is
   // cut into parts. The chain closes a cycle only within one operation. So in a long one, a row
   // is deleted and inserted again.
+
+  /// The chain can have some of the moves already: from a repair that was interrupted or
+  /// refused, or because the state was lost (L6). To repeat one would move another row, which
+  /// has taken the old key since. So each row is first looked for in the history.
+  result<void> correct_origins() {
+    return each_held_page("has_had_new_key", [&](const held_rows& page) -> result<void> {
+      for (const auto& [key, row] : page) {
+        const auto& version = *row.version();
+        TALLYMESH_TRY(const auto origin,
+                      present_key_of(job_.chain.node, binding_, version.origin,
+                                     *version.moved_since, job_.height));
+        if (origin != version.origin)
+          TALLYMESH_CHECK(job_.held.correct_origin(key, version.origin, origin, job_.height));
+      }
+      return job_.report(binding_, rows_ += page.size());
+    });
+  }
 
   result<void> move_rows() {
     for (const bool is_cycle : {false, true}) {
@@ -330,19 +329,15 @@ private:
     return emit(std::move(removal));
   }
 
-  /// Returns what has become of the row at its origin. The chain is asked, because an earlier
-  /// repair can have made some of the moves before it was interrupted.
+  /// Returns what has become of the row at its origin. A snapshot from Kafka can have put the
+  /// row under its new key before the event of the move has come.
   result<occupant> move_row(const row_key& key, const held_row& row, logged_change store,
                             bool is_free, bool has_origin, bool may_wait) {
     const auto& origin = row.version()->origin;
     auto& node = job_.chain.node;
-    on_chain_.erase(key.hex);
+    on_chain_.take(key);
     TALLYMESH_TRY(const auto here,
                   is_free ? last_change() : last_change_of(node, declared_, key));
-    if (is_equal(here, store)) {
-      TALLYMESH_CHECK(emit(std::move(store)));
-      return occupant::present;
-    }
     TALLYMESH_TRY(const auto there, last_change_of(node, declared_, origin));
     const bool moves = has_origin && is_present(there);
     TALLYMESH_TRY(const auto* erased, job_.erasures_of(table_));
@@ -353,6 +348,7 @@ private:
     if (is_present(here) && !has_arrived && !(moves && may_wait))
       TALLYMESH_CHECK(emit(removal_of(key, row)));
     store.is_erased = is_erased;
+    store.moved_since = job_.height;
     TALLYMESH_CHECK(emit(moves         ? as_rekey(binding_, std::move(store), origin)
                          : has_arrived ? std::move(store)
                                        : as_new(std::move(store))));
@@ -379,22 +375,18 @@ private:
       return result<void>();
     }));
     std::uint64_t rows = 0;
-    const auto note_page = [&](const table_page& page) -> result<void> {
-      for (const auto& [key, encoded] : page.rows) {
-        TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-        auto hex = to_hex(key);
-        if (!binding_.has_constants(row, false)
-            || !(held_keys_.contains(hex) || binding_.is_logged({table_, hex}))) // L9
-          continue;
-        if (binding_.rules.is_keyless)
-          counts_.add(row);
-        else
-          on_chain_[std::move(hex)] = {digest_of(comparable(binding_, binding_.project(row))),
-                                       is_ours(find(row, changed_by_field)->to_text())};
+    const auto report = [&](std::size_t more) { return job_.report(binding_, rows += more); };
+    const auto note = [&](const row_key& key, const value_map& row) -> result<void> {
+      if (!held_keys_.contains(key.hex) && !binding_.is_logged(key)) return {}; // L9
+      if (binding_.rules.is_keyless) {
+        counts_.add(row);
+        return {};
       }
-      return job_.report(binding_, rows += page.rows.size());
+      on_chain_.add(key, content_of(binding_, row));
+      if (!is_ours(find(row, changed_by_field)->to_text())) of_others_.insert(key.hex);
+      return {};
     };
-    TALLYMESH_CHECK(read_snapshot(node, table_, job_.height, note_page, true));
+    TALLYMESH_CHECK(each_chain_row(node, binding_, job_.height, report, note));
     TALLYMESH_TRY(floor_, may_retire(declared_) ? floor_at(node, declared_, job_.height)
                                                 : std::string());
     // L7
@@ -402,7 +394,7 @@ private:
     TALLYMESH_TRY(anonymised_,
                   orders->empty() ? std::set<std::string>() : anonymised_keys(node, table_));
     for (const auto& [hex, height] : *orders) {
-      if (hex.empty() || on_chain_.contains(hex)) continue;
+      if (hex.empty() || on_chain_.rest().contains(hex)) continue;
       TALLYMESH_TRY(const auto last, last_change_of(node, declared_, {table_, hex}));
       if (!is_present(last) && last.height <= height) erased_.insert(hex);
     }
@@ -436,10 +428,8 @@ private:
   result<void> compare_row(row_image row) {
     if (!row.key.empty() && (held_keys_.contains(row.key.hex) || !binding_.is_logged(row.key)))
       return {};
-    const auto theirs = on_chain_.extract(row.key.hex);
-    if (theirs && row.problem.empty() && row.opaque.empty()
-        && theirs.mapped().content == digest_of(row.values))
-      return {};
+    const auto theirs = on_chain_.take(row.key);
+    if (theirs && row.opaque.empty() && *theirs == content_of(binding_, row)) return {};
     if (!theirs && !floor_.empty() && !row.key.empty()
         && is_below_floor(declared_, *from_hex(row.key.hex), floor_))
       return {}; // R1.6
@@ -450,8 +440,9 @@ private:
   result<void> compare() {
     TALLYMESH_CHECK(each_local_row(std::bind_front(&table_repairer::compare_row, this)));
     std::set<std::string> gone;
-    for (const auto& [hex, row] : on_chain_)
-      if (row.is_ours && !held_keys_.contains(hex) && !discarded_deletes_.contains(hex))
+    for (const auto& [hex, content] : on_chain_.rest())
+      if (!of_others_.contains(hex) && !held_keys_.contains(hex)
+          && !discarded_deletes_.contains(hex))
         gone.insert(hex);
     for (const auto& hex : gone) {
       TALLYMESH_CHECK(job_.sender.add(removal_of({table_, hex}, {})));
@@ -507,7 +498,8 @@ private:
   number_set moved_;
 
   // Of the whole table, by row_key::hex:
-  std::unordered_map<std::string, row_on_chain> on_chain_; ///< without those that are matched
+  table_diff on_chain_;
+  std::unordered_set<std::string> of_others_;
   row_counts counts_;
   std::set<std::string> held_keys_, discarded_rows_, discarded_deletes_, anonymised_;
   std::set<std::string> erased_; ///< absent rows whose last change is an erasure

@@ -72,11 +72,11 @@ private:
     auto& request = change.request;
     std::vector<std::pair<std::string, std::string>> reached(change.reached.begin(),
                                                              change.reached.end());
-    (*this)(change.table, change.key, change.old_key, request.action, request.target,
-            request.arguments, request.expect, request.old_key, change.size_bytes,
-            change.is_insert, change.is_confirmed, change.is_erased, change.is_attached,
-            change.begins_another, change.treatment, change.old_image, change.columns,
-            change.number, reached);
+    (*this)(change.table, change.key, change.old_key, change.moved_since, request.action,
+            request.target, request.arguments, request.expect, request.old_key,
+            change.size_bytes, change.is_insert, change.is_confirmed, change.is_erased,
+            change.is_attached, change.begins_another, change.treatment, change.old_image,
+            change.columns, change.number, reached);
     if (IsReading) change.reached.insert(reached.begin(), reached.end());
     if (!transferred(change.problem.has_value())) return;
     if (IsReading) change.problem = error{errc::malformed, {}};

@@ -80,6 +80,7 @@ private:
   result<void> open() {
     log_ = make_source_();
     point_.reset();
+    has_asked_for_repair_ = false;
     last_operation_ = steady::now();
     sender_.emplace(plan_, local_, chain_, held_, *log_, options_, progress_);
     TALLYMESH_CHECK(sender_->open());
@@ -92,10 +93,15 @@ private:
     TALLYMESH_TRY(has_due_groups_, has_due_groups(local_));
     return {};
   }
-  bool needs_repair() const { return has_due_groups_ || point_ || log_->needs_repair(); }
+  bool needs_repair() const {
+    return has_due_groups_ || has_asked_for_repair_ || log_->needs_repair();
+  }
 
+  /// A source that was asked stops at the point of the repair. So that takes place even if its
+  /// groups have got a new cause meanwhile, and are no longer due.
   result<void> prepare_repair() {
     if (point_ || !needs_repair()) return {};
+    has_asked_for_repair_ = true;
     TALLYMESH_TRY(point_, log_->prepare_repair());
     return {};
   }
@@ -125,7 +131,7 @@ private:
       return repair_rows(plan_, local_, chain_, held_, *log_, *sender_, *point_, progress_);
     }));
     point_.reset();
-    has_due_groups_ = false;
+    has_due_groups_ = has_asked_for_repair_ = false;
     TALLYMESH_CHECK(log_->end_repair());
     return sending::end_round{true, {}, true};
   }
@@ -143,7 +149,7 @@ private:
   std::unique_ptr<change_source> log_;
   std::optional<stream_sender> sender_;
   std::optional<change_source::repair_point> point_;
-  bool has_due_groups_ = false, has_reopened_ = false;
+  bool has_due_groups_ = false, has_asked_for_repair_ = false, has_reopened_ = false;
   steady::time_point last_operation_;
 };
 

@@ -39,7 +39,7 @@ result<void> stream_sender::open() {
   const auto& digest = position_.held_digest;
   const bool is_ours = stored.digest == digest || stored.staged_digest == digest;
   if (!is_ours) TALLYMESH_CHECK(held_.start_over(digest != nothing_held));
-  if (is_ours && stored.digest != digest) TALLYMESH_CHECK(held_.keep_staged());
+  if (is_ours && stored.digest != digest) TALLYMESH_CHECK(held_.keep_staged(height));
   const auto suspect_all = [&]() -> result<void> {
     for (const auto& binding : plan_.tables)
       if (binding.sends_by_log)
@@ -62,6 +62,7 @@ result<void> stream_sender::open() {
     auto earlier = positions_on_chain(chain_, position_.held_since);
     if (!earlier && !needs_archive(earlier.error())) return earlier.error();
     if (earlier) from.before_lost_rows = std::move(*earlier);
+    from.lost_since = position_.held_since;
   }
   TALLYMESH_TRY(const auto streams, log_.open(from));
   if (stored.digest == digest && !stored.staged_digest.empty())
@@ -350,7 +351,8 @@ result<std::string> stream_sender::end_round() {
   }
   streaming::advance(on_chain_, moved);
   if (std::exchange(has_staged_, false)) {
-    TALLYMESH_CHECK(failed == receipts.end() ? held_.keep_staged() : held_.drop_staged());
+    TALLYMESH_CHECK(failed == receipts.end() ? held_.keep_staged(receipts.back().height)
+                                             : held_.drop_staged());
     TALLYMESH_TRY(has_held_rows_, held_.has_rows());
   }
   if (machine_->deletes() != deletes)

@@ -37,7 +37,7 @@ update {tally_held} as added set created_at = (select min(created_at) from {tall
 where stage = 'added' and group_id > 0;
 delete from {tally_held} where stage = 'removed';
 delete from {tally_held} where row_key in (select row_key from {tally_held} where stage = 'added') and stage <> 'added';
-update {tally_held} set stage = 'kept' where stage = 'added';
+update {tally_held} set stage = 'kept', moved_since = case moved_since when 0 then {height} else moved_since end where stage = 'added';
 
 -- name: drop_staged_rows
 delete from {tally_held} where stage = 'added';
@@ -69,6 +69,15 @@ row_key >= {first_key} and row_key < {end_key}
 origin_key <> row_key
 -- name: is_left_by_move
 exists (select 1 from {tally_held} moved where moved.origin_key = held.row_key and moved.row_key <> held.row_key)
+
+-- name: has_had_new_key
+moved_since is not null and origin_key is not null
+
+-- name: correct_origin
+-- The chain now has the row under {origin}, and no row under {former} whose delete the brake should count.
+update {tally_held} set origin_key = {origin}, moved_since = {height} where row_key = {key} and stage <> 'added';
+update {tally_held} set has_left = 1 where row_key = {origin} and stage <> 'added';
+update {tally_held} set decision = 'confirm' where row_key = {former} and status = 'waiting' and decision is null and stage <> 'added';
 
 -- name: is_end_of_moves
 {is_moved} and not {is_left_by_move}
@@ -139,6 +148,10 @@ select count(*) from {tally_held} held
 where stage = 'kept' and written is null and has_left = 1 and decision is null and not {is_left_by_move} and not ({discarded})
   and group_id in (select group_id from {tally_held} where {condition})
   and group_id not in (select group_id from {tally_held} where status in ('refused', 'paused') and not ({condition}))
+
+-- name: count_changes_with_paused_rows
+select count(*) from {tally_held} where stage = 'kept' and written is not null
+  and group_id in (select group_id from {tally_held} where {is_paused_row})
 
 -- name: decide_held_rows
 update {tally_held}

@@ -12,7 +12,7 @@ status in ('paused', 'referenced')
 (status = 'referenced' and is_beyond_retry = 1)
 
 -- name: inbox_columns
-number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, replaced, changed_ms, origin_key, has_left, was_deleted,
+number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, replaced, weight, changed_ms, origin_key, has_left, was_deleted,
   is_emptied, is_beyond_retry, anonymised
 
 -- name: has_inbox_rows
@@ -75,7 +75,7 @@ status = 'waiting'
 transaction_id in (select transaction_id from {tally_inbox} where {is_waiting})
 
 -- name: releasable_groups
-select transaction_id, count(*) as row_count from {tally_inbox} where transaction_id is not null and {condition}
+select transaction_id, sum(weight) as weight from {tally_inbox} where transaction_id is not null and {condition}
 group by transaction_id having sum(case when status in ('incomplete', 'paused') then 1 else 0 end) = 0 order by min(number)
 
 -- name: overdue_groups
@@ -101,14 +101,19 @@ select 1 from {tally_inbox} where chain_table in {targets} or {is_applied_in_par
 -- name: is_in_inbox_group
 transaction_id = {group}
 
+-- name: is_end_of_path
+-- Of at least two moves: a row arrives here from a key that another one takes, and none leaves for another key.
+exists (select 1 from {tally_inbox} earlier where earlier.row_key = inbox.origin_key and earlier.origin_key is not null)
+  and not exists (select 1 from {tally_inbox} later where later.origin_key = inbox.row_key)
+
 -- name: page_of_inbox
-select number, row_key from {tally_inbox} where {condition} and number > {after} and number <= {last} order by number limit {count}
+select number, row_key, weight from {tally_inbox} inbox where {condition} and number > {after} and number <= {last} order by number limit {count}
 
 -- name: last_inbox_row
-select max(number) from {tally_inbox} where {condition}
+select max(number) from {tally_inbox} inbox where {condition}
 
--- name: count_group
-select count(*) from {tally_inbox} where {is_in_inbox_group}
+-- name: weight_of_group
+select sum(weight) from {tally_inbox} where {is_in_inbox_group}
 
 -- name: keys_of_groups
 select row_key, transaction_id from {tally_inbox} where transaction_id in {groups}
@@ -127,12 +132,13 @@ update {tally_inbox} set status = {status}, problem = {problem}, confirmed = {co
 where row_key = {key} and {is_in_inbox_group} and status = 'behind'
 
 -- name: pause_group
+-- Also the requests that can turn out to be deletes.
 update {tally_inbox} set status = 'paused'
-where {is_in_inbox_group} and action = 'delete' and confirmed = 'none' and chain_table in {targets}
+where {is_in_inbox_group} and action in ('delete', 'catch_up', 'repair') and confirmed = 'none' and chain_table in {targets}
 
 -- name: pause_lost_rows
 -- Not those that only get a new key. MySQL reads the table that it updates only through a derived table.
-{pause_group} and row_key not in (
+{pause_group} and action = 'delete' and row_key not in (
   select * from (select distinct origin_key from {tally_inbox} where {is_in_inbox_group} and origin_key is not null) moved)
 
 -- name: delete_inbox_rows
@@ -160,6 +166,10 @@ select distinct chain_table from {tally_inbox} where {waits_for_confirmation} an
 
 -- name: discard_waiting_deletes
 delete from {tally_inbox} where {waits_for_confirmation} and (action <> 'erase' or {is_emptied}) and {chosen}
+
+-- name: count_changes_with_deletes
+select count(*) from {tally_inbox} where not {waits_for_confirmation} and chain_table <> 'distribution.transaction_ends'
+  and transaction_id in (select transaction_id from {tally_inbox} where {waits_for_confirmation} and {chosen})
 
 -- name: release_chosen_rows
 update {tally_inbox} set status = 'waiting' where status = 'behind' and {chosen}
@@ -195,7 +205,7 @@ select {age_ms} from {tally_inbox} order by number limit 1
 select status, count(distinct row_key) as row_count from {tally_inbox} group by status
 
 -- name: first_inbox_problems
-select row_key, problem from {tally_inbox} where status = {status} order by number limit 20
+select row_key, problem, origin_key, has_left from {tally_inbox} where status = {status} order by number limit 20
 
 -- Copies for undo (R4.1)
 

@@ -70,13 +70,16 @@ select value from {tally_state} where name = 'last_decision' and exists (select 
 -- name: lock_last_decision
 select value from {tally_state} where name = 'last_decision' {lock_and_wait}
 
+-- name: is_held
+{is_stuck} or {sent_parts}
+
 -- name: held_keys
 select row_key, old_key, min(number) as first_entry
-from {tally_outbox} where ({is_stuck} or {sent_parts}) and (row_key in {keys} or old_key in {keys})
+from {tally_outbox} where ({held}) and (row_key in {keys} or old_key in {keys})
 group by row_key, old_key
 
 -- name: held_links
-select number, links from {tally_outbox} where ({is_stuck} or {sent_parts}) and links is not null
+select number, links from {tally_outbox} where ({held}) and links is not null
 
 -- name: end_replaced_entry
 -- R7.9
@@ -100,7 +103,7 @@ where status = 'pending' and action = 'delete' and decision is null and operatio
 update {tally_outbox} set status = 'done', reason = 'done', height = {height} where {condition}
 
 -- name: release_waiting
-update {tally_outbox} set {pending_again} where status = 'waiting'
+update {tally_outbox} set {pending_again} where status = 'waiting' and not ({is_postponed})
 
 -- Transactions that are too large for one operation (R2.7)
 
@@ -140,11 +143,17 @@ update {tally_outbox} set reason = {stage} where number = {number}
 -- name: has_pending_parts
 select 1 from {tally_outbox} where status = 'pending' and {parts} limit 1
 
--- name: has_unfinished_parts
-select 1 from {tally_outbox} where {is_unfinished} and {parts} limit 1
-
 -- name: stuck_parts
-select distinct status from {tally_outbox} where {is_stuck} and {parts}
+select distinct status from {tally_outbox} where {is_stuck} and not ({is_postponed}) and {parts}
+
+-- name: is_postponed
+status = 'waiting' and coalesce(reason, '') = 'later_part'
+
+-- name: has_unpostponed_parts
+select 1 from {tally_outbox} where {is_unfinished} and not ({is_postponed}) and {parts} limit 1
+
+-- name: release_postponed_parts
+update {tally_outbox} set {pending_again} where {is_postponed} and {parts}
 
 -- name: balance_of_parts
 select local_table, target, action, decision, is_judged, count(*) as entries
@@ -229,6 +238,16 @@ where local_table = {table_name} and action in ('load', 'insert') and ({is_unfin
 -- name: is_discarded_insert
 -- An erasure gives the entries from before it the reason 'erased'.
 status = 'discarded' and coalesce(reason, '') <> 'erased' and (action = 'insert' or old_key is not null)
+
+-- name: discarded_inserts
+select number, {readable}(arguments) as arguments from {tally_outbox}
+where local_table = {table_name} and {is_discarded_insert} and arguments is not null order by number
+
+-- name: insert_again
+-- Each only once.
+insert into {tally_outbox} (local_table, target, action, arguments, transaction_id)
+select local_table, target, action, arguments, {transaction} from {tally_outbox} discarded where number in {numbers} order by number;
+delete from {tally_outbox} where number in {numbers};
 
 -- name: has_discarded_insert
 select 1 from {tally_outbox} where {is_discarded_insert} and row_key = {key} limit 1

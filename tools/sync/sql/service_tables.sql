@@ -37,7 +37,7 @@ create index tally_outbox_height on {tally_outbox} (height);
   id {serial_key}, created_at {created_at},
   row_key {key_text}, chain_table varchar(200), stage varchar(8), number bigint, last_change bigint, group_id bigint,
   height bigint, status varchar(16), reason varchar(64), detail {long_text}, decision varchar(16), request {long_text},
-  has_left smallint, written bigint, origin_key {key_text}, is_inserted smallint, is_erased smallint,
+  has_left smallint, written bigint, origin_key {key_text}, moved_since bigint, is_inserted smallint, is_erased smallint,
   row_digest varchar(32), row_values {long_text}, duplicates {long_text}){table_options};
 create index tally_held_row_key on {tally_held} (row_key);
 create index tally_held_origin_key on {tally_held} (origin_key);
@@ -50,7 +50,7 @@ create index tally_held_stage on {tally_held} (stage);
   number {serial_key}, created_at {created_at},
   chain_table varchar(200), row_key {key_text}, action varchar(16), fields {long_text}, was_erased smallint,
   transaction_id varchar(200), status varchar(16), confirmed varchar(16), problem {long_text},
-  replaced bigint, changed_ms bigint, link varchar(64), origin_key {key_text}, has_left smallint, was_deleted smallint,
+  replaced bigint, weight bigint, changed_ms bigint, link varchar(64), origin_key {key_text}, has_left smallint, was_deleted smallint,
   is_emptied smallint, is_beyond_retry smallint, anonymised {long_text}){table_options};
 create index tally_inbox_origin_key on {tally_inbox} (origin_key);
 create index tally_inbox_link on {tally_inbox} (link);

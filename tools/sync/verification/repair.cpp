@@ -21,17 +21,24 @@ result<void> add_from_chain(repair& out, const table_binding& binding, const dif
 }
 
 /// An entry as an application would write it. It neither brings an erased row back, nor deletes
-/// the row of another account.
+/// the row of another account, unless that is rejected here and `is_named`.
 result<void> add_from_local(repair& out, const table_binding& binding, const difference& found,
                             const plan& planned, local_database& local, chain_view& chain,
-                            const std::set<row_key>& being_erased) {
+                            const std::set<row_key>& being_erased, bool is_named) {
   using presence = applying::local_row::presence;
   if (found.type == difference::kind::undecryptable) return {};
-  // The local row is only behind: it has not got a change of the chain yet.
-  TALLYMESH_TRY(const bool is_behind,
-                local.exists("inbox_rows_of_keys",
+  // The local row is only behind: it has not got a change of the chain yet. But two writers can
+  // each pass a constraint that the contract lacks, and then one of them must give way. Not a
+  // row with a new key, which would be lost under both.
+  TALLYMESH_TRY(const auto held,
+                local.select("inbox_rows_of_keys",
                              {{"keys", local.sql().key_list(std::array{found.key})}}));
-  if (is_behind) return {};
+  const bool overrules = is_named && std::ranges::any_of(held, [](const text_row& stored) {
+                           return stored["status"] == name_of(inbox_status::rejected)
+                                  && stored["origin_key"].empty()
+                                  && !stored.is_true("has_left");
+                         });
+  if (!held.empty() && !overrules) return {};
   auto row = read_local_row(local, binding, found.key, "");
   if (!row && row.error().code != errc::refused) return row.error();
   const bool is_delete = !row || row->state == presence::absent;
@@ -40,7 +47,7 @@ result<void> add_from_local(repair& out, const table_binding& binding, const dif
         return &other != &binding && other.settings.sends()
                && other.settings.chain == binding.settings.chain;
       });
-  if (is_delete ? !found.is_of_this_account || has_other_source
+  if (is_delete ? !(found.is_of_this_account || overrules) || has_other_source
                 : row->values.size() < binding.fields.size())
     return {};
   if (!found.on_chain) {
@@ -64,6 +71,19 @@ result<void> add_from_local(repair& out, const table_binding& binding, const dif
   return {};
 }
 
+/// R7.5. A row that the chain lacks can be one that was changed or deleted there, and partners
+/// would then have it twice. So only those are sent whose insert was discarded.
+result<void> add_rows_without_key(repair& out, const comparison& compared,
+                                  local_database& local) {
+  const auto& binding = *compared.binding;
+  auto missing = *compared.only_local;
+  return local.each_row(
+      "discarded_inserts", binding.arguments(local.sql()), [&](database::session::row row) {
+        if (missing.take(binding.read(local.sql().restored(*row["arguments"])).values))
+          out.discarded_inserts.push_back(number_in(*row["number"]));
+      });
+}
+
 } // namespace
 
 result<repair> plan_repair(const comparison& compared, side source,
@@ -74,6 +94,10 @@ result<repair> plan_repair(const comparison& compared, side source,
   if (source == side::chain ? !binding.receives : !binding.settings.sends()) return out;
   TALLYMESH_TRY(const auto being_erased, ordered_erasures(chain.node));
   const bool takes_all = selected.empty() || selected.contains({binding.settings.chain, ""});
+  if (source == side::local && takes_all && compared.only_local && !binding.sends_by_log) {
+    TALLYMESH_CHECK(add_rows_without_key(out, compared, local));
+    if (out.rows() > 0) return out;
+  }
   for (const auto& found : compared.differences) {
     if (!takes_all && !selected.contains(found.key)) continue;
     const bool is_logged = binding.is_logged(found.key); // L9
@@ -86,30 +110,49 @@ result<repair> plan_repair(const comparison& compared, side source,
     }
     if (found.key.empty() || is_logged || (binding.sends_by_log && source == side::local))
       continue;
-    TALLYMESH_CHECK(source == side::chain ? add_from_chain(out, binding, found, chain)
-                                          : add_from_local(out, binding, found, planned, local,
-                                                           chain, being_erased));
+    TALLYMESH_CHECK(source == side::chain
+                        ? add_from_chain(out, binding, found, chain)
+                        : add_from_local(out, binding, found, planned, local, chain,
+                                         being_erased, selected.contains(found.key)));
   }
   return out;
 }
 
-result<void> start_repair(const table_binding& binding, const repair& repairs,
-                          const plan& planned, local_database& local) {
-  if (repairs.rows() == 0) return {};
+result<void> start_repairs(std::map<const table_binding*, repair> repairs, const plan& planned,
+                           local_database& local) {
+  if (repairs.empty()) return {};
+  const auto name = "repair " + client::new_operation_id();
+  std::vector<const table_binding*> tables;
+  for (const auto& [binding, rows] : repairs)
+    tables.push_back(binding);
+  repair all;
+  for (const auto* binding : parents_first(tables)) {
+    auto& rows = repairs.at(binding);
+    for (auto& change : rows.inbox)
+      all.inbox.emplace_back(std::move(change)).transaction = name;
+    for (auto& cells : rows.outbox)
+      all.outbox.emplace_back(std::move(cells)).push_back(text_or_null(name));
+    all.logged.merge(rows.logged);
+    append(all.discarded_inserts, rows.discarded_inserts);
+  }
   auto& ours = local.ours();
-  auto entries = repairs.outbox; // they are one transaction, so partners see no half of it
-  const auto name = text_or_null("repair " + client::new_operation_id());
-  for (auto& cells : entries)
-    cells.push_back(name);
   return ours.transaction([&]() -> result<void> {
-    TALLYMESH_CHECK(ours.append_to_inbox(repairs.inbox));
+    TALLYMESH_CHECK(ours.append_to_inbox(all.inbox));
     TALLYMESH_CHECK(
         ours.sql().insert(ours.session(),
                           ours.sql().table("tally_outbox")
                               + " (target, action, arguments, expect, row_key, transaction_id)",
-                          entries));
-    TALLYMESH_CHECK(held_store(planned, local).add_compared(repairs.logged));
-    return local.suspect(binding.settings.local, "it is being repaired");
+                          all.outbox));
+    TALLYMESH_CHECK(in_parts(all.discarded_inserts, [&](const auto& part) {
+      return ours.execute("insert_again",
+                          {{"numbers", number_list(part)},
+                           {"transaction", ours.sql().text(name + " without keys")}});
+    }));
+    TALLYMESH_CHECK(held_store(planned, local).add_compared(all.logged));
+    for (const auto* binding : tables) {
+      TALLYMESH_CHECK(local.suspect(binding->settings.local, "it is being repaired"));
+    }
+    return {};
   });
 }
 

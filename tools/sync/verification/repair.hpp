@@ -13,18 +13,24 @@ constexpr auto names_of(side) { return std::array{"chain", "local"}; }
 struct repair {
   std::vector<row_change> inbox{};
   std::vector<cell_row> outbox{};
-  std::set<row_key> logged{}; ///< instead, if the log is read
-  std::uint64_t deletes = 0;  ///< of rows on the other side
+  std::vector<std::uint64_t> discarded_inserts{}; ///< entries of a table without a key
+  std::set<row_key> logged{};                     ///< instead, if the log is read
+  std::uint64_t deletes = 0;                      ///< of rows on the other side
 
-  std::uint64_t rows() const { return inbox.size() + outbox.size() + logged.size(); }
+  std::uint64_t rows() const {
+    return inbox.size() + outbox.size() + discarded_inserts.size() + logged.size();
+  }
 };
 
 /// Changes nothing. `source`: the side that is right. `selected`: unless it is empty, only
-/// these rows; one without `hex` stands for its table.
+/// these rows; one without `hex` stands for its table. A row that the database rejects is
+/// repaired from there only if it is named.
 result<repair> plan_repair(const comparison& compared, side source,
                            const std::set<row_key>& selected, const plan& planned,
                            local_database& local, chain_view& chain);
-result<void> start_repair(const table_binding& binding, const repair& repairs,
-                          const plan& planned, local_database& local);
+/// They are one transaction, so that no reader sees a part of them. Rows without a key follow
+/// in a second one.
+result<void> start_repairs(std::map<const table_binding*, repair> repairs, const plan& planned,
+                           local_database& local);
 
 } // namespace tallymesh::tally::sync

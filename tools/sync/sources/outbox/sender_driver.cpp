@@ -96,11 +96,9 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   }
   TALLYMESH_CHECK(complete_overwrites(window));
   TALLYMESH_CHECK(look_behind(window, request.status));
-  if (!window.split) {
-    TALLYMESH_TRY(window.held, find_held(window.entries));
-  } else if (!window.entries.front().is_given_up()) {
+  TALLYMESH_TRY(window.held, find_held(window.entries, window.split.has_value()));
+  if (window.split && !window.entries.front().is_given_up())
     TALLYMESH_CHECK(sum_up(*window.split));
-  }
   TALLYMESH_CHECK(find_empty_tables(window));
   return window;
 }
@@ -263,12 +261,17 @@ result<void> sender_driver::find_empty_tables(sending::window_read& window) {
 }
 
 /// The held changes that share a row with these entries, or provide what they need.
-result<std::vector<held_change>> sender_driver::find_held(const std::vector<entry>& entries) {
+result<std::vector<held_change>> sender_driver::find_held(const std::vector<entry>& entries,
+                                                          bool only_postponed) {
   std::vector<held_change> held;
   if (!last_decision_) return held;
   const auto& sql = local_.sql();
   TALLYMESH_TRY(const auto marks, splits_.marks());
-  const auto sent_parts = marks.empty() ? "false" : sql.fill("is_sent_part");
+  const auto condition =
+      only_postponed
+          ? sql.fill("is_postponed") + " and " + splits_.is_part_of(*split_)
+          : sql.fill("is_held",
+                     {{"sent_parts", marks.empty() ? "false" : sql.fill("is_sent_part")}});
   std::set<row_key> keys;
   link_ids needed;
   for (const auto& change : entries) {
@@ -276,18 +279,18 @@ result<std::vector<held_change>> sender_driver::find_held(const std::vector<entr
     needed.insert(change.needs.begin(), change.needs.end());
   }
   TALLYMESH_CHECK(in_parts(keys, [&](const auto& part) {
-    return local_.each_row(
-        "held_keys", {{"keys", sql.key_list(part)}, {"sent_parts", sent_parts}},
-        [&](database::session::row row) {
-          held.push_back({number_in(*row["first_entry"]),
-                          {{row_key::from_text(row["row_key"].value_or("")),
-                            row_key::from_text(row["old_key"].value_or(""))}}});
-        });
+    return local_.each_row("held_keys", {{"keys", sql.key_list(part)}, {"held", condition}},
+                           [&](database::session::row row) {
+                             held.push_back(
+                                 {number_in(*row["first_entry"]),
+                                  {{row_key::from_text(row["row_key"].value_or("")),
+                                    row_key::from_text(row["old_key"].value_or(""))}}});
+                           });
   }));
   if (needed.empty()) return held;
   std::map<link_id, std::uint64_t> providers; // the first of each
-  TALLYMESH_CHECK(local_.each_row(
-      "held_links", {{"sent_parts", sent_parts}}, [&](database::session::row row) {
+  TALLYMESH_CHECK(
+      local_.each_row("held_links", {{"held", condition}}, [&](database::session::row row) {
         for (const auto& link : words_in(*row["links"])) {
           if (!needed.contains(link)) continue;
           auto& first = providers.try_emplace(link, UINT64_MAX).first->second;
@@ -557,7 +560,7 @@ result<void> sender_driver::store(const sending::persist& request) {
   // Most entries end like this, and then need less work.
   std::map<std::uint64_t, std::vector<std::uint64_t>> executed_at;
   std::vector<std::uint64_t> erased;
-  std::set<const captured_table*> discarded, loaded_late;
+  std::set<const captured_table*> discarded, loaded_late, doubled;
   for (const auto& update : request.updates) {
     const auto& change = *update.changed;
     if (update.status == entry_status::discarded || change.is_reversal)
@@ -565,6 +568,9 @@ result<void> sender_driver::store(const sending::persist& request) {
     if (update.status == entry_status::done && change.action == entry_action::load
         && change.decision != decision::none)
       loaded_late.insert(change.table);
+    if (change.is_split && change.overwrites() && change.table != nullptr
+        && change.table->has_deferred_key && (change.is_delete() || !change.old_key.empty()))
+      doubled.insert(change.table);
     if (update.is_erased) erased.push_back(change.number);
     if (update.status == entry_status::done && update.reason == name_of(entry_status::done))
       executed_at[update.height].push_back(change.number);
@@ -602,6 +608,11 @@ result<void> sender_driver::store(const sending::persist& request) {
     if (loaded_late.contains(&binding.rules))
       TALLYMESH_CHECK(
           local_.suspect(binding.settings.local, "rows of its initial load were sent later"));
+    // R6.5: only a condition tells apart two rows with one key, if they are in different parts.
+    if (doubled.contains(&binding.rules))
+      TALLYMESH_CHECK(
+          local_.suspect(binding.settings.local,
+                         "a large transaction has overwritten rows with a deferred key"));
   }
   if (request.brake)
     TALLYMESH_CHECK(local_.set_state({{state_key::sender_brake, request.brake->to_text()}}));

@@ -39,7 +39,8 @@ private:
   result<void> complete_overwrites(sending::window_read& window);
   result<void> look_behind(sending::window_read& window, entry_status status);
   result<void> find_empty_tables(sending::window_read& window);
-  result<std::vector<held_change>> find_held(const std::vector<entry>& entries);
+  result<std::vector<held_change>> find_held(const std::vector<entry>& entries,
+                                             bool only_postponed = false);
   result<void> fold(const std::vector<std::pair<std::uint64_t, std::uint64_t>>& replaced);
   result<void> store(const sending::persist& request);
   result<void> yield_to_chain(const sending::persist& request);

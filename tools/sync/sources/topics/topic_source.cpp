@@ -1,11 +1,10 @@
 #include "tools/sync/sources/topics/topic_source.hpp"
 
 #include "messages/base/clock.hpp"
-#include "tools/sync/model/row_digests.hpp"
-#include "tools/sync/sources/held_store.hpp"
+#include "tools/sync/model/table_diff.hpp"
+#include "tools/sync/sources/topics/deferred_keys.hpp"
 #include "tools/sync/sources/topics/event_changes.hpp"
 #include "tools/sync/sources/topics/positions.hpp"
-#include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <spdlog/fmt/fmt.h>
 #include <unordered_set>
@@ -55,6 +54,7 @@ public:
                         "nothing is sent. If this one replaces it, run `tally sync promote "
                             + file_.path + "`");
     has_lost_rows_ = from.has_lost_rows;
+    lost_since_ = from.lost_since;
     TALLYMESH_TRY(auto earlier, from.before_lost_rows && !has_moved
                                     ? progress_to_replay(*from.before_lost_rows)
                                     : progress_list());
@@ -76,7 +76,8 @@ public:
     const auto earlier_records = records_read_;
     if (std::exchange(ends_transaction_, false)) TALLYMESH_CHECK(end_transaction(sink));
     TALLYMESH_CHECK(read_events(sink));
-    if (barrier_ && !wants_repair_ && sink.is_drained()) TALLYMESH_CHECK(pass_barrier(sink));
+    if (barrier_ && (is_in_transaction_ || !wants_repair_) && sink.is_drained())
+      TALLYMESH_CHECK(pass_barrier(sink));
     if (!is_in_transaction_ && !barrier_ && !sink.is_full() && is_position_due())
       TALLYMESH_CHECK(end_transaction(sink));
     const auto awaited = sink.is_drained() ? merger_->awaited() : "";
@@ -256,9 +257,12 @@ private:
     TALLYMESH_TRY(auto offsets, catalog_.brokers().first_offsets(partitions_));
     const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
     TALLYMESH_TRY(ends_, catalog_.brokers().end_offsets(partitions_));
-    std::uint64_t read_ms = 0;
-    for (const auto& progress : on_chain_)
+    std::uint64_t read_ms = 0, resumed_ms = 0;
+    for (const auto& progress : on_chain_) {
       read_ms = std::max(read_ms, progress ? progress->written_ms : 0);
+      resumed_ms = std::max(resumed_ms, progress ? progress->last_change.time_ms : 0);
+    }
+    deferred_keys_.emplace(held_store(plan_, local_), chain_, resumed_ms);
     std::vector<merger::partition_start> starts;
     bool has_gap = false;
     for (std::size_t i = 0; i < partitions_.size(); ++i) {
@@ -411,6 +415,7 @@ private:
     if (!is_replaying_) change.reached = take_moves();
     change.begins_another = std::exchange(has_passed_commit_, false);
     if (is_replaying_ && change.is_insert) change.request.expect = "not_erased"; // L7
+    if (is_replaying_) change.moved_since = lost_since_;
     return sink.add(std::move(change));
   }
 
@@ -434,6 +439,11 @@ private:
       barrier_ = std::move(merged);
       return is_in_transaction_ ? end_transaction(sink) : result<void>();
     }
+    if (merged.type == change && !sink.is_drained()
+        && deferred_keys_->needs_chain(plan_.tables[merged.table], merged.content)) {
+      barrier_ = std::move(merged);
+      return {};
+    }
     note_moves(merged);
     if (merged.type == change || merged.type == truncate)
       commit_ms_ = std::min(merged.content.position.time_ms,
@@ -444,7 +454,7 @@ private:
       const auto& binding = plan_.tables[merged.table];
       return binding.rules.is_keyless
                  ? suspect(merged.table, "it has no key, so its TRUNCATE is not shared")
-                 : yield(change_of_all_rows(binding, true), sink);
+                 : yield_with_key(merged, change_of_all_rows(binding, true), sink);
     }
     if (merged.type != commit) return {};
     has_passed_commit_ = !replay_ends_.empty();
@@ -513,24 +523,32 @@ private:
       TALLYMESH_CHECK(suspect(merged.table, "the key of an event cannot be read"));
     if (const auto snapshot = snapshots_.find(merged.table); snapshot != snapshots_.end())
       snapshot->second.keys.insert(change->key.hex);
-    if (const auto& before = merged.content.before; !before.empty())
-      change->old_image = streaming::image_digest(kafka::image_of(binding, before).values);
-    return yield(std::move(*change), sink);
+    return binding.rules.is_keyless ? yield(std::move(*change), sink)
+                                    : yield_with_key(merged, std::move(*change), sink);
+  }
+
+  result<void> yield_with_key(const merged_event& merged, streaming::logged_change change,
+                              transaction_sink& sink) {
+    TALLYMESH_TRY(const bool is_exact,
+                  deferred_keys_->follow(plan_.tables[merged.table], merged.content, change,
+                                         is_replaying_));
+    if (!is_exact)
+      TALLYMESH_CHECK(suspect(merged.table,
+                              "two of its rows may have had one key for a moment, and the "
+                              "events do not show which has stayed"));
+    return yield(std::move(change), sink);
   }
 
   // --- What needs the rows of the chain (K6). All events before it are there.
 
   result<void> each_row_on_chain(const table_binding& binding,
-                                 const std::function<result<void>(const keyed_row&)>& visit) {
+                                 const std::function<void(row_key, const value_map&)>& visit) {
     TALLYMESH_TRY(const auto height, head_height(chain_.node, true));
-    const auto visit_page = [&](const table_page& page) -> result<void> {
-      for (const auto& row : page.rows) {
-        TALLYMESH_CHECK(visit(row));
-      }
-      return {};
-    };
-    TALLYMESH_CHECK(read_snapshot(chain_.node, binding.settings.chain, height, visit_page));
-    return {};
+    return each_chain_row(chain_.node, binding, height, {},
+                          [&](row_key key, const value_map& row) {
+                            visit(std::move(key), row);
+                            return result<void>();
+                          });
   }
 
   /// Of the rows that are not among `kept`. They all wait for a person.
@@ -539,13 +557,10 @@ private:
                              transaction_sink& sink) {
     const auto& table = binding.settings.chain;
     std::set<row_key> keys;
-    TALLYMESH_CHECK(each_row_on_chain(binding, [&](const keyed_row& row) -> result<void> {
-      TALLYMESH_TRY(const auto values, decode<value_map>(row.row));
-      if (auto hex = to_hex(row.key);
-          !kept.contains(hex) && binding.has_constants(values, false)
-          && may_delete(*binding.declared, binding.account.actor(), values))
-        keys.insert({table, std::move(hex)});
-      return {};
+    TALLYMESH_CHECK(each_row_on_chain(binding, [&](row_key key, const value_map& row) {
+      if (!kept.contains(key.hex)
+          && may_delete(*binding.declared, binding.account.actor(), row))
+        keys.insert(std::move(key));
     }));
     const auto note_held = [&](const streaming::held_rows& page) {
       for (const auto& [key, row] : page)
@@ -574,11 +589,8 @@ private:
     auto& snapshot = snapshots_.insert_or_assign(table, later_snapshot{{}, row_counts(binding)})
                          .first->second;
     if (!binding.rules.is_keyless) return {};
-    return each_row_on_chain(binding, [&](const keyed_row& row) -> result<void> {
-      TALLYMESH_TRY(const auto values, decode<value_map>(row.row));
-      snapshot.unmatched.add(values);
-      return {};
-    });
+    return each_row_on_chain(
+        binding, [&](const row_key&, const value_map& row) { snapshot.unmatched.add(row); });
   }
 
   /// It counts as a comparison, because the chain now has the rows of the database.
@@ -593,18 +605,19 @@ private:
 
   /// The end of a snapshot stays in the way until its deletes are held.
   result<void> pass_barrier(transaction_sink& sink) {
+    using enum merged_event::kind;
     const auto table = barrier_->table;
-    const bool begins = barrier_->type == merged_event::kind::snapshot_began;
-    if (!begins) {
+    if (barrier_->type == snapshot_ended) {
       auto& snapshot = snapshots_.at(table);
       if (!snapshot.is_cut && !plan_.tables[table].rules.is_keyless
           && !std::exchange(snapshot.has_yielded_deletes, true))
         TALLYMESH_CHECK(yield_deletes(plan_.tables[table], snapshot.keys, sink));
       if (!sink.is_drained()) return {};
     }
-    barrier_.reset();
+    auto passed = *std::exchange(barrier_, std::nullopt);
     ++records_read_; // the events behind it are there already
-    return begins ? begin_snapshot(table) : end_snapshot(table);
+    if (passed.type == change) return take(std::move(passed), sink);
+    return passed.type == snapshot_began ? begin_snapshot(table) : end_snapshot(table);
   }
 
   const settings& file_;
@@ -630,6 +643,7 @@ private:
 
   std::optional<kafka::reader> reader_;
   std::optional<merger> merger_;
+  std::optional<deferred_keys> deferred_keys_;
   std::optional<merged_event> barrier_; ///< it waits until the streamer is drained
   streaming::positions passed_;         ///< since the last change or commit that was yielded
   std::set<const table_binding*> truncated_; ///< in the present repair
@@ -642,6 +656,7 @@ private:
   bool needs_start_ = false; ///< the start offsets are not on the chain yet
   bool wants_repair_ = false;
   bool has_lost_rows_ = false, is_replaying_ = false, has_passed_commit_ = false; ///< L6
+  std::uint64_t lost_since_ = 0;
   steady::time_point last_move_, last_ends_, last_merged_ = steady::now();
 };
 

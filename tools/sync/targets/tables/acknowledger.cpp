@@ -2,7 +2,7 @@
 
 #include "contracts/builtin/distribution.hpp"
 #include "tools/common/decryption.hpp"
-#include "tools/sync/model/row_digests.hpp"
+#include "tools/sync/model/table_diff.hpp"
 #include "tools/sync/operation_text.hpp"
 #include "tools/sync/outbox/entries.hpp"
 

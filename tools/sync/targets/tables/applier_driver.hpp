@@ -1,6 +1,7 @@
 // Brings the changes of the chain into the database: snapshots, and then whole blocks. It
-// carries out the effects of the applier. releases.cpp has the part that tries what waits in
-// the inbox. Errors are those of the database and the gateway. One thread.
+// carries out the effects of the applier. loads.cpp has the part that reads snapshots, and
+// releases.cpp the one that tries what waits in the inbox. Errors are those of the database and
+// the gateway. One thread.
 #pragma once
 
 #include "tools/sync/feed.hpp"
@@ -56,6 +57,10 @@ private:
     bool is_nested = false; ///< the caller has begun a transaction, and ends it
   };
 
+  static bool is_local(const table_binding* binding);
+  static value_map fitting_values(const contracts::table& declared, const json::value& row);
+
+  // loads.cpp
   result<void> load(const sync_state& state, const progress_report& count);
   result<void> load_mirrors(const sync_state& state, std::uint64_t at, bool reads_blocks_again,
                             const progress_report& count);
@@ -65,7 +70,6 @@ private:
                                  std::uint64_t at, const progress_report& count);
   result<void> advance_mirrors(const std::set<const table_binding*>& mirrors, std::uint64_t at,
                                bool reads_blocks_again, const progress_report& count);
-
   result<void> load_local_tables(const sync_state& state, const progress_report& count);
   result<void> insert_missing_rows(const table_binding& binding, const progress_report& count);
   result<void> catch_up(const table_binding& binding, const progress_report& count);
@@ -98,6 +102,8 @@ private:
   struct paged_release;
   result<std::size_t> release_in_pages(const std::string& group);
   result<bool> apply_pages(const std::string& group, paged_release& progress);
+  result<void> apply_page_of_group(applying::batch_received page, paged_release& progress);
+  result<void> apply_paths(const std::string& condition, paged_release& progress);
   result<void> apply_pass(const std::string& condition, std::size_t page_rows,
                           paged_release& progress);
   using page_visitor = std::function<result<bool>(std::set<row_key>)>;

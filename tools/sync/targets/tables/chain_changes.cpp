@@ -2,12 +2,6 @@
 
 namespace tallymesh::tally::sync {
 
-std::optional<row_key> key_of(const table_binding& binding, const json::value& key) {
-  const auto values = typed_key(*binding.declared, key);
-  auto encoded = values ? row_key_of(*binding.declared, *values) : values.error();
-  return encoded ? std::optional(std::move(*encoded)) : std::nullopt;
-}
-
 /// Whether the local table gets the changes under this key.
 static bool receives_key(const table_binding& binding, const json::value& texts) {
   const auto parts = typed_key(*binding.declared, list_of(texts));
@@ -71,6 +65,12 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   }
   change.is_new = before.is_null();
   if (was_ours && old_row) change.before = binding.project(*old_row);
+  // R4.1: the history does not show the values of a field that a vote has removed.
+  if (event.migration)
+    std::erase_if(change.before, [&](const auto& field) {
+      const auto* now = member(after, field.first);
+      return now == nullptr || now->is_null();
+    });
   if (is_delete) change.action = change_action::remove;
   if (change.is_new) change.fields = binding.shared_fields(); // also those without a value
   // Its earlier changes are erased, so any other field may have changed too. The row is not

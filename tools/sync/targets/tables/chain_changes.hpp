@@ -8,9 +8,6 @@
 
 namespace tallymesh::tally::sync {
 
-/// Nothing if the key is of an earlier version, and does not fit any more.
-std::optional<row_key> key_of(const table_binding& binding, const json::value& key);
-
 /// Each returns nothing if the event changes no row of the table. `transaction` is the event's
 /// author and operation.
 std::optional<row_change> local_change_in(const table_binding& binding,

@@ -5,8 +5,6 @@
 #include "tools/sync/targets/tables/keyless.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
-#include <unordered_map>
-
 namespace tallymesh::tally::sync {
 
 namespace {
@@ -28,7 +26,7 @@ public:
     if (binding_.receives || !binding_.sends_by_log)
       TALLYMESH_CHECK(read_chain(out_.height, false));
     TALLYMESH_CHECK(skip_retired());
-    for (const auto& [hex, content] : digests_) {
+    for (const auto& [hex, content] : rows_here_.rest()) {
       const row_key key{binding_.settings.chain, hex};
       out_.differences.push_back(
           {difference::kind::only_local, key, key_text(*binding_.declared, key)});
@@ -43,23 +41,36 @@ public:
 
 private:
   result<void> read_chain(std::uint64_t height, bool are_logged) {
-    TALLYMESH_CHECK(
-        read_snapshot(chain_.node, binding_.settings.chain, height,
-                      std::bind_front(&table_comparer::compare_page, this, are_logged),
-                      !binding_.settings.is_mirror()));
-    return {};
+    return each_row_at(height, [&](const row_key& key, const value_map& row) {
+      if (binding_.is_logged(key) == are_logged && !skipped_.contains(key))
+        compare_row(key, row);
+    });
+  }
+
+  result<void> each_row_at(std::uint64_t height,
+                           const std::function<void(const row_key&, const value_map&)>& visit) {
+    const auto on_page = [&](std::size_t rows) -> result<void> {
+      TALLYMESH_CHECK(report_progress(rows));
+      return local_.execute("keep_alive");
+    };
+    return each_chain_row(chain_.node, binding_, height, on_page,
+                          [&](const row_key& key, const value_map& row) {
+                            visit(key, row);
+                            return result<void>();
+                          });
   }
 
   /// R1.6, for the rows that only the database has. An erased one stays a difference.
   result<void> skip_retired() {
     const auto& declared = *binding_.declared;
-    if (digests_.empty() || !may_retire(declared)) return {};
+    if (rows_here_.rest().empty() || !may_retire(declared)) return {};
     TALLYMESH_TRY(const auto floor, floor_at(chain_.node, declared, out_.height));
     std::set<std::string> ordered, erased;
     result<void> alive;
     std::size_t count = 0;
     const auto note = [&](const client::row& order) {
-      if (digests_.contains(order.text("row_key"))) ordered.insert(order.text("row_key"));
+      if (rows_here_.rest().contains(order.text("row_key")))
+        ordered.insert(order.text("row_key"));
       if (++count % 1000 == 0) alive = local_.execute("keep_alive");
       return alive.has_value();
     };
@@ -73,10 +84,14 @@ private:
       if (last.state == chain_row::presence::erased) erased.insert(hex);
     }
     // The built-in tables have no floor, and lose rows in no other way.
-    out_.retired = std::erase_if(digests_, [&](const auto& row) {
-      return !erased.contains(row.first)
-             && (!declared.retire || is_below_floor(declared, *from_hex(row.first), floor));
-    });
+    std::vector<std::string> retired;
+    for (const auto& [hex, content] : rows_here_.rest())
+      if (!erased.contains(hex)
+          && (!declared.retire || is_below_floor(declared, *from_hex(hex), floor)))
+        retired.push_back(hex);
+    for (const auto& hex : retired)
+      rows_here_.take({declared.full_name, hex});
+    out_.retired = retired.size();
     return {};
   }
 
@@ -106,31 +121,23 @@ private:
                                   ? read_logged_rows()
                                   : read_sent_rows(binding_, local_, out_.height));
     out_.height = local.height;
-    const auto count_page = [&](const table_page& page) -> result<void> {
-      TALLYMESH_CHECK(report_progress(page.rows.size()));
-      TALLYMESH_CHECK(local_.execute("keep_alive"));
-      for (const auto& [encoded_key, encoded] : page.rows) {
-        const row_key key{binding_.settings.chain, to_hex(encoded_key)};
-        TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-        if (local.open.contains(key)) continue;
-        if (local.counts.take(row))
-          ++out_.equal;
-        else if (binding_.receives || is_of_this_account(row))
-          out_.differences.push_back(
-              {difference::kind::only_chain, key, key_text(*binding_.declared, key)});
-        else
-          ++out_.of_others;
-      }
-      return {};
-    };
-    TALLYMESH_CHECK(
-        read_snapshot(chain_.node, binding_.settings.chain, out_.height, count_page, true));
+    TALLYMESH_CHECK(each_row_at(out_.height, [&](const row_key& key, const value_map& row) {
+      if (local.open.contains(key)) return;
+      if (local.counts.take(row))
+        ++out_.equal;
+      else if (binding_.receives || is_of_this_account(row))
+        out_.differences.push_back(
+            {difference::kind::only_chain, key, key_text(*binding_.declared, key)});
+      else
+        ++out_.of_others;
+    }));
     if (options_.log != nullptr)
       TALLYMESH_CHECK(options_.log->take_unsent(local.counts, head_));
     out_.differences.insert(out_.differences.end(), local.counts.size(),
                             {difference::kind::only_local,
                              {},
                              "one of " + grouped(local.counts.size()) + " without a key"});
+    out_.only_local = std::move(local.counts);
     return std::move(out_);
   }
 
@@ -140,8 +147,8 @@ private:
   }
 
   result<void> read_local() {
-    const auto add = [&](row_image row) {
-      add_local(std::move(row));
+    const auto add = [&](const row_image& row) {
+      add_local(row);
       return report_progress(1);
     };
     if (options_.log != nullptr) return options_.log->read([&] { return read_state(); }, add);
@@ -173,49 +180,36 @@ private:
     return make_error(errc::expired, "the comparison was stopped");
   }
 
-  void add_local(row_image image) {
+  void add_local(const row_image& image) {
     if (image.key.empty())
       return void(
           out_.differences.push_back({difference::kind::unreadable, {}, image.problem}));
     if (skipped_.contains(image.key)
         || (options_.log == nullptr && binding_.is_logged(image.key)))
       return;
-    const auto content = image.problem.empty()
-                             ? digest_of(comparable(binding_, std::move(image.values)))
-                             : digest();
-    if (!digests_.emplace(image.key.hex, content).second)
+    if (!rows_here_.add(image.key, content_of(binding_, image)))
       out_.differences.push_back(
           {difference::kind::unreadable,
            {},
            "two rows have the key " + key_text(*binding_.declared, image.key)});
   }
 
-  result<void> compare_page(bool are_logged, const table_page& page) {
+  void compare_row(const row_key& key, const value_map& row) {
     using enum difference::kind;
-    TALLYMESH_CHECK(report_progress(page.rows.size()));
-    TALLYMESH_CHECK(local_.execute("keep_alive"));
-    for (const auto& [encoded_key, encoded] : page.rows) {
-      const row_key key{binding_.settings.chain, to_hex(encoded_key)};
-      if (binding_.is_logged(key) != are_logged) continue;
-      TALLYMESH_TRY(const auto whole, decode<value_map>(encoded));
-      if (skipped_.contains(key) || !binding_.has_constants(whole, false)) continue;
-      auto row = comparable(binding_, binding_.project(whole));
-      const bool is_ours = is_of_this_account(whole);
-      const auto local = digests_.extract(key.hex);
-      const auto content = digest_of(row);
-      if (local && local.mapped() == content)
-        ++out_.equal;
-      else if (local || binding_.receives || is_ours)
-        out_.differences.push_back(
-            {!binding_.decryption_problem(whole).empty() ? undecryptable
-             : local                                     ? different
-                                                         : only_chain,
-             key, key_text(*binding_.declared, key), std::move(row), is_ours,
-             local ? local.mapped().short_hex() + content.short_hex() : ""});
-      else
-        ++out_.of_others;
-    }
-    return {};
+    const bool is_ours = is_of_this_account(row);
+    const auto local = rows_here_.take(key);
+    const auto content = content_of(binding_, row);
+    if (local == content)
+      ++out_.equal;
+    else if (local || binding_.receives || is_ours)
+      out_.differences.push_back({!binding_.decryption_problem(row).empty() ? undecryptable
+                                  : local                                   ? different
+                                                                            : only_chain,
+                                  key, key_text(*binding_.declared, key),
+                                  comparable(binding_, binding_.project(row)), is_ours,
+                                  local ? local->short_hex() + content.short_hex() : ""});
+    else
+      ++out_.of_others;
   }
 
   const table_binding& binding_;
@@ -226,7 +220,7 @@ private:
   comparison out_;
   std::uint64_t head_ = 0, rows_ = 0;
   std::set<row_key> skipped_;
-  std::unordered_map<std::string, digest> digests_; ///< by key
+  table_diff rows_here_;
 };
 
 } // namespace

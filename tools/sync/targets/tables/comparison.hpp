@@ -28,6 +28,7 @@ struct comparison {
       0; ///< rows of a captured table that only the chain has, from other accounts
   std::uint64_t retired = 0; ///< local rows that are too old for the chain (R1.6)
   std::vector<difference> differences{};
+  std::optional<row_counts> only_local{}; ///< of a table without a key
 };
 
 struct comparison_options {

@@ -1,7 +1,6 @@
 #include "tools/sync/targets/tables/keyless.hpp"
 
 #include "tools/sync/outbox/entries.hpp"
-#include "tools/tables/reconcile/table_snapshot.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -35,16 +34,13 @@ result<sent_rows> read_sent_rows(const table_binding& binding, local_database& l
 static result<void> match_initial_load(const table_binding& binding, std::uint64_t height,
                                        local_database& local, chain_view& chain) {
   row_counts on_chain(binding);
-  if (binding.rules.may_read) {
-    TALLYMESH_CHECK(read_snapshot(chain.node, binding.settings.chain, height,
-                                  [&](const table_page& page) -> result<void> {
-                                    for (const auto& [key, encoded] : page.rows) {
-                                      TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-                                      on_chain.add(row);
-                                    }
-                                    return local.execute("keep_alive");
-                                  }));
-  }
+  const auto keep_alive = [&](std::size_t) { return local.execute("keep_alive"); };
+  const auto add = [&](const row_key&, const value_map& row) {
+    on_chain.add(row);
+    return result<void>();
+  };
+  if (binding.rules.may_read)
+    TALLYMESH_CHECK(each_chain_row(chain.node, binding, height, keep_alive, add));
   std::vector<std::uint64_t> known;
   TALLYMESH_CHECK(each_unsent_insert(local, binding, height, [&](const entry& change) {
     if (change.action == entry_action::load && on_chain.take(change.after->values))

@@ -2,7 +2,7 @@
 // are those of the database and the gateway. One thread.
 #pragma once
 
-#include "tools/sync/model/row_digests.hpp"
+#include "tools/sync/model/table_diff.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {

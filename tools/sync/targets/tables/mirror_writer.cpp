@@ -28,7 +28,7 @@ result<void> delete_mirrored(local_database& local, const table_binding& binding
 result<void> note_rejected(rejected_rows& rejected, const table_binding& binding,
                            const mirrored_row& row, const std::string& problem) {
   TALLYMESH_TRY(const auto key, row_key_of(*binding.declared, row.values));
-  rejected[key] = {.problem = problem, .is_locked = problem == locked_problem};
+  rejected[key] = violation_for(problem);
   return {};
 }
 

@@ -3,6 +3,8 @@
 
 namespace tallymesh::tally::sync {
 
+// In these limits, a wide row counts as several; see row_change::weight.
+
 /// A larger group is written in pages of so many rows.
 constexpr std::size_t max_page_rows = 1000;
 /// Of single rows and small groups. The rows of a load can refer to each other in circles, and
@@ -81,14 +83,14 @@ result<std::size_t> applier_driver::retry_inbox(bool only_waiting) {
   };
   TALLYMESH_CHECK(each_inbox_page(alone, batch_rows, add_page));
   for (const auto& group : groups) {
-    if (group.number("row_count") > max_page_rows) continue;
+    if (group.number("weight") > max_page_rows) continue;
     if (rows >= batch_rows) TALLYMESH_CHECK(flush());
     small_groups.push_back(group["transaction_id"]);
-    rows += group.number("row_count");
+    rows += group.number("weight");
   }
   TALLYMESH_CHECK(flush());
   for (const auto& group : groups)
-    if (group.number("row_count") > max_page_rows) {
+    if (group.number("weight") > max_page_rows) {
       TALLYMESH_TRY(const auto more, release_in_pages(group["transaction_id"]));
       written += more;
     }
@@ -110,11 +112,14 @@ result<void> applier_driver::each_inbox_page(const std::string& condition,
                                                                    {"last", last},
                                                                    {"count", page_rows}}));
     if (rows.empty()) break;
-    after = rows.back().number("number");
     std::set<row_key> keys;
-    for (const auto& row : rows)
-      if (auto key = row_key::from_text(row["row_key"]); may_release(key))
+    std::size_t weight = 0;
+    for (auto row = rows.begin(); row != rows.end() && weight < page_rows; ++row) {
+      weight += row->number("weight");
+      after = row->number("number");
+      if (auto key = row_key::from_text((*row)["row_key"]); may_release(key))
         keys.insert(std::move(key));
+    }
     TALLYMESH_TRY(const bool goes_on, visit(std::move(keys)));
     if (!goes_on) break;
   }
@@ -151,29 +156,83 @@ result<std::size_t> applier_driver::release(const std::vector<std::string>& grou
 struct applier_driver::paged_release {
   std::size_t written = 0;
   table_changes unbraked;
+  bool has_left_rows = false;     ///< the last page
   bool must_wait = false;         ///< for a lock or a local change, so that no other page helps
   std::vector<row_change> causes; ///< of the last pass, at most max_interdependent_rows
 };
+
+/// Whether one row leaves the key of these rows of the inbox, another arrives, and that is all.
+static bool only_moves(const std::vector<text_row>& stored) {
+  const auto& row = stored.front();
+  return stored.size() == 1 && row["action"] == name_of(change_action::refresh)
+         && row.is_true("has_left") && !row.is_true("was_erased") && row["anonymised"].empty();
+}
+
+result<void> applier_driver::apply_page_of_group(applying::batch_received page,
+                                                 paged_release& progress) {
+  auto settings = at_cursor();
+  settings.is_nested = page.is_page = true;
+  TALLYMESH_TRY(auto done, apply(std::move(page), settings));
+  progress.written += done.written;
+  for (const auto& [table, change] : done.unbraked) {
+    progress.unbraked[table].added += change.added;
+    progress.unbraked[table].removed += change.removed;
+  }
+  for (auto& change : done.held) {
+    if (change.transaction.empty() || change.status == inbox_status::behind) continue;
+    if (change.status == inbox_status::waiting && done.has_untried) continue;
+    progress.must_wait = progress.must_wait || change.status == inbox_status::waiting;
+    if (progress.causes.size() < max_interdependent_rows)
+      progress.causes.push_back(std::move(change));
+  }
+  progress.has_left_rows = !done.held.empty();
+  return {};
+}
+
+/// R6.3: a page has both keys of each row that moves. If each row takes the key of the next, as
+/// after `set id = id + 1`, that would be all of them. So such a path is walked back from its
+/// end, where the key is free, and is cut when the page is full. That leaves a key empty until
+/// the next page. If a constraint objects to this, the later passes take the rest as it is.
+result<void> applier_driver::apply_paths(const std::string& condition,
+                                         paged_release& progress) {
+  std::set<row_key> page;
+  std::size_t weight = 0;
+  const auto flush = [&](row_key vacated) -> result<bool> {
+    weight = 0;
+    TALLYMESH_CHECK(apply_page_of_group(
+        {.inbox_keys = std::exchange(page, {}), .vacated = std::move(vacated)}, progress));
+    return !progress.has_left_rows;
+  };
+  const auto walk = [&](const std::set<row_key>& ends) -> result<bool> {
+    for (auto key : ends)
+      while (!key.empty() && page.insert(key).second) {
+        TALLYMESH_TRY(const auto stored,
+                      local_.select("inbox_rows_of_keys",
+                                    {{"keys", local_.sql().key_list(std::array{key})}}));
+        row_key origin;
+        for (const auto& row : stored) {
+          weight += row.number("weight");
+          if (!row["origin_key"].empty()) origin = row_key::from_text(row["origin_key"]);
+        }
+        if (weight > max_page_rows && !ends.contains(key)
+            && (origin.empty() || only_moves(stored))) {
+          TALLYMESH_TRY(const bool goes_on, flush(origin.empty() ? row_key() : key));
+          if (!goes_on) return false;
+          if (!origin.empty()) page.insert(key);
+        }
+        key = origin;
+      }
+    return page.empty() ? true : flush({});
+  };
+  return each_inbox_page(condition + " and " + local_.sql().fill("is_end_of_path"),
+                         max_page_rows, walk);
+}
 
 result<void> applier_driver::apply_pass(const std::string& condition, std::size_t page_rows,
                                         paged_release& progress) {
   progress.causes.clear();
   return each_inbox_page(condition, page_rows, [&](std::set<row_key> keys) -> result<bool> {
-    auto settings = at_cursor();
-    settings.is_nested = true;
-    TALLYMESH_TRY(auto done, apply({.inbox_keys = std::move(keys), .is_page = true}, settings));
-    progress.written += done.written;
-    for (const auto& [table, change] : done.unbraked) {
-      progress.unbraked[table].added += change.added;
-      progress.unbraked[table].removed += change.removed;
-    }
-    for (auto& change : done.held) {
-      if (change.transaction.empty() || change.status == inbox_status::behind) continue;
-      if (change.status == inbox_status::waiting && done.has_untried) continue;
-      progress.must_wait = progress.must_wait || change.status == inbox_status::waiting;
-      if (progress.causes.size() < max_interdependent_rows)
-        progress.causes.push_back(std::move(change));
-    }
+    TALLYMESH_CHECK(apply_page_of_group({.inbox_keys = std::move(keys)}, progress));
     return !progress.must_wait;
   });
 }
@@ -183,10 +242,13 @@ result<bool> applier_driver::apply_pages(const std::string& group, paged_release
   const auto& sql = local_.sql();
   const sql_arguments named{{"group", sql.text(group)}};
   const auto all = sql.fill("is_in_inbox_group", named);
+  TALLYMESH_CHECK(apply_paths(all, progress));
   // What has stopped the last attempt goes first, so that it stops this one early.
-  TALLYMESH_CHECK(apply_pass(all + " and " + sql.fill("is_waiting"), max_page_rows, progress));
+  if (!progress.must_wait)
+    TALLYMESH_CHECK(
+        apply_pass(all + " and " + sql.fill("is_waiting"), max_page_rows, progress));
   for (int pass = 1; !progress.must_wait; ++pass) {
-    TALLYMESH_TRY(const auto left, local_.number("count_group", named));
+    TALLYMESH_TRY(const auto left, local_.number("weight_of_group", named));
     if (left == 0) return true;
     if (pass > 3 || (pass == 3 && left > max_interdependent_rows)) break;
     TALLYMESH_CHECK(apply_pass(all, pass == 3 ? left : max_page_rows, progress));
@@ -231,7 +293,7 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
     if (!paused.empty()) {
       const sql_arguments arguments{{"group", name}, {"targets", sql.text_list(paused)}};
       TALLYMESH_TRY(const auto count, local_.run(sql.fill("pause_lost_rows", arguments)));
-      // Otherwise the table loses rows only because others take their keys.
+      // Otherwise the table loses rows only because others take their keys, or by requests.
       return count > 0 ? result<void>() : local_.execute("pause_group", arguments);
     }
     for (const auto& cause : progress.causes) {

@@ -36,6 +36,12 @@ std::string exact_json(const exact_row& row);
 result<exact_row> exact_row_in(std::string_view json);
 
 inline const std::string locked_problem = "it needs a row that the application has locked";
+/// For the reason why an `attempt` has failed.
+inline applying::violation violation_for(std::string reason) {
+  using enum applying::violation::kind;
+  const auto cause = reason.ends_with(locked_problem) ? locked : rejected;
+  return {cause, std::move(reason)};
+}
 
 class replica {
 public:

@@ -228,13 +228,13 @@ private:
       return trigger.fires_on_replica || !plan_.acts_as_replica;
     });
   }
-  void blame(const goal& row, std::string problem, bool is_referenced = false) {
-    blame(row, violation{is_referenced, std::move(problem)});
+  void blame(const goal& row, std::string problem) {
+    blame(row, violation_for(std::move(problem)));
   }
+  /// Only a delete can be referenced.
   void blame(const goal& row, violation found) {
-    found.is_locked = found.problem.ends_with(locked_problem);
-    found.is_referenced =
-        found.is_referenced && !found.is_locked && deleted_.contains(row.cause);
+    if (found.is_referenced() && !deleted_.contains(row.cause))
+      found.cause = violation::kind::rejected;
     violations_.try_emplace(row.cause, std::move(found));
   }
 
@@ -321,7 +321,10 @@ private:
     }));
     for (std::size_t i = 0; failure && i < goals_.size(); ++i) {
       TALLYMESH_TRY(auto reason, replica_.attempt([&] { return work(goals_[i]); }));
-      if (reason) blame(goals_[i], std::move(*reason), true);
+      if (!reason) continue;
+      auto found = violation_for(std::move(*reason));
+      if (found.cause == violation::kind::rejected) found.cause = violation::kind::referenced;
+      blame(goals_[i], std::move(found));
     }
     return {};
   }
@@ -559,7 +562,7 @@ private:
     if (std::ranges::count(reasons, locked_problem) > 0) return {};
     for (std::size_t i = 0; i < left.size(); ++i) {
       TALLYMESH_TRY(const auto dependents, dependents_of(goals_[left[i]], false));
-      blame(goals_[left[i]], dependents.value_or(violation{false, reasons[i]}));
+      blame(goals_[left[i]], dependents.value_or(violation_for(reasons[i])));
     }
     return {};
   }
@@ -619,10 +622,10 @@ private:
     if (!fires_triggers_) return {};
     TALLYMESH_TRY(const auto shared_deletes, note_side_effects(row.cause));
     if (deleted_after - deleted_before > shared_deletes) // R2.5
-      blame(row,
-            "a trigger would delete " + grouped(deleted_after - deleted_before - shared_deletes)
-                + " other rows, which undo cannot restore",
-            true);
+      blame(row, violation{violation::kind::referenced,
+                           "a trigger would delete "
+                               + grouped(deleted_after - deleted_before - shared_deletes)
+                               + " other rows, which undo cannot restore"});
     return {};
   }
 
@@ -664,18 +667,16 @@ private:
     const auto rows = grouped(count) + (count == 1 ? " row of " : " rows of ") + key.child
                       + (count == 1 ? " refers" : " refer") + " to it";
     if (is_shared(key.child_table))
-      return {true,
+      return {violation::kind::beyond_retry,
               rows
                   + ". That table is shared, so no retry helps; their writer must delete or "
-                    "change them",
-              true};
+                    "change them"};
     if (is_delete && !follows)
-      return {true,
+      return {violation::kind::beyond_retry,
               rows
                   + ". The foreign key does not cascade, so no retry helps; the row goes when "
-                    "nothing refers to it",
-              true};
-    return {true, rows};
+                    "nothing refers to it"};
+    return {violation::kind::referenced, rows};
   }
 
   /// Returns whether the column has taken one.
@@ -846,9 +847,10 @@ private:
       if (!change.old_key.empty()
           || (change.is_delete() && row->values && !std::exchange(row->is_taken_out, false)))
         violations_.try_emplace(
-            cause, violation{deleted_.contains(cause), "a trigger would remove a row of "
-                                                           + row->binding->settings.local
-                                                           + " that the chain has"});
+            cause, violation{deleted_.contains(cause) ? violation::kind::referenced
+                                                      : violation::kind::rejected,
+                             "a trigger would remove a row of " + row->binding->settings.local
+                                 + " that the chain has"});
       if (!row->values || !change.before || change.is_delete()) continue;
       for (const auto& [name, old] : change.before->values)
         if (find(*row->values, name) == nullptr) put(*row->values, name, old);
@@ -994,8 +996,9 @@ private:
         if (row.binding == &binding && !captured.take(*row.values))
           blame(row, "a column of " + table + " would have another value than the chain");
       if (!violations_.empty() || captured.size() == 0) continue;
-      const violation found{false, "a trigger would change " + table
-                                       + ", which has no key, so that cannot be taken back"};
+      const violation found{violation::kind::rejected,
+                            "a trigger would change " + table
+                                + ", which has no key, so that cannot be taken back"};
       for (const auto& row : goals_)
         if (row.binding->fires_triggers) violations_.try_emplace(row.cause, found);
       if (violations_.empty())

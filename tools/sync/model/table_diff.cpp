@@ -1,4 +1,4 @@
-#include "tools/sync/model/row_digests.hpp"
+#include "tools/sync/model/table_diff.hpp"
 
 #include "messages/encoding/encoding.hpp"
 
@@ -10,11 +10,24 @@ value_map comparable(const table_binding& binding, value_map row) {
   return row;
 }
 
-digest digest_of(const value_map& row) { return hash(digest_kind::record, encode(row)); }
+digest content_of(const table_binding& binding, const row_image& local) {
+  return local.problem.empty()
+             ? hash(digest_kind::record, encode(comparable(binding, local.values)))
+             : digest();
+}
+
+digest content_of(const table_binding& binding, const value_map& on_chain) {
+  return hash(digest_kind::record, encode(comparable(binding, binding.project(on_chain))));
+}
+
+std::optional<digest> table_diff::take(const row_key& key) {
+  const auto found = rest_.extract(key.hex);
+  return found ? std::optional(found.mapped()) : std::nullopt;
+}
 
 std::string row_counts::name_of(const value_map& row) const {
   constexpr std::size_t short_bytes = 15; // a string holds them without an allocation
-  const auto whole = digest_of(comparable(*binding_, binding_->project(row)));
+  const auto whole = content_of(*binding_, row);
   return std::string(as_text(whole.raw).substr(0, short_bytes));
 }
 

@@ -1,0 +1,107 @@
+#include "tools/sync/sources/topics/deferred_keys.hpp"
+
+#include "tools/sync/model/table_diff.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+/// So all of them need 3 MB at most. A collision costs a request, and rarely a comparison.
+std::uint64_t short_hash_of(const row_key& key) {
+  return std::hash<std::string>()(key.to_text()) % (1 << 24);
+}
+
+/// Empty if the event leaves its row where it is, or has no old row.
+row_key key_left_by(const table_binding& binding, const debezium::event& event) {
+  if (event.before.empty()
+      || (event.type != debezium::event::kind::remove && event.old_key.empty()))
+    return {};
+  return kafka::image_of(binding, event.old_key.empty() ? event.key : event.old_key).key;
+}
+
+bool is_same_row(const table_binding& binding, const json::value& on_chain,
+                 const row_image& row) {
+  const auto values = typed_row(*binding.declared, on_chain);
+  return on_chain.is_object() && values
+         && content_of(binding, *values) == content_of(binding, row);
+}
+
+} // namespace
+
+bool deferred_keys::needs_chain(const table_binding& binding,
+                                const debezium::event& event) const {
+  if (event.is_before_whole && !event.transaction.empty()) return false;
+  const auto key = key_left_by(binding, event);
+  return !key.empty() && event.position.time_ms == commit_ms_
+         && taken_.contains(short_hash_of(key));
+}
+
+result<bool> deferred_keys::follow(const table_binding& binding, const debezium::event& event,
+                                   streaming::logged_change& change, bool is_replayed) {
+  const bool has_boundaries = !event.transaction.empty();
+  const bool asks = needs_chain(binding, event)
+                    || (!has_boundaries && event.position.time_ms == resumed_ms_
+                        && !key_left_by(binding, event).empty());
+  if (std::exchange(commit_ms_, event.position.time_ms) != event.position.time_ms)
+    taken_ = rewritten_ = {};
+  const auto old_row =
+      asks || event.is_before_whole ? kafka::image_of(binding, event.before) : row_image();
+  result<occupant> found = occupant::other_row;
+  if (asks)
+    found = is_replayed || !binding.rules.may_read ? occupant::unknown
+            : has_boundaries ? occupant_before_commit(binding, change.former_key(), old_row)
+                             : occupant_in_history(binding, change.former_key(), old_row);
+  if (!found) return found.error();
+  if (event.is_before_whole || *found == occupant::old_row)
+    change.old_image = streaming::image_digest(old_row.values);
+
+  // An update has an old row only if the key can be deferred.
+  const auto key = short_hash_of(change.key);
+  const bool takes_key = change.is_insert || !change.old_key.empty();
+  if (event.type == debezium::event::kind::truncate
+      || (takes_key ? taken_.contains(key) : !change.is_delete() && !event.before.empty()))
+    rewritten_.insert(key);
+  if (takes_key) taken_.insert(key);
+  return has_boundaries ? *found != occupant::unknown : *found == occupant::other_row;
+}
+
+result<deferred_keys::occupant>
+deferred_keys::occupant_before_commit(const table_binding& binding, const row_key& key,
+                                      const row_image& old_row) {
+  const auto all_rows = streaming::all_rows_of(key.table);
+  TALLYMESH_TRY(const auto held, held_.look_up({key, all_rows}));
+  bool has_old_row = false;
+  if (const auto row = held.find(key); row != held.end() && row->second.group != 0
+                                       && (row->second.has_left || row->second.version())) {
+    has_old_row = row->second.version()
+                  && row->second.version()->image == streaming::image_digest(old_row.values);
+  } else {
+    TALLYMESH_CHECK(head_height(chain_.node, true));
+    TALLYMESH_TRY(const auto last, last_change_of(chain_.node, *binding.declared, key));
+    has_old_row = is_same_row(binding, last.row, old_row);
+  }
+  if (!has_old_row)
+    return rewritten_.contains(short_hash_of(key)) ? occupant::unknown : occupant::other_row;
+  const bool is_truncated =
+      held.contains(all_rows) || rewritten_.contains(short_hash_of(all_rows));
+  return is_truncated ? occupant::unknown : occupant::old_row;
+}
+
+/// Each earlier event has gone to the chain by itself, unless it is held.
+result<deferred_keys::occupant> deferred_keys::occupant_in_history(const table_binding& binding,
+                                                                   const row_key& key,
+                                                                   const row_image& old_row) {
+  TALLYMESH_TRY(const auto held, held_.look_up({key}));
+  if (!held.empty()) return occupant::unknown;
+  TALLYMESH_CHECK(head_height(chain_.node, true));
+  TALLYMESH_TRY(const auto last,
+                last_change_of(chain_.node, *binding.declared, key, UINT64_MAX, 0));
+  const auto is_old_row = [&](const json::value& row) {
+    return is_same_row(binding, row, old_row);
+  };
+  return !is_old_row(last.row) && std::ranges::any_of(last.past, is_old_row)
+             ? occupant::old_row
+             : occupant::other_row;
+}
+
+} // namespace tallymesh::tally::sync
