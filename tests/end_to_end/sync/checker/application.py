@@ -130,7 +130,7 @@ class Application:
 
     def work(self):
         """One ordinary transaction. Except for counters, each writer keeps to its own rows."""
-        kinds = [self.transfer, self.transfer, self.annotate, self.place_order, self.change_order, self.roll_back]
+        kinds = [self.transfer, self.transfer, self.annotate, self.clear_note, self.place_order, self.change_order, self.roll_back]
         kinds += [self.book] * 3 * ('counters' in self.scenario.tables) + [self.log_event] * 2 * ('events' in self.scenario.tables)
         self.random.choice(kinds)()
 
@@ -142,6 +142,11 @@ class Application:
         """It changes another column than a transfer, so no condition on old values keeps the two in order."""
         key = self.random.choice(self.accounts)
         self.commit('note', lambda statements: statements.update('accounts', key, note=f'note {next(statements.numbers)}'))
+
+    def clear_note(self):
+        """The new amount keeps the row from being as it once was."""
+        key = self.random.choice(self.accounts)
+        self.commit('no note', lambda statements: statements.update('accounts', key, amount=next(statements.numbers), note=None))
 
     def place_order(self):
         keys, account = [next(self.scenario.numbers) for _ in range(2)], self.random.choice(self.accounts)

@@ -78,7 +78,7 @@ def parse_options():
     parser.add_argument('--troubles', type=list_of([*TROUBLES, 'none']), help='exactly these, in this order')
     parser.add_argument('--without', type=list_of(TROUBLES), default=[], help='none of these troubles')
     parser.add_argument('--patience', type=float, default=90, help='seconds after which a wait counts as endless (default: 90)')
-    parser.add_argument('--huge-rows', type=int, default=20_000, help='of huge_transaction (default: 20000)')
+    parser.add_argument('--huge-rows', type=int, default=50_000, help='of huge_transaction (default: 50000)')
     parser.add_argument('--keep', type=Path, help='a directory that gets the files of failed seeds')
     parser.add_argument('--verbose', action='store_true', help='show the steps of all seeds')
     return parser.parse_args()

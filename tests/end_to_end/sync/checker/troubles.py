@@ -17,7 +17,7 @@ from application import COUNTERS, ROWS_IN_PARTS, SMALL_TABLE, SPARE_ACCOUNTS
 from history import Violation
 
 MAX_BYTES_PER_ROW = 1000  # by which each further row of a transaction may raise the peak memory of a process
-BUFFERED_ROWS = 10_000  # a transaction of this size fills the buffers of fixed size
+BUFFERED_ROWS = 25_000  # a transaction of this size fills most of the buffers of fixed size
 MAX_STORED_PER_SENT_BYTE = 40
 MAX_STEADY_LAG_S = 1
 
@@ -68,7 +68,13 @@ def stopped(scenario, site):
 @trouble(applies=lambda plan: {'postgresql', 'mariadb'} & set(plan.targets))
 def locked_row(scenario):
     """A partner's application keeps one of the source's accounts locked."""
-    site = scenario.random.choice([site for site in scenario.sites[1:] if site.database.for_update and not site.is_mirror])
+    sites = [site for site in scenario.sites[1:] if site.database.for_update and not site.is_mirror]
+    # Our sites share a server. The repair after a gap in its log would wait for this transaction, as for any that is open there.
+    if scenario.plan.source == 'log' and {'old_state_file', 'standby'} & {each.name for each in scenario.plan.troubles}:
+        sites = [site for site in sites if site.database.product != 'postgresql']
+    if not sites:
+        return None
+    site = scenario.random.choice(sites)
     application = scenario.applications[0]
     key, other = scenario.random.sample(application.accounts, 2)
     session = site.database.connect()
@@ -375,7 +381,8 @@ def sigterm_in_a_wait(scenario):
         finally:
             database.administer('alter system reset synchronous_standby_names', 'select pg_reload_conf()')
 
-    obstacle = scenario.random.choice([hanging_node] + [locked_table] * (not site.writes) + [absent_standby] * (database.product == 'postgresql'))
+    may_lock_table = not site.writes and TROUBLES['locked_row'] not in scenario.plan.troubles  # we would wait for our own lock
+    obstacle = scenario.random.choice([hanging_node] + [locked_table] * may_lock_table + [absent_standby] * (database.product == 'postgresql'))
     scenario.note(f'{site.name} gets SIGTERM during: {obstacle.__name__}')
     with obstacle():
         scenario.work(20)
@@ -402,15 +409,17 @@ def steady_writes(scenario):
 
 @trouble('huge', comes_first=True, weight=0.1)
 def huge_transaction(scenario):
-    """Rows are inserted in smaller transactions, and then updated in one. That must not need much more memory."""
+    """Half of a table is updated in one transaction, and then all of it. That must not need much more memory."""
     application, rows = scenario.applications[0], scenario.options.huge_rows
     with stopped(scenario, scenario.source):  # Kafka's client reads ahead, so it needs a backlog of as many rows
-        inserts = [application.commit('insert', lambda statements: statements.insert('huge', BUFFERED_ROWS)) for _ in range(rows // BUFFERED_ROWS)]
+        inserts = [application.commit('insert', lambda statements: statements.insert('huge', 5_000)) for _ in range(rows // 5_000)]
     for insert in inserts:
         scenario.await_arrival(insert)
-    peaks = [site.peak_memory_bytes() for site in scenario.sites]
-    update = application.commit('huge update', lambda statements: statements.execute('huge', 'id > 0', 'update huge set amount = 1 where id > 0'))
-    scenario.await_arrival(update, 10 * scenario.options.patience)
+    keys = sorted(change.row[1] for insert in inserts for change in insert.changes)
+    for amount, last in enumerate([keys[BUFFERED_ROWS - 1], keys[-1]], 1):
+        peaks, where = [site.peak_memory_bytes() for site in scenario.sites], f'id between 1 and {last}'
+        update = application.commit('huge update', lambda statements: statements.execute('huge', where, f'update huge set amount = {amount} where {where}'))
+        scenario.await_arrival(update, 10 * scenario.options.patience)
     for site, peak in zip(scenario.sites, peaks):
         growth = site.peak_memory_bytes() - peak
         scenario.note(f'the peak memory of {site.name} has grown by {growth:,} bytes')
