@@ -102,7 +102,7 @@ private:
   struct paged_release;
   result<std::size_t> release_in_pages(const std::string& group);
   result<bool> apply_pages(const std::string& group, paged_release& progress);
-  result<void> apply_page_of_group(applying::batch_received page, paged_release& progress);
+  result<bool> apply_page_of_group(applying::batch_received page, paged_release& progress);
   result<void> apply_paths(const std::string& condition, paged_release& progress);
   result<void> apply_pass(const std::string& condition, std::size_t page_rows,
                           paged_release& progress);

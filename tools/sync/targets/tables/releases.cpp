@@ -156,7 +156,6 @@ result<std::size_t> applier_driver::release(const std::vector<std::string>& grou
 struct applier_driver::paged_release {
   std::size_t written = 0;
   table_changes unbraked;
-  bool has_left_rows = false;     ///< the last page
   bool must_wait = false;         ///< for a lock or a local change, so that no other page helps
   std::vector<row_change> causes; ///< of the last pass, at most max_interdependent_rows
 };
@@ -168,7 +167,8 @@ static bool only_moves(const std::vector<text_row>& stored) {
          && row.is_true("has_left") && !row.is_true("was_erased") && row["anonymised"].empty();
 }
 
-result<void> applier_driver::apply_page_of_group(applying::batch_received page,
+/// Returns whether all its rows are applied.
+result<bool> applier_driver::apply_page_of_group(applying::batch_received page,
                                                  paged_release& progress) {
   auto settings = at_cursor();
   settings.is_nested = page.is_page = true;
@@ -185,8 +185,7 @@ result<void> applier_driver::apply_page_of_group(applying::batch_received page,
     if (progress.causes.size() < max_interdependent_rows)
       progress.causes.push_back(std::move(change));
   }
-  progress.has_left_rows = !done.held.empty();
-  return {};
+  return done.held.empty();
 }
 
 /// R6.3: a page has both keys of each row that moves. If each row takes the key of the next, as
@@ -199,9 +198,8 @@ result<void> applier_driver::apply_paths(const std::string& condition,
   std::size_t weight = 0;
   const auto flush = [&](row_key vacated) -> result<bool> {
     weight = 0;
-    TALLYMESH_CHECK(apply_page_of_group(
-        {.inbox_keys = std::exchange(page, {}), .vacated = std::move(vacated)}, progress));
-    return !progress.has_left_rows;
+    return apply_page_of_group(
+        {.inbox_keys = std::exchange(page, {}), .vacated = std::move(vacated)}, progress);
   };
   const auto walk = [&](const std::set<row_key>& ends) -> result<bool> {
     for (auto key : ends)
