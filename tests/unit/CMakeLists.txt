@@ -57,7 +57,8 @@ tallymesh_test(unit_gateway LABEL unit SOURCES gateway/gateway_audit.cpp gateway
   LINK tallymesh_node tallymesh_gateway_actors Boost::json OpenSSL::SSL OpenSSL::Crypto)
 
 tallymesh_test(unit_sync LABEL unit SANITIZE LINK tallymesh_sync_machines
-  SOURCES sync/sync_schedule.cpp sync/sync_guards.cpp sync/sync_health.cpp sync/sync_log_position.cpp sync/sync_moves.cpp sync/sync_replacing.cpp)
+  SOURCES sync/sync_schedule.cpp sync/sync_guards.cpp sync/sync_health.cpp sync/sync_log_position.cpp sync/sync_moves.cpp sync/sync_repair.cpp
+          sync/sync_replacing.cpp)
 tallymesh_test(unit_sync_debezium LABEL unit LINK tallymesh_sync_debezium
   SOURCES sync/sync_debezium_format.cpp sync/sync_debezium_merger.cpp)
 tallymesh_test(unit_sync_planning LABEL unit LINK tallymesh_sync_planning

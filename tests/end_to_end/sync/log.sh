@@ -274,6 +274,29 @@ a_deferred_key_in_the_log_sends_its_net_effect() {
   [ "$(changes_of items 1101)" -ge 2 ] || fail 'the row has lost its history'
 }
 
+scenario a_long_circle_of_keys_waits_for_a_person postgresql
+a_long_circle_of_keys_waits_for_a_person() {
+  db "create table items (id int primary key deferrable, name int); alter table items replica identity full;
+    insert into items $(series 600) select i, i from s"
+  share_log
+  join_log 'create table items (id int primary key, name int, cost int)'
+  as_partner db 'update items set cost = id'
+  db 'update items set id = id % 600 + 1'
+  once 1
+  on 1 status
+  out_has 'in a circle'
+  on 2 discard "$(held_entry)"
+  err_has 'this deletes 1 row on the chain'
+  on 0 retry --all
+  once 1
+  app_gives 'select count(*) from items where id = name' 600
+  on 0 retry "$(held_entry)" --overwrite --yes
+  once
+  as_partner once
+  as_partner db_gives 'select count(*), count(*) filter (where cost = name) from items where id = name % 600 + 1' '600|599'
+  as_partner db_gives 'select id from items where cost is null; select count(*) from tally_undo' 1 1
+}
+
 scenario long_values_that_the_log_lacks_stay postgresql
 long_values_that_the_log_lacks_stay() {
   local long="(select string_agg(md5(i::text), '') from generate_series(1, 1000) i)"

@@ -222,10 +222,27 @@ private:
     for (const auto& cause : writer_.query(
              "select distinct status, reason from tally_held where status <> 'waiting'"))
       note(cause);
-    const auto marked = writer_.administrator().execute(
-        "decide_held_rows",
-        {{"condition", "status in ('refused', 'paused')"}, {"decision", "'retry'"}});
-    BOOST_TEST_REQUIRE(marked.has_value());
+    const std::string is_in_circle = "status = 'refused' and reason = 'long_circle'";
+    for (const auto& origin :
+         writer_.query("select origin_key from tally_held where " + is_in_circle))
+      give_up_identity(std::stoi(origin.substr(origin.size() - 6), nullptr, 16));
+    for (const auto& [condition, choice] : {std::pair{is_in_circle, "'overwrite'"},
+                                            {"status in ('refused', 'paused')", "'retry'"}})
+      BOOST_TEST_REQUIRE(
+          writer_.administrator()
+              .execute("decide_held_rows", {{"condition", condition}, {"decision", choice}})
+              .has_value());
+  }
+
+  /// Of the row that has this id on the chain.
+  void give_up_identity(int id) {
+    chain_.connect(mirror_.name)
+        .each_row("shop.lines", {},
+                  [&](const client::row& row) {
+                    if (row.text("id") == std::to_string(id)) given_up_.insert(row.text("tag"));
+                    return true;
+                  })
+        .value();
   }
 
   bool has_open_transaction() {
@@ -363,14 +380,10 @@ private:
     BOOST_TEST_REQUIRE(held.empty(), "still held: " << cli::joined(held));
     BOOST_TEST_REQUIRE((shown_serials() == serials), "the mirror differs at the end");
     BOOST_TEST_REQUIRE(!has_open_transaction());
-    // R6.3. A gap hides new keys. In a long circle one row is inserted anew, and like any
-    // insert it can replace a row that is deleted.
-    std::set<std::string> living;
-    for (const auto& [id, row] : rows_)
-      living.insert(std::to_string(row.first_id));
+    // R6.3. A gap hides new keys.
     for (const auto& [id, row] : has_restored_ ? lines() : rows_)
       BOOST_TEST_REQUIRE((row.first_id == 0 || tag_at(id) == std::to_string(row.first_id)
-                          || !living.contains(tag_at(id))),
+                          || given_up_.contains(std::to_string(row.first_id))),
                          "row " << id << " has become another one");
   }
 
@@ -379,7 +392,8 @@ private:
   scripted_database database_;
   const bool loses_state_;
   lines rows_;
-  std::vector<row_write> writes_; ///< of the open transaction
+  std::vector<row_write> writes_;  ///< of the open transaction
+  std::set<std::string> given_up_; ///< tags of the rows at which a person has cut a circle
   int next_id_ = 1, fault_permille_ = 0, depth_ = 0, requests_until_fault_ = 0;
   bool is_settling_ = true, has_started_ = false, has_restored_ = false;
   mesh chain_{contract, {"guest-writer", "guest-mirror"}};
@@ -399,7 +413,7 @@ BOOST_AUTO_TEST_CASE(a_log_keeps_its_transactions_whole) {
   if (count < 50) return;
   for (const auto* situation :
        {"refused malformed", "refused not_unique", "paused null", "rotates keys", "shifts keys",
-        "truncates", "crashes in a transaction", "restores the state"})
+        "refused long_circle", "truncates", "crashes in a transaction", "restores the state"})
     BOOST_TEST(reached[situation] > 0, "no seed has reached: " << situation);
 }
 

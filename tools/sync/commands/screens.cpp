@@ -247,7 +247,7 @@ void print_overruling(const settings& file, const status& now) {
     const auto sends_it = [&](const table_settings& table) {
       return table.chain == stuck.key.table && table.sends();
     };
-    if (stuck.state != inbox_status::rejected || stuck.has_moved || file.reads_log()
+    if (!stuck.can_be_overruled || file.reads_log()
         || !stuck.name.starts_with(stuck.key.table + ' ')
         || std::ranges::none_of(file.tables, sends_it))
       continue;

@@ -6,6 +6,7 @@
 #include "tools/sync/feed.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
+#include "tools/sync/verification/repair.hpp"
 
 namespace tallymesh::tally::sync {
 
@@ -133,7 +134,7 @@ static result<void> read_inbox(local_database& local, status& now) {
                   local.select("first_inbox_problems", {{"status", constant(state)}}));
     for (const auto& row : rows)
       now.stuck_rows.push_back({row_key::from_text(row["row_key"]), state, row["problem"],
-                                !row["origin_key"].empty() || row.is_true("has_left"),
+                                inbox_state_in(row) == repairing::inbox_state::rejected,
                                 row["row_key"]});
   }
   return {};

@@ -26,8 +26,8 @@ struct status {
     row_key key;
     inbox_status state = inbox_status::rejected;
     std::string problem;
-    bool has_moved = false; ///< a row comes from another key, or leaves for one
-    std::string name{};     ///< for people
+    bool can_be_overruled = false; ///< by a repair from this database
+    std::string name{};            ///< for people
   };
 
   std::optional<std::uint64_t> height; ///< none if no table receives

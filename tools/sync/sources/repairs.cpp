@@ -1,6 +1,7 @@
 #include "tools/sync/sources/repairs.hpp"
 
 #include "contracts/execution/floors.hpp"
+#include "tools/sync/machines/repair.hpp"
 #include "tools/sync/model/table_diff.hpp"
 #include "tools/sync/sources/changes.hpp"
 #include "tools/sync/sources/number_set.hpp"
@@ -13,7 +14,10 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
+using repairing::occupant, repairing::remedy;
 using streaming::held_row, streaming::held_rows, streaming::logged_change, streaming::treatment;
+using presence = chain_row::presence;
+using shape = repairing::move_order::shape;
 
 /// What all tables of a repair use. It sends while further rows are read.
 class repair_job {
@@ -121,9 +125,6 @@ public:
   std::uint64_t rows_read() const { return rows_; }
 
 private:
-  /// What has become of the row that the chain had under a key.
-  enum class occupant { present, gone, stays };
-
   result<void> emit(logged_change change) {
     TALLYMESH_CHECK(job_.sender.add(std::move(change)));
     return group_ == 0 ? job_.commit({}) : result<void>();
@@ -174,30 +175,33 @@ private:
     return each_held_page(condition, [&](held_rows page) -> result<void> {
       TALLYMESH_TRY(auto local, read_local(page));
       for (const auto& [key, row] : page) {
-        auto now = local.extract(key);
+        auto* now = local.contains(key) ? &local.at(key) : nullptr;
         TALLYMESH_CHECK(
-            repair_in_place(key, row, now ? &now.mapped() : nullptr, occupant::present));
+            repair_in_place(key, row, now, remedy_for(key, row, now, occupant::present)));
       }
       return {};
     });
   }
 
   /// `now`: null if the database has no such row.
-  result<void> repair_in_place(const row_key& key, const held_row& row, logged_change* now,
-                               occupant theirs) {
+  remedy remedy_for(const row_key& key, const held_row& row, const logged_change* now,
+                    occupant theirs) {
     if (is_whole_ && !on_chain_.take(key)) theirs = occupant::gone;
-    if (row.decision == decision::discard) return give_up(key, now != nullptr, row.is_erased());
-    const bool removes = theirs == occupant::present && (row.has_left || is_whole_);
-    auto change = now != nullptr ? std::move(*now)
-                  : removes      ? removal_of(key, row)
-                                 : change_of_key(key, treatment::skip);
-    if (now != nullptr && row.is_erased()) {
-      change.is_erased = true;
-    } else if (now != nullptr && row.version() != nullptr
-               && (row.version()->is_inserted || row.version()->origin.empty())) {
+    return repairing::remedy_in_place(row, now != nullptr, theirs, is_whole_);
+  }
+
+  result<void> repair_in_place(const row_key& key, const held_row& row, logged_change* now,
+                               remedy action) {
+    if (action == remedy::give_up) return give_up(key, now != nullptr, row.is_erased());
+    auto change = action == remedy::none     ? change_of_key(key, treatment::skip)
+                  : action == remedy::remove ? removal_of(key, row)
+                                             : std::move(*now);
+    change.is_erased = action == remedy::withhold;
+    if (action == remedy::write || action == remedy::insert) {
       // An insert that is read again (L6) takes no erased key, but the brake must count it.
-      if (row.version()->is_inserted) change = as_new(std::move(change));
-      change.is_insert = !removes; // otherwise it replaces a row
+      if (row.version() != nullptr && row.version()->is_inserted)
+        change = as_new(std::move(change));
+      change.is_insert = action == remedy::insert;
     }
     // L9: the application may have taken back its change of another writer's row.
     if (change.problem && !binding_.is_logged(key)) {
@@ -219,9 +223,7 @@ private:
     return emit(std::move(change));
   }
 
-  static bool is_present(const last_change& last) {
-    return last.state == chain_row::presence::present;
-  }
+  static bool is_present(const last_change& last) { return last.state == presence::present; }
 
   /// False also if the account cannot see all values.
   bool is_equal(const last_change& last, const logged_change& store) const {
@@ -231,12 +233,7 @@ private:
     return theirs && comparable(binding_, binding_.project(*theirs)) == *ours;
   }
 
-  // --- Rows with a new key (R6.3)
-  //
-  // Such a row can take the key that another one has left. These moves form paths and cycles. A
-  // path is sent from its end, so that each row finds its key free, wherever the transaction is
-  // cut into parts. The chain closes a cycle only within one operation. So in a long one, a row
-  // is deleted and inserted again.
+  // --- Rows with a new key (R6.3); see repairing::move_order
 
   /// The chain can have some of the moves already: from a repair that was interrupted or
   /// refused, or because the state was lost (L6). To repeat one would move another row, which
@@ -255,14 +252,17 @@ private:
     });
   }
 
+  /// The rows that no path has reached are in circles.
   result<void> move_rows() {
-    for (const bool is_cycle : {false, true}) {
+    for (const bool is_circle : {false, true}) {
       const auto follow_all = [&](const held_rows& page) -> result<void> {
         for (const auto& [key, row] : page)
-          if (!moved_.contains(row.number)) TALLYMESH_CHECK(follow_moves(key, row, is_cycle));
+          if (!moved_.contains(row.number))
+            TALLYMESH_CHECK(is_circle ? follow_circle(key, row)
+                                      : follow_moves(key, row, shape::path));
         return {};
       };
-      TALLYMESH_CHECK(each_held_page(is_cycle ? "is_moved" : "is_end_of_moves", follow_all));
+      TALLYMESH_CHECK(each_held_page(is_circle ? "is_moved" : "is_end_of_moves", follow_all));
     }
     return {};
   }
@@ -279,7 +279,7 @@ private:
   }
 
   /// Whether it fits well into one operation.
-  result<bool> is_short_cycle(const row_key& first, const held_row& first_row) {
+  result<bool> is_short_circle(const row_key& first, const held_row& first_row) {
     const auto& limits = job_.sender.limits();
     held_rows current{{first, first_row}};
     for (std::size_t moves = 1, size_bytes = 0; moves <= limits.max_changes / 2; ++moves) {
@@ -295,10 +295,19 @@ private:
     return false;
   }
 
-  result<void> follow_moves(const row_key& first, const held_row& first_row, bool is_cycle) {
-    TALLYMESH_TRY(const bool is_short, is_cycle ? is_short_cycle(first, first_row) : false);
-    auto theirs = occupant::present;
-    bool awaits_first = false; // its row waits on the chain until the last move frees its key
+  /// If the circle is cut open, `first` is the row that is inserted again, so it goes last.
+  result<void> follow_circle(const row_key& first, const held_row& row) {
+    TALLYMESH_TRY(const bool is_short, is_short_circle(first, row));
+    const auto& origin = row.version()->origin;
+    TALLYMESH_TRY(const auto last, last_change_of(job_.chain.node, declared_, origin));
+    const auto kind = repairing::shape_of_circle(row, is_short, is_present(last));
+    if (kind != shape::path) return follow_moves(first, row, kind);
+    TALLYMESH_TRY(const auto next, held_row_at(origin));
+    return follow_moves(origin, next, shape::path);
+  }
+
+  result<void> follow_moves(const row_key& first, const held_row& first_row, shape kind) {
+    repairing::move_order order(kind);
     held_rows current{{first, first_row}};
     for (auto key = first; !key.empty();) {
       const auto& row = current.at(key);
@@ -310,49 +319,61 @@ private:
       auto* now = local.contains(key) ? &local.at(key) : nullptr;
       if (origin.empty() || now == nullptr || row.version() == nullptr
           || row.decision == decision::discard) {
-        TALLYMESH_CHECK(repair_in_place(key, row, now, theirs));
-        theirs = row.decision == decision::discard ? occupant::stays : occupant::present;
+        const auto action = remedy_for(key, row, now, order.next_occupant());
+        order.skip(action);
+        TALLYMESH_CHECK(repair_in_place(key, row, now, action));
       } else {
-        const bool may_wait = is_short && key == first;
-        now->is_attached = awaits_first;
-        TALLYMESH_TRY(theirs, move_row(key, row, std::move(*now), theirs == occupant::gone,
-                                       !is_last || awaits_first, may_wait));
-        awaits_first = awaits_first || (may_wait && theirs == occupant::gone);
+        if (kind == shape::refused_circle && key == first && !now->problem)
+          now->problem = long_circle();
+        TALLYMESH_TRY(const auto chain, chain_state_of(key, row, order.next_occupant()));
+        TALLYMESH_CHECK(move_row(key, row, std::move(*now), order.next(chain, is_last)));
       }
       key = is_last ? row_key() : origin;
       current = {{key, std::move(origin_row)}};
       TALLYMESH_CHECK(job_.report(binding_, ++rows_));
     }
-    if (!awaits_first || theirs == occupant::gone) return {};
+    if (!order.must_remove_first()) return {};
     auto removal = removal_of(first, first_row);
     removal.is_attached = true;
     return emit(std::move(removal));
   }
 
-  /// Returns what has become of the row at its origin. A snapshot from Kafka can have put the
-  /// row under its new key before the event of the move has come.
-  result<occupant> move_row(const row_key& key, const held_row& row, logged_change store,
-                            bool is_free, bool has_origin, bool may_wait) {
-    const auto& origin = row.version()->origin;
-    auto& node = job_.chain.node;
-    on_chain_.take(key);
-    TALLYMESH_TRY(const auto here,
-                  is_free ? last_change() : last_change_of(node, declared_, key));
-    TALLYMESH_TRY(const auto there, last_change_of(node, declared_, origin));
-    const bool moves = has_origin && is_present(there);
+  static error long_circle() {
+    return {
+        errc::refused,
+        "it is one of many rows that have passed their keys round in a circle, and these do "
+        "not fit into one operation. `retry --overwrite` sends them, but deletes this row and "
+        "inserts it again. Partners then have their own columns of it only in `undo`",
+        repairing::long_circle_reason};
+  }
+
+  /// An erasure does not count if a person has asked to send the erased row again.
+  result<repairing::move_order::chain_state>
+  chain_state_of(const row_key& key, const held_row& row, occupant theirs) {
     TALLYMESH_TRY(const auto* erased, job_.erasures_of(table_));
-    const bool is_erased = // L7
-        !is_present(there) && row.decision != decision::overwrite
-        && (erased->contains(origin.hex) || (!is_present(here) && erased->contains(key.hex)));
-    const bool has_arrived = is_present(here) && !is_present(there) && !is_erased;
-    if (is_present(here) && !has_arrived && !(moves && may_wait))
-      TALLYMESH_CHECK(emit(removal_of(key, row)));
-    store.is_erased = is_erased;
+    const bool sends_again =
+        row.decision == decision::overwrite && row.reason != repairing::long_circle_reason;
+    const auto state_of = [&](const row_key& at, bool is_gone) -> result<presence> {
+      TALLYMESH_TRY(const auto last,
+                    is_gone ? last_change() : last_change_of(job_.chain.node, declared_, at));
+      if (is_present(last)) return presence::present;
+      return erased->contains(at.hex) && !sends_again ? presence::erased : presence::unknown;
+    };
+    TALLYMESH_TRY(const auto at_key, state_of(key, theirs == occupant::gone));
+    TALLYMESH_TRY(const auto at_origin, state_of(row.version()->origin, false));
+    return repairing::move_order::chain_state{at_key, at_origin};
+  }
+
+  result<void> move_row(const row_key& key, const held_row& row, logged_change store,
+                        repairing::move_order::move step) {
+    on_chain_.take(key);
+    if (step.removes_occupant) TALLYMESH_CHECK(emit(removal_of(key, row)));
+    store.is_attached = step.is_attached;
+    store.is_erased = step.action == remedy::withhold;
     store.moved_since = job_.height;
-    TALLYMESH_CHECK(emit(moves         ? as_rekey(binding_, std::move(store), origin)
-                         : has_arrived ? std::move(store)
-                                       : as_new(std::move(store))));
-    return is_present(there) && !moves ? occupant::present : occupant::gone;
+    if (step.action == remedy::rekey)
+      return emit(as_rekey(binding_, std::move(store), row.version()->origin));
+    return emit(step.action == remedy::write ? std::move(store) : as_new(std::move(store)));
   }
 
   // --- The whole table
@@ -413,16 +434,26 @@ private:
   }
 
   /// A row that a person has given up is left out as long as it cannot be sent.
-  result<void> store_row(row_image row, bool is_new) {
-    auto change = store_of(binding_, std::move(row), is_new);
+  result<void> store_row(row_image row, remedy action) {
+    // Only a row that the chain has can be erased meanwhile, so the others need no condition.
+    auto change = store_of(binding_, std::move(row), action != remedy::write);
     const auto& hex = change.key.hex;
     if (change.problem
         && (discarded_rows_.contains(hex)
             || (hex.empty() && unkeyed_.decision == decision::discard)))
       return {};
-    change.is_erased = !hex.empty() && erased_.contains(hex);
-    if (!is_new && anonymised_.contains(hex)) change.treatment = treatment::anonymised;
+    change.is_erased = action == remedy::withhold;
+    if (action == remedy::write && anonymised_.contains(hex))
+      change.treatment = treatment::anonymised;
     return emit(std::move(change));
+  }
+
+  /// For a key that has no row on the chain.
+  presence absence_of(const row_key& key) const {
+    if (key.empty()) return presence::unknown;
+    if (!floor_.empty() && is_below_floor(declared_, *from_hex(key.hex), floor_))
+      return presence::retired;
+    return erased_.contains(key.hex) ? presence::erased : presence::unknown;
   }
 
   result<void> compare_row(row_image row) {
@@ -430,19 +461,19 @@ private:
       return {};
     const auto theirs = on_chain_.take(row.key);
     if (theirs && row.opaque.empty() && *theirs == content_of(binding_, row)) return {};
-    if (!theirs && !floor_.empty() && !row.key.empty()
-        && is_below_floor(declared_, *from_hex(row.key.hex), floor_))
-      return {}; // R1.6
-    // Only a row that the chain has can be erased meanwhile, so the others need no condition.
-    return store_row(std::move(row), !theirs);
+    const auto action = repairing::remedy_from_local(
+        {.is_local = true, .on_chain = theirs ? presence::present : absence_of(row.key)});
+    return action == remedy::none ? result<void>() : store_row(std::move(row), action);
   }
 
   result<void> compare() {
     TALLYMESH_CHECK(each_local_row(std::bind_front(&table_repairer::compare_row, this)));
     std::set<std::string> gone;
     for (const auto& [hex, content] : on_chain_.rest())
-      if (!of_others_.contains(hex) && !held_keys_.contains(hex)
-          && !discarded_deletes_.contains(hex))
+      if (!held_keys_.contains(hex) && !discarded_deletes_.contains(hex)
+          && repairing::remedy_from_local(
+                 {.on_chain = presence::present, .is_ours = !of_others_.contains(hex)})
+                 == remedy::remove)
         gone.insert(hex);
     for (const auto& hex : gone) {
       TALLYMESH_CHECK(job_.sender.add(removal_of({table_, hex}, {})));
@@ -482,7 +513,7 @@ private:
     }
     if (missing > 0)
       TALLYMESH_CHECK(each_local_row([&](row_image row) {
-        return is_missing(row) ? store_row(std::move(row), true) : result<void>();
+        return is_missing(row) ? store_row(std::move(row), remedy::insert) : result<void>();
       }));
     return is_discarded ? give_up({table_, ""}) : result<void>();
   }

@@ -143,9 +143,12 @@ number = {number} and last_change = {version}
 select count(*) from {tally_held} where stage = 'kept' and ({condition})
 
 -- name: count_deletes_in_groups
--- Those that a decision lets go on.
+-- Those that a decision lets go on. The chain also loses a row whose move is discarded, if another one takes its old key.
 select count(*) from {tally_held} held
-where stage = 'kept' and written is null and has_left = 1 and decision is null and not {is_left_by_move} and not ({discarded})
+where stage = 'kept'
+  and case when {discarded}
+    then {is_moved} and exists (select 1 from {tally_held} where row_key = held.origin_key and written is not null and not ({discarded}))
+    else written is null and has_left = 1 and decision is null and not {is_left_by_move} end
   and group_id in (select group_id from {tally_held} where {condition})
   and group_id not in (select group_id from {tally_held} where status in ('refused', 'paused') and not ({condition}))
 

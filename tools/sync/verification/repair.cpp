@@ -8,53 +8,60 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// R1.2: a row that only the database has stays, unless the chain has deleted it.
+using repairing::remedy;
+using presence = chain_row::presence;
+
 result<void> add_from_chain(repair& out, const table_binding& binding, const difference& found,
                             chain_view& chain) {
+  auto state = presence::present;
   if (found.type == difference::kind::only_local) {
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding.declared, found.key));
-    if (!binding.settings.is_mirror() && last.state < chain_row::presence::deleted) return {};
-    ++out.deletes;
+    // A row that the chain has, but the comparison has not seen, may not be meant for us.
+    state = last.state == presence::present ? presence::unknown : last.state;
   }
+  const auto action =
+      repairing::remedy_from_chain({.on_chain = state}, binding.settings.is_mirror());
+  if (action == remedy::none) return {};
+  out.deletes += action == remedy::remove ? 1 : 0;
   out.inbox.push_back({found.key, change_action::repair, binding.shared_fields()});
   return {};
 }
 
-/// An entry as an application would write it. It neither brings an erased row back, nor deletes
-/// the row of another account, unless that is rejected here and `is_named`.
+result<repairing::inbox_state> read_inbox_state(local_database& local, const row_key& key) {
+  TALLYMESH_TRY(
+      const auto rows,
+      local.select("inbox_rows_of_keys", {{"keys", local.sql().key_list(std::array{key})}}));
+  auto state = repairing::inbox_state::empty;
+  for (const auto& row : rows)
+    if (state != repairing::inbox_state::rejected) state = inbox_state_in(row);
+  return state;
+}
+
+/// An entry as an application would write it.
 result<void> add_from_local(repair& out, const table_binding& binding, const difference& found,
                             const plan& planned, local_database& local, chain_view& chain,
                             const std::set<row_key>& being_erased, bool is_named) {
-  using presence = applying::local_row::presence;
   if (found.type == difference::kind::undecryptable) return {};
-  // The local row is only behind: it has not got a change of the chain yet. But two writers can
-  // each pass a constraint that the contract lacks, and then one of them must give way. Not a
-  // row with a new key, which would be lost under both.
-  TALLYMESH_TRY(const auto held,
-                local.select("inbox_rows_of_keys",
-                             {{"keys", local.sql().key_list(std::array{found.key})}}));
-  const bool overrules = is_named && std::ranges::any_of(held, [](const text_row& stored) {
-                           return stored["status"] == name_of(inbox_status::rejected)
-                                  && stored["origin_key"].empty()
-                                  && !stored.is_true("has_left");
-                         });
-  if (!held.empty() && !overrules) return {};
+  repairing::differing_row facts{
+      .on_chain = presence::present, .is_ours = found.is_of_this_account, .is_named = is_named};
+  TALLYMESH_TRY(facts.inbox, read_inbox_state(local, found.key));
   auto row = read_local_row(local, binding, found.key, "");
   if (!row && row.error().code != errc::refused) return row.error();
-  const bool is_delete = !row || row->state == presence::absent;
+  facts.is_local = row && row->state != applying::local_row::presence::absent;
   const bool has_other_source =
       std::ranges::any_of(planned.tables, [&](const table_binding& other) {
         return &other != &binding && other.settings.sends()
                && other.settings.chain == binding.settings.chain;
       });
-  if (is_delete ? !(found.is_of_this_account || overrules) || has_other_source
-                : row->values.size() < binding.fields.size())
-    return {};
+  if (facts.is_local ? row->values.size() < binding.fields.size() : has_other_source) return {};
   if (!found.on_chain) {
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding.declared, found.key));
-    if (last.state == chain_row::presence::erased || being_erased.contains(found.key))
-      return {};
+    const bool is_erased = last.state == presence::erased || being_erased.contains(found.key);
+    facts.on_chain = is_erased ? presence::erased : presence::unknown;
   }
+  const auto action = repairing::remedy_from_local(facts);
+  if (action == remedy::none || action == remedy::withhold) return {};
+  const bool is_delete = action == remedy::remove;
   TALLYMESH_TRY(auto values,
                 is_delete ? key_values(*binding.declared, found.key) : row->values);
   const auto opaque = opaque_fields(*binding.declared, binding.account, values);
@@ -85,6 +92,11 @@ result<void> add_rows_without_key(repair& out, const comparison& compared,
 }
 
 } // namespace
+
+repairing::inbox_state inbox_state_in(const text_row& row) {
+  return repairing::inbox_state_of(row["status"] == name_of(inbox_status::rejected),
+                                   !row["origin_key"].empty() || row.is_true("has_left"));
+}
 
 result<repair> plan_repair(const comparison& compared, side source,
                            const std::set<row_key>& selected, const plan& planned,

@@ -3,12 +3,10 @@
 // and the gateway. One thread.
 #pragma once
 
+#include "tools/sync/machines/repair.hpp"
 #include "tools/sync/verification/verification.hpp"
 
 namespace tallymesh::tally::sync {
-
-enum class side { chain, local };
-constexpr auto names_of(side) { return std::array{"chain", "local"}; }
 
 struct repair {
   std::vector<row_change> inbox{};
@@ -21,6 +19,9 @@ struct repair {
     return inbox.size() + outbox.size() + discarded_inserts.size() + logged.size();
   }
 };
+
+/// `row`: of tally_inbox.
+repairing::inbox_state inbox_state_in(const text_row& row);
 
 /// Changes nothing. `source`: the side that is right. `selected`: unless it is empty, only
 /// these rows; one without `hex` stands for its table. A row that the database rejects is
