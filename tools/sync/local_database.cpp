@@ -183,27 +183,35 @@ result<void> local_database::append_to_inbox(std::span<const row_change> changes
   std::vector<cell_row> all;
   for (const auto& change : changes) {
     TALLYMESH_INVARIANT(change.action != change_action::upsert);
-    all.push_back(
-        {text_or_null(change.key.table), text_or_null(change.key.to_text()),
-         text_or_null(name_of(change.action)),
-         text_or_null(join(change.fields, std::identity(), " ")),
-         number_cell(change.was_erased ? 1 : 0), text_or_null(change.transaction),
-         text_or_null(name_of(change.status)), text_or_null(name_of(change.confirmed)),
-         text_or_null(valid_utf8(change.problem)), number_cell(change.replaced),
-         number_cell(change.weight), number_cell(change.time_ms),
-         text_or_null(change.identities.empty() ? "" : *change.identities.begin()),
-         text_or_null(change.origin.to_text()), number_cell(change.has_left ? 1 : 0),
-         number_cell(change.was_deleted ? 1 : 0), number_cell(change.is_emptied ? 1 : 0),
-         number_cell(change.is_beyond_retry ? 1 : 0),
-         text_or_null(join(change.anonymised, std::identity(), " "))});
+    all.push_back({text_or_null(change.key.table),
+                   text_or_null(change.key.to_text()),
+                   text_or_null(name_of(change.action)),
+                   text_or_null(join(change.fields, std::identity(), " ")),
+                   number_cell(change.was_erased ? 1 : 0),
+                   text_or_null(change.transaction),
+                   text_or_null(name_of(change.status)),
+                   text_or_null(name_of(change.confirmed)),
+                   text_or_null(valid_utf8(change.problem)),
+                   number_cell(change.replaced),
+                   number_cell(change.weight),
+                   number_cell(change.time_ms),
+                   text_or_null(change.identities.empty() ? "" : *change.identities.begin()),
+                   text_or_null(change.origin.to_text()),
+                   number_cell(change.has_left ? 1 : 0),
+                   number_cell(change.was_deleted ? 1 : 0),
+                   text_or_null(change.deleted_by),
+                   number_cell(change.is_emptied ? 1 : 0),
+                   number_cell(change.is_beyond_retry ? 1 : 0),
+                   text_or_null(join(change.anonymised, std::identity(), " "))});
   }
-  return sql().insert(*session_,
-                      sql().table("tally_inbox")
-                          + " (chain_table, row_key, action, fields, was_erased, "
-                            "transaction_id, status, confirmed, problem, replaced, weight, "
-                            "changed_ms, link, origin_key, "
-                            "has_left, was_deleted, is_emptied, is_beyond_retry, anonymised)",
-                      all);
+  return sql().insert(
+      *session_,
+      sql().table("tally_inbox")
+          + " (chain_table, row_key, action, fields, was_erased, "
+            "transaction_id, status, confirmed, problem, replaced, weight, "
+            "changed_ms, link, origin_key, "
+            "has_left, was_deleted, deleted_by, is_emptied, is_beyond_retry, anonymised)",
+      all);
 }
 
 } // namespace tallymesh::tally::sync

@@ -140,7 +140,7 @@ set_in_file() {
   grep -q "^$1 = " sync.toml || fail "no $1 in: $(cat sync.toml)"
   sed -i "s|^$1 = .*|$1 = $2|" sync.toml
 }
-limit_deletes() { sed -i "/^max_deletes = /d; /^\[database\]/a max_deletes = $1" sync.toml; }
+limit_deletes() { sed -i "/^max_deletes = /d; /^\[database\]/a max_deletes = $1" "${file:-sync.toml}"; }
 
 # share_items COUNT [OPTION]: fills the table, and loads it to the chain. By default it goes both ways.
 share_items() {

@@ -501,13 +501,15 @@ a_locked_parent_holds_up_only_the_transactions_that_need_it() {
 
 scenario a_locked_table_holds_up_no_other postgresql mariadb
 a_locked_table_holds_up_no_other() {
-  local lock='begin; lock table items, mirrored;'
+  local lock='begin; lock table items, mirrored;' way=--both-ways
+  # R8.6: there the lock also covers the outbox, so that nobody can write any captured table.
+  [ -z "${TALLYMESH_MYSQLD:-}" ] || way=--receive
   is postgresql || lock='lock tables items write, mirrored write;'
   create_items
   create_orders
   fill_items 30
   put counters '{"id":1,"n":1}'
-  init 0 --both-ways items=trade.items --both-ways orders=trade.orders --mirror trade.counters=mirrored
+  init 0 --both-ways items=trade.items "$way" orders=trade.orders --mirror trade.counters=mirrored
   start
   soon state_is '.state == "running" and .pending == 0 and .lag_blocks == 0'
   open_session "$lock"

@@ -99,6 +99,97 @@ an_unshared_reference_in_a_shared_table_holds_up_a_swap() {
   at_partner db_gives 'select name from items where id = 1' a
 }
 
+scenario a_reused_key_gets_nothing_of_the_deleted_row
+a_reused_key_gets_nothing_of_the_deleted_row() {
+  share_items_with_partner
+  db 'delete from items where id < 3'
+  once
+  db "insert into items values (1, 'next'), (2, 'b');
+    begin; delete from items where id = 3; insert into items values (3, 'replaced'); commit"
+  once
+  at_partner once
+  at_partner db_gives 'select id, name, coalesce(cost, 0) from items order by id' '1|next|0' '2|b|2' '3|replaced|3'
+  at_partner db_gives 'select count(*) from tally_undo' 1
+}
+
+scenario a_reused_key_does_not_get_the_children_of_the_deleted_row
+a_reused_key_does_not_get_the_children_of_the_deleted_row() {
+  share_items_with_partner
+  at_partner create_children notes cascade
+  at_partner db 'insert into notes values (1, 1), (2, 2)'
+  db 'delete from items where id < 3'
+  once
+  at_partner once 1
+  db "insert into items values (1, 'next'), (2, 'b')"
+  once
+  at_partner once 1
+  at_partner db_gives 'select name from items where id = 1' a
+  at_partner on 1 status
+  out_has 'another row gets the key of a deleted one'
+  at_partner on 0 retry --deletes --from chain --yes
+  at_partner once
+  at_partner db_gives 'select name, coalesce(cost, 0) from items where id < 3 order by id; select id from notes' 'next|0' 'b|2' 2
+}
+
+scenario a_refilled_table_loses_no_unshared_columns_without_a_person
+a_refilled_table_loses_no_unshared_columns_without_a_person() {
+  share_items_with_partner
+  at_partner limit_deletes 1
+  db 'delete from items where id < 3'
+  once
+  db "insert into items values (1, 'next'), (2, 'b')"
+  once
+  at_partner once 1
+  at_partner db_gives 'select name, cost from items where id < 3 order by id' 'a|1' 'b|2'
+  at_partner on 0 discard --deletes --from chain --yes
+  at_partner once
+  at_partner db_gives 'select name, cost from items where id < 3 order by id' 'next|1' 'b|2'
+}
+
+scenario a_large_refill_loses_no_unshared_columns_without_a_person sqlite
+a_large_refill_loses_no_unshared_columns_without_a_person() {
+  share_items_with_partner
+  db "insert into items $(series 1500) select 3 + i, 'old' from s"
+  once
+  at_partner once
+  at_partner db 'update items set cost = 1'
+  db 'delete from items'
+  once 1
+  on 0 retry --deletes --yes
+  once
+  db "insert into items $(series 1503) select i, 'new' from s"
+  once
+  at_partner once 1
+  at_partner db_gives 'select sum(cost) from items' 1503
+  at_partner on 0 retry --deletes --from chain --yes
+  at_partner once
+  at_partner db_gives "select count(cost), count(*) from items where name = 'new'" '0|1503'
+}
+
+scenario a_replaced_row_keeps_its_unshared_columns_also_row_by_row
+a_replaced_row_keeps_its_unshared_columns_also_row_by_row() {
+  share_items_with_partner
+  sed -i '/^\[database\]/a atomic = false' sync.toml
+  once
+  if is postgresql; then
+    db "begin; delete from items where id = 1; insert into items values (1, 'replaced'); commit"
+  else
+    db "replace into items values (1, 'replaced')"
+  fi
+  once
+  at_partner once
+  at_partner db_gives 'select name, cost from items where id = 1' 'replaced|1'
+}
+
+scenario a_large_transaction_that_replaces_rows_keeps_their_unshared_columns sqlite
+a_large_transaction_that_replaces_rows_keeps_their_unshared_columns() {
+  share_items_with_partner
+  db "begin; delete from items; insert into items $(series 1500) select 1501 - i, 'new' from s; commit"
+  once
+  at_partner once
+  at_partner db_gives "select sum(cost), count(*) from items where name = 'new'" '6|1500'
+}
+
 scenario a_new_row_takes_nothing_of_a_deleted_one_to_another_key sqlite
 a_new_row_takes_nothing_of_a_deleted_one_to_another_key() {
   local statement

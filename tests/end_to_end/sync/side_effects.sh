@@ -319,6 +319,20 @@ nullable_references_need_no_replica_role() {
   circular_rows_arrive null
 }
 
+scenario a_reused_key_with_shared_children_needs_no_replica_role postgresql
+a_reused_key_with_shared_children_needs_no_replica_role() {
+  lose_the_replica_role
+  db 'create table items (id int primary key, name text, cost int default 5);
+    create table parts (id int primary key, parent int references items on update cascade)'
+  init 0 --both-ways items=trade.items --both-ways parts=trade.parts
+  db "insert into items values (1, 'old', 100); insert into parts values (7, 1)"
+  once
+  transact "$(delete_step parts 7)" "$(delete_step items 1)"
+  transact "$(store_step items '{"id":1,"name":"new"}')" "$(store_step parts '{"id":7,"parent":1}')"
+  sends_nothing
+  db_gives 'select name, cost, parts.id from items join parts on parent = items.id' 'new|5|7'
+}
+
 # unique_values_are_swapped NULLABILITY
 unique_values_are_swapped() {
   db "create table items (id int primary key, name varchar(20) $1 unique, quantity int $1 unique, cost int);

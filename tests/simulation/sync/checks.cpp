@@ -453,6 +453,13 @@ void world::check_row(database& db, row_id row, const record& old) {
                          || ((facts.is_repaired || facts.may_catch_up) && is_gone
                              && last->height <= chain_.erased_at[row]);
   require(db.receives(row), "R1.1", db, row, "is written, but its table is only captured");
+  // R6.9: a later transaction than the one that has deleted the row has inserted another one.
+  const auto is_reused = [&](const version& insert) {
+    return !insert.before && is_news([&](const version& deleted) {
+      return !deleted.after && deleted.height < insert.height
+             && deleted.operation != insert.operation;
+    });
+  };
 
   if (!now || now->serial != old.serial) {
     note(db.name, is_erased ? "erases row" : "deletes row", row);
@@ -470,15 +477,27 @@ void world::check_row(database& db, row_id row, const record& old) {
     const bool is_rekeyed = is_news([](auto& change) { return change.other_key != 0; });
 
     if (has_moved) note(db.name, "moves local row", row);
+    if (now && !is_rekeyed) note(db.name, "replaces a row whose key is reused", row);
     if (!has_moved) check_identity(db, row, old);
     require(
-        (!now || is_rekeyed)
+        (!now || is_rekeyed || is_news(is_reused))
             && (is_deleted || now
                 || (facts.is_withdrawn && (is_gone || last == nullptr || db.rights_version > 1))
                 || (is_gone
                     && (facts.is_repaired || (facts.may_catch_up && chain_had(db.listed))))),
         "R1.2", db, row, "has vanished without a delete on the chain");
-    require(unexecuted(db, row).empty(), "E3", db, row, "is deleted with an unsent change");
+    // R6.9: the chain will add unsent additions to a new row, so that must have them too.
+    const auto only_adds = [&](const outbox_row* own) {
+      const auto& write = own->write;
+      return write.from == write.to && std::ranges::all_of(all_columns, [&](auto field) {
+               return !db.listed[field]
+                      || write.before->cells[field] == write.after->cells[field]
+                      || (field == stock && write.added() != 0);
+             });
+    };
+    const auto unsent = unexecuted(db, row);
+    require(unsent.empty() || (now && std::ranges::all_of(unsent, only_adds)), "E3", db, row,
+            "is deleted with an unsent change");
     require(now || facts.is_repaired || facts.is_withdrawn
                 || old.serial != facts.inserted_serial || chain_had(db.listed)
                 || is_news([&](auto& change) {
@@ -496,6 +515,21 @@ void world::check_row(database& db, row_id row, const record& old) {
       check_brake(db, *last);
     return;
   }
+  const auto is_other_row = [&](const version& insert) {
+    return is_reused(insert)
+           && fields_of(row, *insert.after, db.listed) != fields_of(row, old, db.listed);
+  };
+  const auto blurs_identity = [&](const version& change) {
+    return change.other_key != 0 || created_ms_of(change.operation, db.options.instance)
+           || (!change.before && !is_other_row(change));
+  };
+  const bool still_waits = std::ranges::any_of(
+      db.data.inbox, [&](const auto& held) { return id_of(held.second.key) == row; });
+  require(!is_news(is_other_row) || still_waits || facts.is_kept || is_news(blurs_identity)
+              || is_erased || facts.is_excused || facts.is_withdrawn || facts.given_up.any()
+              || db.rights_version > 1 || db.was_restored
+              || old.serial == facts.inserted_serial,
+          "R6.9", db, row, "has the private columns of the row that had its key before");
   for (const auto field : all_columns) {
     const auto was = old.cells[field];
     if (was == now->cells[field]) continue;
@@ -596,10 +630,10 @@ void world::check_applied(database& db, const records& before, const std::set<ro
     note(db.name, "applies", row, old, "->", now);
     if (old) check_row(db, row, *old);
     const auto is_written = [&](const version* change) {
-      return change->after
-             && now->cells
-                    == with_fields(former(*now), fields_of(row, *change->after, db.listed))
-                           .cells;
+      if (!change->after) return false;
+      auto expected = with_fields(former(*now), fields_of(row, *change->after, db.listed));
+      if (old) expected.cells[stock] += db.batch.additions[row]; // E3
+      return now->cells == expected.cells;
     };
     if (now && (!old || old->serial != now->serial))
       require(db.receives(row) && std::ranges::any_of(applicable_versions(db, row), is_written),

@@ -69,10 +69,11 @@ bool world::start(database& db) {
                           : std::optional(value(*left.as<std::int64_t>()
                                                 + sign * *right.as<std::int64_t>()));
   };
-  db.applier.emplace(applying::options{db.options.max_deletes,
-                                       {},
-                                       {{table_names[0], "stock"}, {table_names[1], "stock"}},
-                                       sum_of});
+  db.applier.emplace(
+      applying::options{.max_deletes = db.options.max_deletes,
+                        .counters = {{table_names[0], "stock"}, {table_names[1], "stock"}},
+                        .sum_of = sum_of,
+                        .tables_with_local_columns = {table_names[0], table_names[1]}});
   return true;
 }
 
@@ -535,11 +536,13 @@ applying::rows_written world::write(database& db, const applying::write_rows& re
     auto& content = open.rows.at(row);
     require(content.has_value() != (change.action == insert), "E3", db, row,
             "is not as it was locked");
-    const bool is_lost =
-        (change.action == remove || change.action == displace) && !change.has_moved;
+    const bool is_displaced = change.action == displace || change.action == reinsert;
+    const bool is_lost = (change.action == remove || is_displaced) && !change.has_moved;
     if (is_lost) open.undo.emplace(row, *content);
-    if (is_lost && change.action == displace && db.data.notes.contains(row))
-      displaced[change.key] = {.problem = "its notes would get another parent"};
+    if (is_lost && is_displaced && db.data.notes.contains(row) && !change.cascades)
+      displaced[change.key] = {change.action == reinsert ? applying::violation::kind::referenced
+                                                         : applying::violation::kind::rejected,
+                               "its notes would get another parent"};
     if (!change.copied.empty()) {
       auto& copy = open.undo.emplace(row, record())->second;
       for (const auto field : all_columns)
@@ -548,7 +551,7 @@ applying::rows_written world::write(database& db, const applying::write_rows& re
     }
     if (change.cascades && change.action != clear && !change.has_moved)
       open.cascaded.insert(row);
-    if (change.action == insert || change.action == replace || change.action == displace)
+    if (change.action == insert || change.action == replace || is_displaced)
       content = change.origin.empty() ? record{.serial = ++serial_}
                                       : db.data.rows.at(id_of(change.origin));
     if (!change.origin.empty() && db.data.notes.contains(id_of(change.origin)))

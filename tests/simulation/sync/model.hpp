@@ -163,6 +163,7 @@ struct row_facts {
   bool is_repaired = false, may_catch_up = false, may_delete = false, may_cascade = false;
   bool is_withdrawn = false;     ///< a person has discarded the change that has put a row here
   bool is_excused = false;       ///< a person or an uncaptured write has made it differ
+  bool is_kept = false;          ///< a person has once discarded its delete
   int inserted_serial = 0;       ///< of the last row that an application has put here
   std::uint64_t inserted_at = 0; ///< the cursor at that time
   std::uint64_t inserted_at_height = 0; ///< of the chain; 0 if it had another key before

@@ -451,7 +451,14 @@ void world::decide_deletes(database& db, bool confirms) {
     note(db.name, confirms ? "person confirms delete" : "person keeps row", change.key.hex);
     if (!confirms) {
       db.data.is_unverified[table_of(id_of(change.key))] = true;
-      if (change.action != change_action::erase) discarded.push_back(number);
+      if (change.removes_row() && !change.is_delete() && change.origin.empty()
+          && !change.has_left) {
+        change.deleted_by.clear();
+        change.status = waiting;
+      } else if (change.action != change_action::erase) {
+        discarded.push_back(number);
+      }
+      db.data.facts[id_of(change.key)].is_kept = true;
       continue;
     }
     auto& facts = db.data.facts[id_of(change.key)];

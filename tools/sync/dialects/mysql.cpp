@@ -364,6 +364,10 @@ public:
       all.emplace_back(
           "MariaDB 10.11 can refuse writes to tables with triggers under LOCK TABLES "
           "(error 1442); dump data with --skip-add-locks");
+    else
+      all.emplace_back(
+          "while LOCK TABLES … WRITE holds one captured table, writes to all captured "
+          "tables wait; dump data with --skip-add-locks");
     return all;
   }
 

@@ -38,7 +38,7 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
   const auto stored = [](const row_change& change) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
                     change.status, change.confirmed, change.problem, change.origin,
-                    change.has_left, change.was_deleted, change.is_emptied,
+                    change.has_left, change.was_deleted, change.deleted_by, change.is_emptied,
                     change.is_beyond_retry, change.anonymised, change.replaced, change.weight);
   };
   return stored(left) == stored(right);
@@ -99,9 +99,28 @@ change_action with_request(change_action earlier, change_action request) {
   return earlier == keep && request != repair ? keep : std::max(earlier, request);
 }
 
+/// R6.9: whether an insert brings back the row whose delete has not been applied yet.
+///
+/// Keys are used again: a phone number gets a new customer. A partner that applies the delete
+/// at once loses its own columns of the old row. One that is behind sees delete and insert
+/// together, and an update would give the new customer the notes about the old one. So the row
+/// is replaced. But REPLACE is a delete and an insert in one transaction, and a restore after
+/// an accident inserts the same values again. Both mean the same row, which must keep its local
+/// columns.
+bool takes_delete_back(const row_change& deleted, const row_change& insert) {
+  return deleted.deleted_by == insert.whole_transaction()
+         || (insert.action == change_action::upsert
+             && (deleted.replaced ^ digest_of_values(deleted.before, deleted.fields))
+                    == digest_of_values(insert.values, insert.fields));
+}
+
 /// Makes one change of two that follow each other.
 void merge_changes(row_change& change, row_change later) {
   using enum change_action;
+  if (change.deleted_by.empty())
+    change.deleted_by = later.deleted_by;
+  else if (later.is_new && later.number == 0 && takes_delete_back(change, later))
+    change.deleted_by.clear();
   for (auto& [name, old] : later.before)
     if (!change.fields.contains(name)) put(change.before, name, std::move(old));
   // The local row has what the application has written.
@@ -121,10 +140,11 @@ void merge_changes(row_change& change, row_change later) {
                       && !(later.is_own && later.is_new);
   change.is_new = change.is_new || (later.is_new && !later.is_own);
   if (later.action == upsert) change.values = std::move(later.values);
-  // A row that moves onto a deleted one does not bring that back, so its delete stays paused.
-  if (was_delete != change.is_delete()
-      && !(later.ends_rekey && change.status == inbox_status::paused)) {
-    change.confirmed = later.confirmed;
+  // Another row under the key does not bring the deleted one back, so its delete stays paused.
+  const bool stays_paused = change.status == inbox_status::paused
+                            && (later.ends_rekey || change.loses_local_columns());
+  if (was_delete != change.is_delete() && !stays_paused) {
+    if (!change.loses_local_columns()) change.confirmed = later.confirmed;
     if (change.status != inbox_status::behind) change.status = inbox_status::waiting;
   }
   if (later.action == erase) change.confirmed = consent::none;
@@ -326,6 +346,10 @@ void applier::fold(row_change later, std::optional<batch_order::transaction_id> 
   if (later.is_earlier_key && row.change.has_left
       && std::ranges::any_of(batch_.tasks, comes_from_here))
     return;
+  if (later.action == change_action::remove && later.number == 0
+      && later.kind == row_kind::local && !later.is_own && later.new_key.empty())
+    later.deleted_by = later.whole_transaction();
+  later.has_local_columns = options_.tables_with_local_columns.contains(later.key.table);
   row.order = ++batch_.folded;
   row.catches_up = row.catches_up || later.action == change_action::catch_up;
   row.has_erasure = row.has_erasure || later.action == change_action::erase;
@@ -379,7 +403,10 @@ void applier::follow_move(task& row, const row_change& later) {
   }
   // The application has put another row here, or has removed this one.
   const bool is_replaced = later.is_own && (later.is_new || later.is_delete());
-  if (is_replaced || later.gives_up_insert()) change.has_left = change.was_deleted = false;
+  if (is_replaced || later.gives_up_insert()) {
+    change.has_left = change.was_deleted = false;
+    change.deleted_by.clear();
+  }
   if (is_replaced) change.origin = {};
   if (is_replaced) change.anonymised.clear();
   if (later.is_own) return;
@@ -399,11 +426,10 @@ void applier::follow_move(task& row, const row_change& later) {
     // The local row is back. What was deleted or erased here was a row in between.
     change.origin = {};
     change.was_deleted = change.was_erased = false;
+    change.deleted_by.clear();
     if (change.action == change_action::erase) change.action = change_action::remove;
-
   } else if (later.is_delete() && later.number == 0) {
     change.was_deleted = true;
-
     const auto former = batch_.tasks.find(std::exchange(change.origin, {}));
     if (later.action != change_action::erase || former == batch_.tasks.end()) return;
     auto& [key, left] = *former; // R4.2: the local row is still there
@@ -479,6 +505,7 @@ void applier::on(rows_fetched answer) {
       row.change.was_erased = row.change.action == change_action::erase;
       row.change.action = change_action::catch_up;
       row.change.confirmed = consent::none;
+      row.change.deleted_by.clear(); // the new row can be this database's own
       row.catches_up = true;
     }
   }
@@ -613,6 +640,11 @@ void applier::plan(task& row, const local_row& local) {
     row.write = {change.key, exists ? replace : insert, change.values};
   else if (change.has_left || !change.origin.empty())
     row.write = {change.key, displace, change.values};
+  else if (change.removes_row())
+    row.write = {.key = change.key,
+                 .action = reinsert,
+                 .values = targets ? *targets : change.values,
+                 .cascades = change.confirmed == consent::cascade};
   else
     plan_update(row, local, targets ? *targets : change.values);
 }
@@ -655,6 +687,7 @@ std::optional<value_map> applier::with_unsent(const task& row, const local_row& 
       }
     }
   }
+  if (change.removes_row() && !left_alone.empty()) return std::nullopt; // R6.9: a whole row
   // After a discard, the local row can lack what an earlier update has written.
   for (const auto& name : left_alone)
     if (is_news(name) && !has_value(local.values, name, *find(values, name)))
@@ -726,8 +759,8 @@ void applier::plan_anonymising(task& row, const local_row& local) {
   auto& write = row.write ? *row.write : row.write.emplace(row_write{change.key});
   const auto& values = change.needs_values() ? row.fetched.values : change.values;
   for (const auto& name : change.anonymised) {
-    // If the local row has left, the values under its key are those of another row.
-    const auto* target = change.is_delete() || change.has_left ? nullptr : find(values, name);
+    // If the local row goes or has left, the values under its key are those of another row.
+    const auto* target = change.removes_row() || change.has_left ? nullptr : find(values, name);
     write.copied.erase(name);
     if (has_value(local.values, name, target != nullptr ? *target : value())) continue;
     if (target != nullptr)
@@ -768,7 +801,10 @@ void applier::plan_missing(task& row, const local_row& local) {
 }
 
 bool applier::is_unconfirmed_delete(const task& row) const {
-  return row.write && row.write->action == row_write::kind::remove
+  using enum row_write::kind;
+  return row.write
+         && (row.write->action == remove
+             || (row.write->action == reinsert && row.change.loses_local_columns()))
          && row.change.kind == row_kind::local && row.change.confirmed == consent::none
          && !options_.cleaned_tables.contains(row.change.key.table);
 }
@@ -847,7 +883,7 @@ void applier::hold(task& row, inbox_status status, std::string problem) {
   row.applied_steps = row.steps.size();
   // The cause can have been in a step that a later one replaces.
   if ((status == inbox_status::referenced || status == inbox_status::paused)
-      && !row.change.is_delete())
+      && !row.change.removes_row())
     status = inbox_status::waiting;
   row.held = status;
   // A person has agreed to lose the rows that depended on it then, not those that come later.

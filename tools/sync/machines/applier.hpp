@@ -46,7 +46,8 @@ struct row_write {
     insert, ///< into a mirror also over an existing row
     update,
     replace,  ///< an erased row by a new one, so that its local columns go
-    displace, ///< a row by another one, which has moved here or is new
+    displace, ///< a row by another one, when either of them moves (R6.3)
+    reinsert, ///< `remove`, and then a new row with that key (R6.9)
     remove,   ///< keeps a copy of the whole row for undo
     erase,
     clear, ///< the shared columns of an erased row that cannot be deleted yet
@@ -189,6 +190,7 @@ struct options {
       sum_of{};
   /// Whether the account may not see each row that has this key.
   std::function<bool(const row_key&)> may_be_hidden = [](const row_key&) { return true; };
+  std::set<std::string> tables_with_local_columns{};
 };
 
 class applier {

@@ -58,8 +58,10 @@ struct row_change {
   /// R6.3: the row has had this key, so the local row there has its other columns.
   row_key origin{};
   bool has_left = false; ///< the local row here has another key on the chain, or none
-  bool was_deleted =
-      false; ///< a new row may take over its unshared columns, but not take them away
+  /// The chain has deleted the local row, so a move from this key is that of another one.
+  bool was_deleted = false;
+  /// R6.9: the transaction that has deleted it, unless an insert has taken that delete back.
+  std::string deleted_by{};
   /// R4.7: the local row still has erased values in these fields. They wait for nothing else.
   field_names anonymised{};
 
@@ -78,10 +80,12 @@ struct row_change {
 
   // Only in memory:
   row_kind kind = row_kind::local;
-  value_map values{};  ///< of an upsert: the shared fields
-  value_map before{};  ///< the values that `fields` had on the chain, if they are known
-  bool is_own = false; ///< this database has sent it, so the local row has it already
-  bool is_new = false; ///< it has created the row
+  std::string part_of{}; ///< R2.7: the large transaction, if `transaction` is only a part
+  value_map values{};    ///< of an upsert: the shared fields
+  value_map before{};    ///< the values that `fields` had on the chain, if they are known
+  bool is_own = false;   ///< this database has sent it, so the local row has it already
+  bool is_new = false;   ///< it has created the row
+  bool has_local_columns = false;   ///< its table has columns that the chain cannot restore
   link_ids identities{}, parents{}; ///< of its row; the second only with `values`
 
   row_key new_key{};           ///< of a delete that begins a rekey
@@ -90,6 +94,13 @@ struct row_change {
 
   bool is_delete() const {
     return action == change_action::remove || action == change_action::erase;
+  }
+  /// Whether the local row goes, also if a new one takes its key.
+  bool removes_row() const { return is_delete() || !deleted_by.empty(); }
+  /// R4.3: a new row under its key does not make up for these.
+  bool loses_local_columns() const { return has_local_columns && !deleted_by.empty(); }
+  const std::string& whole_transaction() const {
+    return part_of.empty() ? transaction : part_of;
   }
   bool gives_up_insert() const {
     return action == change_action::keep || action == change_action::withdraw;

@@ -26,15 +26,21 @@ const entry* entry_of_step(const unit& entries, std::size_t step) {
   return nullptr;
 }
 
-/// A part or a row is a unit of its own, unless rows take each other's keys.
+/// A part or a row is a unit of its own, unless rows take each other's keys. The delete and the
+/// insert of a REPLACE stay together, so that partners take them for the same row (R6.9).
 std::vector<unit> row_by_row(std::vector<unit> units) {
   std::vector<unit> rows;
   for (auto& entries : units) {
     if (!entries.front()->operation.empty() || has_overlapping_moves(entries))
       rows.push_back(std::move(entries));
     else
-      for (auto* change : entries)
-        rows.push_back({change});
+      for (auto* change : entries) {
+        const auto* previous = change == entries.front() ? nullptr : rows.back().back();
+        const bool replaces = previous != nullptr && previous->is_delete()
+                              && change->action == entry_action::insert
+                              && previous->key == change->key;
+        (replaces ? rows.back() : rows.emplace_back()).push_back(change);
+      }
   }
   return rows;
 }

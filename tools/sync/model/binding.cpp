@@ -489,6 +489,16 @@ std::vector<const field_binding*> table_binding::columns() const {
   return all;
 }
 
+std::vector<std::string> table_binding::local_columns(const local_table& described) const {
+  std::vector<std::string> names;
+  for (const auto& column : described.columns)
+    if (!column.is_generated && std::ranges::none_of(fields, [&](const auto& shared) {
+          return shared.column.name == column.name;
+        }))
+      names.push_back(column.name);
+  return names;
+}
+
 capture table_binding::capture() const {
   sync::capture source{table, settings.chain, {}};
   for (const auto* binding : columns())

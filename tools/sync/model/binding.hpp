@@ -83,6 +83,8 @@ struct table_binding {
   const field_binding* column_of(std::string_view field) const;
   /// Those with a column, the key first.
   std::vector<const field_binding*> columns() const;
+  /// Those that are neither shared nor generated. `described`: `table`, or a newer description.
+  std::vector<std::string> local_columns(const local_table& described) const;
   field_names shared_fields() const;
   /// The names that the columns of these fields have, and once had.
   std::set<std::string> column_names_of(const field_names& names) const;

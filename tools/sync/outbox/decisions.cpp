@@ -145,13 +145,13 @@ result<std::uint64_t> decide_chain_deletes(local_database& local, const selectio
   TALLYMESH_TRY(const auto chosen, chain_deletes_in(local, entries));
   if (!chosen) return 0;
   const auto& sql = local.sql();
-  const bool discards = choice == decision::discard;
-  TALLYMESH_CHECK(discards ? note_kept_rows(local, *chosen) : result<void>());
-  TALLYMESH_TRY(const auto count,
-                local.run(discards ? sql.fill("discard_waiting_deletes", *chosen)
-                                   : sql.fill("confirm_waiting_deletes", *chosen)));
-  if (discards && count > 0) TALLYMESH_CHECK(local.execute("release_chosen_rows", *chosen));
-  return count;
+  if (choice != decision::discard)
+    return local.run(sql.fill("confirm_waiting_deletes", *chosen));
+  TALLYMESH_CHECK(note_kept_rows(local, *chosen));
+  TALLYMESH_TRY(const auto updated, local.run(sql.fill("keep_reinserted_rows", *chosen)));
+  TALLYMESH_TRY(const auto kept, local.run(sql.fill("discard_waiting_deletes", *chosen)));
+  if (updated + kept > 0) TALLYMESH_CHECK(local.execute("release_chosen_rows", *chosen));
+  return updated + kept;
 }
 
 } // namespace

@@ -13,7 +13,7 @@ status in ('paused', 'referenced')
 
 -- name: inbox_columns
 number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, replaced, weight, changed_ms, origin_key, has_left, was_deleted,
-  is_emptied, is_beyond_retry, anonymised
+  deleted_by, is_emptied, is_beyond_retry, anonymised
 
 -- name: has_inbox_rows
 select 1 from {tally_inbox} limit 1
@@ -134,11 +134,11 @@ where row_key = {key} and {is_in_inbox_group} and status = 'behind'
 -- name: pause_group
 -- Also the requests that can turn out to be deletes.
 update {tally_inbox} set status = 'paused'
-where {is_in_inbox_group} and action in ('delete', 'catch_up', 'repair') and confirmed = 'none' and chain_table in {targets}
+where {is_in_inbox_group} and (action in ('delete', 'catch_up', 'repair') or {is_reinsert}) and confirmed = 'none' and chain_table in {targets}
 
 -- name: pause_lost_rows
 -- Not those that only get a new key. MySQL reads the table that it updates only through a derived table.
-{pause_group} and action = 'delete' and row_key not in (
+{pause_group} and (action = 'delete' or {is_reinsert}) and row_key not in (
   select * from (select distinct origin_key from {tally_inbox} where {is_in_inbox_group} and origin_key is not null) moved)
 
 -- name: delete_inbox_rows
@@ -163,6 +163,14 @@ select distinct transaction_id from {tally_inbox} where {named} and transaction_
 
 -- name: tables_with_waiting_deletes
 select distinct chain_table from {tally_inbox} where {waits_for_confirmation} and {chosen}
+
+-- name: is_reinsert
+-- R6.9: a new row takes the key of the deleted one.
+(deleted_by is not null and action not in ('delete', 'erase') and origin_key is null and has_left = 0)
+
+-- name: keep_reinserted_rows
+-- Only the delete is given up, so the row gets the new values.
+update {tally_inbox} set deleted_by = null, problem = null, status = 'waiting' where {waits_for_confirmation} and {is_reinsert} and {chosen}
 
 -- name: discard_waiting_deletes
 delete from {tally_inbox} where {waits_for_confirmation} and (action <> 'erase' or {is_emptied}) and {chosen}
@@ -205,7 +213,7 @@ select {age_ms} from {tally_inbox} order by number limit 1
 select status, count(distinct row_key) as row_count from {tally_inbox} group by status
 
 -- name: first_inbox_problems
-select row_key, problem, origin_key, has_left from {tally_inbox} where status = {status} order by number limit 20
+select row_key, status, problem, origin_key, has_left from {tally_inbox} where status = {status} order by number limit 20
 
 -- Copies for undo (R4.1)
 

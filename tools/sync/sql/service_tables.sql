@@ -51,7 +51,7 @@ create index tally_held_stage on {tally_held} (stage);
   chain_table varchar(200), row_key {key_text}, action varchar(16), fields {long_text}, was_erased smallint,
   transaction_id varchar(200), status varchar(16), confirmed varchar(16), problem {long_text},
   replaced bigint, weight bigint, changed_ms bigint, link varchar(64), origin_key {key_text}, has_left smallint, was_deleted smallint,
-  is_emptied smallint, is_beyond_retry smallint, anonymised {long_text}){table_options};
+  deleted_by {long_text}, is_emptied smallint, is_beyond_retry smallint, anonymised {long_text}){table_options};
 create index tally_inbox_origin_key on {tally_inbox} (origin_key);
 create index tally_inbox_link on {tally_inbox} (link);
 create index tally_inbox_group on {tally_inbox} (transaction_id, number);

@@ -26,6 +26,8 @@ applying::options options_of(const settings& file, const plan& planned) {
   applying::options options{file.max_deletes};
   for (const auto& binding : planned.tables) {
     if (binding.rules.is_cleaned) options.cleaned_tables.insert(binding.settings.chain);
+    if (!binding.local_columns(binding.table).empty())
+      options.tables_with_local_columns.insert(binding.settings.chain);
     for (const auto& name : binding.rules.counters)
       if (binding.settings.sends()) options.counters.emplace(binding.settings.chain, name);
   }
@@ -163,7 +165,7 @@ result<void> applier_driver::apply_events(std::span<const chain_event> events,
   settings.is_nested = true;
   uncommitted_deletes_ = deletes_;
   const auto done = [&]() -> result<void> {
-    TALLYMESH_CHECK(replica_.begin());
+    TALLYMESH_CHECK(replica_.begin_batch());
     while (!events.empty()) {
       auto size = std::min(slice_events, events.size());
       while (size < events.size() && events[size].operation == events[size - 1].operation)
@@ -202,7 +204,7 @@ result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> eve
                    is_first ? change.is_new : row->second.is_new};
   }
   const auto written = [&]() -> result<bool> {
-    TALLYMESH_CHECK(replica_.begin());
+    TALLYMESH_CHECK(replica_.begin_batch());
     TALLYMESH_TRY(const auto rejected, write_mirrors(replica_, plan_, std::move(newest)));
     if (!rejected.empty()) return false;
     TALLYMESH_CHECK(take_back_side_effects());
@@ -378,7 +380,7 @@ result<applying::commit> applier_driver::apply(applying::batch_received batch,
 
 result<void> applier_driver::begin_batch() {
   if (std::exchange(batch_.is_in_transaction, true)) return {};
-  return batch_.is_nested ? replica_.begin_page() : replica_.begin();
+  return batch_.is_nested ? replica_.begin_page() : replica_.begin_batch();
 }
 
 result<void> applier_driver::commit_transaction(const batch_settings& settings) {
@@ -417,6 +419,7 @@ std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) c
   change.origin = row_key::from_text(row["origin_key"]);
   change.has_left = row.is_true("has_left");
   change.was_deleted = row.is_true("was_deleted");
+  change.deleted_by = row["deleted_by"];
   if (change.action == change_action::upsert) change.action = change_action::refresh;
   const auto& binding = *plan_.receiver_of(change.key.table);
   change.fields = present_names(*binding.declared, words_in(row["fields"]));
@@ -433,7 +436,7 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
   for (const auto& [table, count] : request.counted)
     if (const auto* binding = plan_.receiver_of(table); is_local(binding)) {
       TALLYMESH_TRY(const bool is_locked,
-                    batch_.is_nested ? replica_.is_locked(binding->table) : false);
+                    batch_.is_nested ? replica_.is_locked(*binding) : false);
       const auto size =
           is_locked ? make_error(errc::overloaded, locked_problem)
                     : local_.number("count_rows_up_to",
@@ -597,7 +600,7 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   auto possible = request;
   for (auto key = request.keys.begin(); key != request.keys.end();) {
     const auto& table = key->table;
-    TALLYMESH_TRY(const bool is_locked, replica_.is_locked(plan_.receiver_of(table)->table));
+    TALLYMESH_TRY(const bool is_locked, replica_.is_locked(*plan_.receiver_of(table)));
     for (; key != request.keys.end() && key->table == table; ++key)
       if (is_locked)
         found.rows[possible.keys.extract(*key).value()].state =
@@ -605,7 +608,7 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   }
   TALLYMESH_TRY(auto rows_of_free_tables, lock_local_rows(local_, plan_, possible));
   found.rows.merge(rows_of_free_tables);
-  TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, batch_.height, request.keys));
+  TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, batch_.height, possible.keys));
   batch_.was_locked = false;
   for (auto& [key, row] : found.rows) {
     if (unsent.contains(key)) row.unsent = unsent.at(key);

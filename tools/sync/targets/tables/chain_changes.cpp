@@ -122,6 +122,7 @@ void append_change(std::vector<row_change>& changes, row_change change,
                    const chain_event& event) {
   change.time_ms = static_cast<std::uint64_t>(event.time_ms);
   const bool is_part = event.part_of && !change.is_own && change.action != change_action::erase;
+  if (event.part_of) change.part_of = event.author + " part of " + *event.part_of;
   if (event.transaction) change.transaction += " " + std::to_string(*event.transaction);
   if (event.independent && !event.part_of) change.transaction += " " + event.id; // R2.6
   if (is_part

@@ -55,7 +55,7 @@ result<void> store_mirrored(replica& transaction, const table_binding& binding,
   TALLYMESH_TRY(const auto problem, transaction.attempt(store));
   if (!problem) return {};
   TALLYMESH_TRY(const bool is_locked,
-                problem == locked_problem ? transaction.is_locked(binding.table) : false);
+                problem == locked_problem ? transaction.is_locked(binding) : false);
   if (const auto half = rows.size() / 2; half > 0 && !is_locked) {
     TALLYMESH_CHECK(store_mirrored(transaction, binding, rows.first(half), cells.first(half),
                                    false, rejected));

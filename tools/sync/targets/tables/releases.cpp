@@ -260,7 +260,7 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
   std::set<std::string> paused;
   auto& deletes = uncommitted_deletes_ = deletes_;
   const auto applied = [&]() -> result<bool> {
-    TALLYMESH_CHECK(replica_.begin());
+    TALLYMESH_CHECK(replica_.begin_batch());
     TALLYMESH_TRY(const bool is_complete, apply_pages(group, progress));
     if (!is_complete) return false;
     std::erase_if(progress.unbraked,

@@ -109,13 +109,32 @@ result<exact_row> exact_row_in(std::string_view json) {
 }
 
 result<void> replica::begin() {
+  outbox_ = outbox_state::unused;
+  TALLYMESH_CHECK(begin_as_applier());
+  const auto sends = [](const table_binding& binding) { return binding.settings.sends(); };
+  if (plan_.reads_log() || std::ranges::none_of(plan_.tables, sends)) return {};
+  outbox_ = outbox_state::locked;
+  TALLYMESH_TRY(last_entry_, local.number("newest_entry"));
+  outbox_ = outbox_state::open;
+  return {};
+}
+
+/// In MySQL, LOCK TABLES on a captured table also locks the outbox, because its triggers write
+/// that. No captured table can be written then, but the others need not wait. Unless they have
+/// triggers of the application: only the outbox shows what these do to captured tables (R2.2).
+result<void> replica::begin_batch() {
+  const auto begun = begin();
+  if (begun || outbox_ != outbox_state::locked || begun.error().code != errc::overloaded
+      || std::ranges::any_of(plan_.tables, &table_binding::fires_triggers))
+    return begun;
+  TALLYMESH_CHECK(local.run("rollback"));
+  return begin_as_applier();
+}
+
+result<void> replica::begin_as_applier() {
   fresh_tables_.clear();
   has_fresh_keys_ = false;
   skips_foreign_keys_ = plan_.acts_as_replica;
-  is_capturing_ =
-      !plan_.reads_log() && std::ranges::any_of(plan_.tables, [](const table_binding& binding) {
-        return binding.settings.sends();
-      });
   if (!has_triggers_) {
     TALLYMESH_TRY(const auto switches,
                   local.sql().enable_triggers(local.session(), plan_.enabled_triggers));
@@ -128,9 +147,6 @@ result<void> replica::begin() {
     TALLYMESH_CHECK(local.execute("mark_as_applied", {{"mark", local.sql().text(mark)}}));
   if (plan_.acts_as_replica) {
     TALLYMESH_CHECK(local.execute("act_as_replica"));
-  }
-  if (is_capturing_) {
-    TALLYMESH_TRY(last_entry_, local.number("newest_entry"));
   }
   return {};
 }
@@ -165,7 +181,11 @@ result<std::optional<std::string>> replica::attempt(const std::function<result<v
   return reason;
 }
 
-result<bool> replica::is_locked(const local_table& table) {
+result<bool> replica::is_locked(const table_binding& binding) {
+  const auto& table = binding.table;
+  if (outbox_ == outbox_state::locked
+      && (binding.settings.sends() || !table.all_triggers.empty()))
+    return true;
   const auto lock = local.sql().fill("lock_for_writing", {{"table", table.sql_name}});
   if (lock.empty()) return false;
   TALLYMESH_TRY(const auto reason, local.attempt([&]() -> result<void> {
@@ -332,6 +352,19 @@ result<void> replica::update(const local_table& table, const exact_row& values,
                                         {"condition", condition}}));
 }
 
+result<void> replica::set_defaults(const local_table& table,
+                                   std::span<const std::string> columns,
+                                   const std::string& condition) {
+  if (columns.empty()) return {};
+  const auto assignment = [](const std::string& name) {
+    return identifier(name) + " = default";
+  };
+  return write(local.sql().fill("update_rows", {{"conflict_clause", table.conflict_clause},
+                                                {"table", table.sql_name},
+                                                {"assignments", join(columns, assignment)},
+                                                {"condition", condition}}));
+}
+
 result<void> replica::remove(const local_table& table, const std::string& condition) {
   return local.write_rows("delete_rows", {{"table", table.sql_name}, {"condition", condition}});
 }
@@ -483,7 +516,7 @@ result<std::uint64_t> replica::count_orphans(const foreign_key& key,
 
 result<std::vector<entry>> replica::take_captured() {
   std::vector<entry> captured;
-  if (!is_capturing_) return captured;
+  if (outbox_ != outbox_state::open) return captured;
   std::vector<std::uint64_t> numbers;
   TALLYMESH_CHECK(each_captured(local, plan_,
                                 local.sql().fill("is_captured_since", {{"last", last_entry_}}),

@@ -53,6 +53,9 @@ public:
   local_database& local;
 
   result<void> begin();
+  /// Succeeds also while the outbox is locked, so ask `is_locked` before a local table is
+  /// written.
+  result<void> begin_batch();
   /// Within the transaction, for writes that are checked by themselves, and can be taken back.
   result<void> begin_page();
   result<void> end_page(bool is_kept);
@@ -64,7 +67,7 @@ public:
   /// See local_database::attempt.
   result<std::optional<std::string>> attempt(const std::function<result<void>()>& work);
   /// Whether another session keeps us from writing any of its rows, as for ALTER TABLE.
-  result<bool> is_locked(const local_table& table);
+  result<bool> is_locked(const table_binding& binding);
   bool may_wait() const { return clock::now() >= next_wait_; }
   /// Of the waits that have run out since the last call.
   clock::duration take_lost_time() { return std::exchange(lost_time_, {}); }
@@ -95,6 +98,9 @@ public:
   result<void> insert(const local_table& table, const exact_row& row);
   result<void> update(const local_table& table, const exact_row& values,
                       const std::string& condition);
+  /// Not in SQLite.
+  result<void> set_defaults(const local_table& table, std::span<const std::string> columns,
+                            const std::string& condition);
   result<void> remove(const local_table& table, const std::string& condition);
   /// Where foreign keys can be invisible to us, a delete has two parts. This one lets them
   /// refuse it.
@@ -128,6 +134,7 @@ public:
   result<std::vector<entry>> take_captured();
 
 private:
+  result<void> begin_as_applier();
   result<void> write(std::string statement);
   result<void> send_collected();
   std::string parent_lock() const;
@@ -138,7 +145,8 @@ private:
   enum class lock_policy { fail, wait, refuse } on_lock_ = lock_policy::fail;
   clock::time_point next_wait_;
   clock::duration lost_time_{};
-  bool skips_foreign_keys_ = false, is_capturing_ = false, has_triggers_ = false;
+  bool skips_foreign_keys_ = false, has_triggers_ = false;
+  enum class outbox_state { unused, open, locked } outbox_ = outbox_state::unused;
   struct collected_writes {
     statements all;
     std::size_t size_bytes = 0;

@@ -190,21 +190,26 @@ private:
   static bool is(const goal& row, row_write::kind action) {
     return row.write != nullptr && row.write->action == action;
   }
-  /// The columns that are neither shared nor generated.
+  /// Whether another row takes the key of the present one.
+  static bool is_displaced(const goal& row) {
+    return is(row, row_write::kind::displace) || is(row, row_write::kind::reinsert);
+  }
   std::vector<std::string> local_columns(const goal& row) const {
-    std::vector<std::string> names;
-    for (const auto& column : table_of(row).columns)
-      if (!column.is_generated
-          && std::ranges::none_of(row.binding->fields, [&](const auto& shared) {
-               return shared.column.name == column.name;
-             }))
-        names.push_back(column.name);
-    return names;
+    return row.binding->local_columns(table_of(row));
+  }
+  /// R6.9: the new row can have shared children before the old one goes. Where foreign keys
+  /// cannot be switched off, these forbid a delete. So its local columns get their defaults.
+  bool is_reset_in_place(const goal& row) const {
+    return is(row, row_write::kind::reinsert) && !replica_.skips_foreign_keys()
+           && !local_.sql().traits.can_skip_foreign_keys
+           && std::ranges::any_of(replica_.foreign_keys(), [&](const foreign_key& key) {
+                return key.parent_table == row.binding->table.sql_name && is_shared(key);
+              });
   }
   /// Whether an UPDATE can make the present row the one that it must be.
   bool is_update(const goal& row) const {
-    return is(row, row_write::kind::update)
-           || (is(row, row_write::kind::displace) && local_columns(row).empty());
+    return is(row, row_write::kind::update) || is_reset_in_place(row)
+           || (is_displaced(row) && local_columns(row).empty());
   }
   bool is_shared(const std::string& sql_name) const {
     return std::ranges::any_of(plan_.tables, [&](const table_binding& binding) {
@@ -251,10 +256,9 @@ private:
     row->write = &write;
     row->cause = write.key;
     row->exists = write.action != insert;
-    if (write.action == remove || write.action == erase)
+    if (write.action == remove || write.action == erase || write.action == reinsert)
       deleted_.insert(write.key);
-    else
-      row->values = write.values;
+    if (write.action != remove && write.action != erase) row->values = write.values;
     for (const auto& [name, content] : write.values)
       row->outdated.insert(name);
     if (!row->exists && local_.sql().traits.passes_keys && row->binding->rules.may_store)
@@ -357,17 +361,16 @@ private:
   result<void> prepare(goal& row) {
     if (!row.write->origin.empty()) TALLYMESH_CHECK(prepare_move(row));
     const bool is_lost =
-        (is(row, row_write::kind::remove) || is(row, row_write::kind::displace))
-        && !row.write->has_moved;
+        (is(row, row_write::kind::remove) || is_displaced(row)) && !row.write->has_moved;
     const bool is_copied = is_lost || !row.write->copied.empty();
     if (is(row, row_write::kind::clear) || (!is_copied && keys_into(row).empty())) return {};
     TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
     if (found.size() != 1) return rejected("the row cannot be read");
     row.old_row = std::move(found.front());
-    if (is_lost && row.values) TALLYMESH_CHECK(check_unreferenced(row));
     if (row.write->cascades && !row.write->has_moved) {
       TALLYMESH_CHECK(cascade(row, table_of(row), row.binding->table.sql_name, row.old_row, 0));
     }
+    if (is_lost && row.values) TALLYMESH_CHECK(check_unreferenced(row));
     row.referrers.clear();
     for (const auto* key : keys_into(row)) {
       TALLYMESH_TRY(auto children, replica_.referrers_of(*key, table_of(row), row.old_row));
@@ -387,15 +390,16 @@ private:
                           row.write->has_left ? 0 : height_});
   }
 
-  /// R6.3: for a row whose key another one takes.
+  /// R6.3, R6.9: for a row whose key another one takes.
   result<void> check_unreferenced(const goal& row) {
     for (const auto& key : replica_.foreign_keys()) {
       if (key.parent_table != row.binding->table.sql_name || is_shared(key)) continue;
       TALLYMESH_TRY(const auto children,
                     replica_.referrers_of(key, table_of(row), row.old_row));
-      if (children.count > 0)
-        return rejected("another row gets the key of a deleted one, and "
-                        + referenced_by(key, children.count).problem);
+      if (children.count == 0) continue;
+      auto found = referenced_by(key, children.count, is(row, row_write::kind::reinsert));
+      found.problem.insert(0, "another row gets the key of a deleted one, and ");
+      blame(row, std::move(found));
     }
     return {};
   }
@@ -518,9 +522,10 @@ private:
         TALLYMESH_CHECK(remove_erased_values(goals_[i]));
       }
       TALLYMESH_CHECK(clear_anonymised_values(goals_[i]));
-      if (is(goals_[i], row_write::kind::displace) && !is_update(goals_[i])) {
+      if (is_displaced(goals_[i]) && !is_update(goals_[i])) {
         TALLYMESH_CHECK(remove_displaced(goals_[i]));
       }
+      if (is_reset_in_place(goals_[i])) TALLYMESH_CHECK(reset_local_columns(goals_[i]));
       if (!is(goals_[i], row_write::kind::clear)) left.push_back(i);
     }
     if (!violations_.empty()) return {};
@@ -576,6 +581,14 @@ private:
     row.is_taken_out = true;
     row.exists = false;
     TALLYMESH_TRY(auto reason, replica_.attempt([&] { return write(old); }));
+    if (reason) blame(row, "another row takes its key, but " + *reason);
+    return {};
+  }
+
+  result<void> reset_local_columns(const goal& row) {
+    TALLYMESH_TRY(auto reason, replica_.attempt([&] {
+      return replica_.set_defaults(table_of(row), local_columns(row), row.condition);
+    }));
     if (reason) blame(row, "another row takes its key, but " + *reason);
     return {};
   }
