@@ -196,6 +196,8 @@ class OldKernel(unittest.TestCase):
         old = self.start_node("older", without("unshare"))
         refusal = json.load(old.request("POST", "/v1/jobs/sql", old.bearer(), "{}"))
         self.assertEqual(refusal["code"], "no_sandbox")
+        for node in old.get("/v1/nodes")["nodes"]:  # `up` waits only for a quorum, and `why` fails while a link is missing
+            wait_for(lambda: all(peer["up"] for peer in old.get("/v1/nodes", node["node"])["nodes"]))
         for text in (refusal["detail"], old.tally("shell", "--all", "-c", "why"), (old.directory / "hq/tallyd.log").read_text()):
             self.assertRegex(text, "creating a user namespace failed.*user.max_user_namespaces")
         browser = Browser(scratch)
