@@ -3,7 +3,7 @@
 # ends with the test. With TALLYMESH_MYSQLD, that program of MySQL stands in for MariaDB. For programs that need TCP,
 # PGPORT and mysql_port add a port of loopback.
 
-readonly postgres_bin=/usr/lib/postgresql/15/bin
+postgres_bin=/usr/lib/postgresql/15/bin
 # Where the functions below connect, and as whom. To use something else once: `db_name=copy postgresql SQL`.
 # The user tally is a superuser in PostgreSQL. In MariaDB it has all rights to the database erp, and no others.
 postgresql_server=pg db_name='' db_user=''

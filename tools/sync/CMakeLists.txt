@@ -141,6 +141,7 @@ tallymesh_subprogram(sync SOURCES
   commands/status.cpp
   commands/supervision.cpp
   commands/topic_target.cpp
+  commands/trial.cpp
   targets/topics/publisher.cpp
   LINK tallymesh_sync_files tallymesh_sync_sources Threads::Threads)
 tallymesh_allocator(tally_sync)

@@ -111,6 +111,23 @@ result<bool> local_database::exists(std::string_view section, const sql_argument
   return !texts.empty();
 }
 
+result<void> local_database::check_shape(const local_table& table) {
+  const auto query =
+      sql().fill("shape_of_table", {{"table_name", sql().quoted(table.name)},
+                                    {"table_literal", sql().quoted(table.sql_name)}});
+  if (query.empty()) return {};
+  TALLYMESH_TRY(auto present, first_column_of(*session_, query));
+  auto expected = table.parts;
+  for (const auto& column : table.columns)
+    expected.push_back(column.identity + " " + column.name);
+  if (!table.parts.empty()) { // ids tell the order
+    std::ranges::sort(present);
+    std::ranges::sort(expected);
+  }
+  if (present == expected) return {};
+  return make_error(errc::expired, "the definition of " + table.name + " has changed");
+}
+
 /// Old servers do not know all of its settings.
 void local_database::try_all(std::string_view section) {
   for (const auto& statement : sql().script(section))

@@ -44,6 +44,9 @@ public:
     return session_->execute(statement);
   }
   result<void> run_all(const statements& all);
+  /// R3.1: for a source that finds columns by their names. Errors: expired, if the table has
+  /// other columns or partitions now.
+  result<void> check_shape(const local_table& table);
   result<void> carry_out(const set_up_step& step) {
     return (step.is_for_our_tables() ? ours() : *this).run_all(step.sql);
   }

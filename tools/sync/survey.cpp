@@ -101,11 +101,14 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
   return catalog;
 }
 
-result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain) {
+result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain,
+                             const table_event_list& assumed) {
   plan_input input{.now_ms = static_cast<std::uint64_t>(wall_clock_ms()),
                    .new_secret = client::new_operation_id()};
   TALLYMESH_TRY(input.chain, survey_chain(file, chain));
   TALLYMESH_TRY(input.state, local.state());
+  for (const auto& [name, event] : assumed)
+    input.state.tables[name] = transition(input.state.table(name), event);
   if (!input.state.is_set_up()) input.state.instance = new_instance(file, chain.self);
   TALLYMESH_TRY(input.catalog, survey_catalog(file, local, input.state));
   for (const auto& table : file.tables)

@@ -8,8 +8,12 @@
 
 namespace tallymesh::tally::sync {
 
-/// Errors: also those of make_plan.
-result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain);
+/// By local table.
+using table_event_list = std::vector<std::pair<std::string, table_event>>;
+
+/// `assumed`: it plans as if these had happened. Errors: also those of make_plan.
+result<plan> survey_and_plan(const settings& file, local_database& local, chain_view& chain,
+                             const table_event_list& assumed = {});
 
 /// Changes with the account and the contracts, and is much quicker to read than a plan.
 struct input_version {

@@ -263,17 +263,21 @@ a_mirror_with_lost_rows_is_not_changed_unasked() {
 scenario a_change_that_the_trigger_could_not_read_is_repaired mariadb
 a_change_that_the_trigger_could_not_read_is_repaired() {
   create_items
-  share_items 1
-  db "alter table items rename column name to title; update items set title = 'unread'; alter table items rename column title to name"
+  create_children parts cascade
+  fill_items 1
+  db 'insert into parts values (7, 1)'
+  init 0 --both-ways items=trade.items --both-ways parts=trade.parts
+  once
+  db 'alter table parts rename column id to number; delete from items; alter table parts rename column number to id'
   once 1
   on 1 status
   out_has 'could not read this change'
   cp "$scratch/out" "$scratch/status"
   take_advice 0 'give the change up' "$(first_stuck)"
   take_advice_in status 1 verify sync.toml
-  take_advice 1 'change the chain'
+  take_advice 1 'change the chain' --yes
   once
-  both_give 'select name from items' unread
+  both_give 'select count(*) from parts' 0
 }
 
 # --- Failed preconditions. Most name no command; the step after status_says does what the text says.
@@ -349,6 +353,9 @@ the_advice_ends_failed_preconditions_of_the_log() {
   once
 
   db 'alter table items drop cost; alter table items add cost int generated always as (id * 2) stored'
+  on 0 accept --except items.cost --yes
+  set_in_file columns '["id", "name", "quantity", "cost"]'
+  set_in_file local_columns '[]'
   status_says 'move that to local_columns'
   set_in_file columns '["id", "name", "quantity"]'
   set_in_file local_columns '["cost"]'

@@ -283,8 +283,9 @@ END
   # A column is renamed while a change waits.
   db "update calls set cents = 7 where no = 2; alter table calls rename column cents to fen"
   once 2
-  err_has 'there is no column cents'
+  err_has 'column cents'
   sed -i 's/"cents"/"fen"/' calls.toml
+  is postgresql || on 0 accept --yes
   once
   db 'update calls set fen = 8 where no = 1'
   once

@@ -1,9 +1,10 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # shares variables with `run`, lib.sh and database_servers.sh
 # L1 to L8: the log of PostgreSQL as a source. The tables are adopted as the contract app, and a partner joins it.
 
-# share_log [OPTION...]: adopts the tables, and loads them.
+# share_log [OPTION...]: adopts the tables, and loads them. --capture can choose triggers instead.
 share_log() {
-  expect 0 "$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp --capture log "$@"
+  is_among --capture "$@" || set -- --capture log "$@"
+  expect 0 "$tally" sync adopt --db "$(postgresql_target)" --contract app --as erp "$@"
   change_contract propose app.lua
   once
 }

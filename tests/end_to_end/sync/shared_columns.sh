@@ -58,7 +58,7 @@ a_similar_column_does_not_replace_a_lost_one() {
   bypass_capture 'alter table items add column _name varchar(20); alter table items drop column name'
   set_in_file local_columns '["cost", "_name"]'
   once 2
-  err_has 'there is no column name'
+  err_has 'the column name has gone'
   db "insert into items (id, _name) values (2, 'SECRET')"
   sends_nothing 2
   our_tables_lack SECRET

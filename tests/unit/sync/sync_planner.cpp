@@ -66,14 +66,11 @@ struct database_with_table {
     using namespace table_events;
     table.triggers = sql->triggers(planned().tables.at(0).capture()).names;
     auto& state = input.state.tables["t"];
-    recorded_catalog catalog;
-    for (const auto& column : table.columns) {
+    for (const auto& column : table.columns)
       state = transition(state, column_shared{column.name, column.name});
-      catalog[column.name] = record_of(column);
-    }
     for (const auto& event : std::initializer_list<table_event>{
              registered{table_role::application, "c.t", table.sql_name, 1}, receiving_began{0},
-             catalog_recorded{catalog}, load_queued{"c.t"}})
+             catalog_recorded{catalog_of(table)}, load_queued{"c.t"}})
       state = transition(state, event);
   }
 };

@@ -184,13 +184,30 @@ struct file_follower {
           std::ranges::count(table.columns, column) == 0
           && (choices.except.has(table.local, column) || is_created))
         share(column, true);
+    return {};
+  }
+
+  /// R3.1. `before`: the table as the file had it.
+  result<void> accept_columns(const table_settings& before, table_settings& table,
+                              const contracts::table& declared) {
+    TALLYMESH_TRY(const auto present, local.describe(table.local));
+    if (present.columns.empty()) return {};
+    const auto& known = state.table(table.local);
+    if (const auto cause = why_columns_are_doubted(before, present, declared, known);
+        !cause.empty())
+      update.changes.push_back(
+          table.local + ": share what is now called "
+          + (table.map.empty() ? joined(table.columns) : "as in its mapping") + ", although "
+          + cause);
+    for (const auto& name : lost_local_columns(table, present, declared))
+      std::erase(table.local_columns, name);
+    auto catalog = catalog_of(present);
     // Until `run` replaces them, the triggers find a renamed column by its old record.
-    auto former = state.table(table.local).catalog();
-    std::erase_if(former, [&](const auto& column) {
-      return column.second.identity.empty() || present.find(column.first) != nullptr;
-    });
-    update.forgotten.emplace_back(table.local,
-                                  table_events::catalog_recorded{std::move(former)});
+    for (const auto& [name, was] : known.catalog())
+      if (!was.identity.empty())
+        catalog.try_emplace(name, recorded_column{was.identity, was.type});
+    update.accepted.emplace_back(table.local,
+                                 table_events::columns_accepted{std::move(catalog)});
     return {};
   }
 };
@@ -282,6 +299,7 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
       changes.push_back(table.local + ": do not share it; it keeps its rows");
       continue;
     }
+    const auto before = table;
     if (declared != nullptr && table.map.empty()) {
       const bool is_new = std::ranges::count(new_tables, declared) > 0;
       if (table.way == direction::receive
@@ -297,6 +315,7 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
         changes.push_back(table.local + ": share it, with the columns "
                           + joined(table.columns));
     }
+    if (declared != nullptr) TALLYMESH_CHECK(follower.accept_columns(before, table, *declared));
     file.tables.push_back(std::move(table));
   }
   if (const auto range = range_of(contract, account.party);

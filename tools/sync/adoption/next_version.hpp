@@ -21,8 +21,8 @@ draft_changes(const settings& file, const contracts::contract& contract,
 struct file_update {
   std::vector<std::string> changes; ///< for people
   /// By table: the fields of renamed columns, before the file is written; and afterwards the
-  /// old catalog.
-  std::vector<std::pair<std::string, table_event>> renames, forgotten;
+  /// columns as they are now.
+  table_event_list renames, accepted;
 };
 
 /// Gives the file all columns of the contract that `choices` does not keep local. Also its

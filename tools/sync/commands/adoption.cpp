@@ -958,7 +958,7 @@ outcome accept(settings file, const accept_options& options, const invocation& a
                                   both.local, options.choices));
     append(update.changes, more.changes);
     append(update.renames, more.renames);
-    append(update.forgotten, more.forgotten);
+    append(update.accepted, more.accepted);
   }
   TALLYMESH_CHECK(
       keep_new_tables_local(file, both.local, options.choices.except, update.changes));
@@ -989,9 +989,11 @@ outcome accept(settings file, const accept_options& options, const invocation& a
     return {};
   };
   TALLYMESH_CHECK(record(update.renames));
+  // The columns count as accepted only once the file keeps the private ones local.
+  both.assumed = update.accepted;
   TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));
   TALLYMESH_CHECK(found.decisions.empty() ? write() : result<void>());
-  TALLYMESH_CHECK(found.decisions.empty() ? record(update.forgotten) : result<void>());
+  TALLYMESH_CHECK(found.decisions.empty() ? record(update.accepted) : result<void>());
   TALLYMESH_CHECK(both.make_plan(file));
   check_widths(both.local.sql(), both.planned, found);
   auto planned = both.planned;

@@ -9,6 +9,7 @@
 #include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/topic_target.hpp"
+#include "tools/sync/commands/trial.hpp"
 #include "tools/sync/feed.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
@@ -82,11 +83,15 @@ outcome check(const settings& file, const invocation& args, bool as_sql) {
   if (file.files) return check_files(file, args);
   if (file.writes_kafka()) return check_topics(file, args);
   TALLYMESH_TRY(auto both, examined::open(file));
-  const auto& planned = both.planned;
+  auto& planned = both.planned;
   if (!as_sql) {
+    TALLYMESH_CHECK(try_set_up(file, both.local, planned));
     print_plan(file, planned, args);
     return planned.why_incomplete(file.path).empty() ? exit_code::ok : exit_code::differs;
   }
+  std::erase_if(planned.problems, [](const problem& found) {
+    return found.type == problem::kind::missing_grant;
+  });
   if (!planned.problems.empty())
     return make_error(errc::bad_config, join(planned.problems, &problem::text, "; "));
   TALLYMESH_TRY(const auto script, script_of(both.local.sql(), planned));
@@ -262,7 +267,7 @@ result<void> notice_crash(const settings& file, examined& both, process_view& pr
 /// the lost blocks of a recovery, looks as if it were in sync.
 result<void> notice_unexamined_events(const settings& file, examined& both,
                                       const sync_state& state, status& now) {
-  auto& [local, chain, planned] = both;
+  auto& [local, chain, planned, assumed] = both;
   const std::string not_yet = ", and `tally sync run` has not examined that yet";
   TALLYMESH_TRY(const auto recovery, unseen_recovery(chain.self, state.recoveries));
   for (const auto& binding : planned.tables)
@@ -280,7 +285,7 @@ result<void> notice_unexamined_events(const settings& file, examined& both,
 /// Looks at the catalog and the log itself, so it is right also while no process runs.
 result<status> examine_database(const settings& file, examined& both,
                                 health_evidence& evidence) {
-  auto& [local, chain, planned] = both;
+  auto& [local, chain, planned, assumed] = both;
   auto& process = evidence.process;
   TALLYMESH_CHECK(notice_crash(file, both, process));
   if (process.head) TALLYMESH_CHECK(both.make_plan(file));
@@ -745,7 +750,7 @@ outcome verify(const settings& file, const verify_options& options, const invoca
     return make_error(errc::bad_config,
                       "the database behind Kafka is only read; use --repair-from local");
   TALLYMESH_TRY(auto both, examined::open_ready(file));
-  auto& [local, chain, planned] = both;
+  auto& [local, chain, planned, assumed] = both;
   TALLYMESH_CHECK(note_fingerprints(local, planned));
   std::set<row_key> selected;
   for (const auto& text : options.rows) {

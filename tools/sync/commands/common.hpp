@@ -18,6 +18,7 @@ struct examined {
   local_database local;
   chain_view chain;
   plan planned{};
+  table_event_list assumed{}; ///< see survey_and_plan
 
   static result<examined> connect(const settings& file);
   static result<examined> open(const settings& file);

@@ -6,6 +6,7 @@
 #include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/supervision.hpp"
+#include "tools/sync/commands/trial.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
 #include "tools/sync/targets/files/exporter.hpp"
@@ -141,6 +142,8 @@ public:
     TALLYMESH_TRY(const auto compared, local_.state());
     if (plan_.reads_log() && plan_.can_send && !plan_.is_loaded(compared))
       return make_error(errc::expired, "tables are to be repaired");
+    if (!plan_.problems.empty()) // R2.9: the other tables have gone on
+      return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     TALLYMESH_TRY(auto now, read_status(local_, &newest_plan_, true));
     TALLYMESH_TRY(now.idle_writers, idle_writers(plan_, chain_));
     TALLYMESH_TRY(now.expired, expired_transactions(plan_, chain_));
@@ -206,11 +209,16 @@ private:
       TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     }
     TALLYMESH_TRY(const auto state, local_.state());
-    if (const auto problem = plan_.why_incomplete(file_.path);
-        !problem.empty()
-        && (refuses_failed_preconditions || !state.is_set_up() || !plan_.grants.empty()))
-      return make_error(errc::bad_config, problem);
+    const auto of_database = [&] {
+      return std::ranges::count(plan_.problems, "", &problem::table);
+    };
+    if (!plan_.grants.empty() || (!state.is_set_up() && !plan_.problems.empty())
+        || (refuses_failed_preconditions && of_database() > 0))
+      return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     if (plan_.set_up.empty()) return {};
+    if (!state.is_set_up()) TALLYMESH_CHECK(try_set_up(file_, local_, plan_));
+    if (!state.is_set_up() && !plan_.problems.empty())
+      return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     for (const auto& step : plan_.set_up) {
       if (!step.description.empty()) log_line(step.description);
       auto done = local_.carry_out(step);
@@ -264,7 +272,9 @@ private:
       if (!stored || !stored->is_set_up()) return;
       reporter_.emplace(stored->instance);
     }
-    const bool is_paused = last_status_.holds_local_changes() || !plan_.can_send;
+    const bool is_paused =
+        last_status_.holds_local_changes() || !plan_.can_send
+        || std::ranges::any_of(plan_.blocked, &table_settings::sends, &table_binding::settings);
     const auto erased_through = erased_height();
     std::ignore = reporter_->report(file_, chain_,
                                     is_paused                         ? writer_state::paused

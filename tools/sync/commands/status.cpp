@@ -151,6 +151,7 @@ result<status> read_status(local_database& local, const plan* planned, bool with
     now.schema_changes = planned->schema_changes;
     now.missing_columns = planned->missing_columns;
     if (!planned->without_transactions.empty()) now.notes = {planned->without_transactions};
+    if (!planned->untested_server.empty()) now.notes.push_back(planned->untested_server);
   }
   TALLYMESH_CHECK(read_outbox(local.ours(), with_finished, now));
   TALLYMESH_CHECK(read_held_status(local.ours(), now));

@@ -119,7 +119,8 @@ struct local_table {
   bool has_mark =
       false; ///< a constraint named derived_name(name) shows that we have created it
   bool is_partitioned = false;
-  bool is_postgresql = false;        ///< only known of a table in Kafka
+  std::vector<std::string> parts{}; ///< in PostgreSQL: the oids of the table and its partitions
+  bool is_postgresql = false;       ///< only known of a table in Kafka
   std::string failed_precondition{}; ///< why its triggers would miss changes
   std::string fingerprint{};         ///< changes when rows could have changed without a trigger
   bool hides_truncate = false;       ///< it fires no trigger, and does not change `fingerprint`
@@ -163,11 +164,13 @@ struct log_catalog {
     std::uint32_t oid = 0;
     bool may_publish = false;
     bool is_logged = true;
+    bool has_virtual_identity =
+        false; ///< REPLICA IDENTITY FULL, and a virtual generated column
     /// The columns that the log has of an old row, for it and each partition that lacks some.
     std::vector<std::vector<std::string>> identities{};
   };
   struct publication {
-    std::string oid{};
+    std::string version{};
     bool may_alter = false;
     bool is_intact = false;                      ///< as we would create it
     std::map<std::string, std::string> tables{}; ///< by SQL name, a version of its membership
@@ -179,6 +182,7 @@ struct log_catalog {
   bool would_be_synchronous = false; ///< commits would wait for our connection
   bool has_room = false;             ///< for our slots
   bool has_messages = false;         ///< pgoutput can send logical messages
+  bool publishes_generated_columns = false;
   bool may_replicate = false, may_create = false;
   std::map<std::string, table> tables{};             ///< by SQL name
   std::map<std::string, publication> publications{}; ///< ours
@@ -192,6 +196,7 @@ struct session_rights {
   std::string hidden_constraints{};  ///< why it can neither capture nor write safely
   std::string transactions_grant{};  ///< without it, triggers know only the ends of statements
   std::string limitation{};          ///< what it cannot see, and how to allow it
+  std::string untested_server{};     ///< a note, unless our tests run with this version
 };
 
 } // namespace tallymesh::tally::sync

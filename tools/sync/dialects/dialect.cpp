@@ -54,6 +54,14 @@ result<std::unique_ptr<dialect>> dialect::open(database::session& session) {
   return mysql_dialect(session);
 }
 
+std::string note_if_untested(const std::string& product, const std::string& version,
+                             const std::vector<std::string>& tested) {
+  if (std::ranges::count(tested, version) > 0) return {};
+  return "this release was not tested with " + product + " " + version + ", only with "
+         + join(tested, std::identity(), " and ")
+         + "; try it with `verify` before you rely on it";
+}
+
 dialect::dialect(std::string_view folder, database_traits properties)
     : sql_library(folder), traits(properties) {
   for (const auto& name : service_tables)

@@ -53,7 +53,18 @@ struct database_traits {
   bool knows_transactions = true;      ///< triggers know which changes belong to one
   bool loads_in_one_statement = false; ///< a load of several would lock its rows (R8.5)
   bool can_skip_foreign_keys = false;  ///< for single statements; some of them can be invisible
+  bool captures_by_name = false;       ///< a trigger reads whichever column has a name now
 };
+
+/// In PostgreSQL, a row that is inserted into a partition begins with this and its oid.
+inline const std::string partition_mark = R"({"tally_partition" : ")";
+
+/// In MariaDB and MySQL, a new row has this member if its trigger has missed a column.
+inline const std::string incomplete_mark = "tally_incomplete";
+
+/// For session_rights::untested_server.
+std::string note_if_untested(const std::string& product, const std::string& version,
+                             const std::vector<std::string>& tested);
 
 /// Our tables, in the order in which they are created. tally_state comes last, because it shows
 /// that the set-up is complete.

@@ -80,7 +80,8 @@ public:
                           .commits_definitions = true,
                           .captures_cascades = false,
                           .loads_in_one_statement = true,
-                          .can_skip_foreign_keys = true}),
+                          .can_skip_foreign_keys = true,
+                          .captures_by_name = true}),
         is_mariadb_(product == database::product::mariadb), user_(quoted_account(user)),
         // Other collations take "a" and "A", or "a" and "a ", for the same key.
         collation_(is_mariadb_ ? "utf8mb4_nopad_bin" : "utf8mb4_0900_bin"),
@@ -192,7 +193,11 @@ public:
       const auto probe = session.execute(fill("has_rows", {{"table", table}}));
       return !probe && probe.error().code == errc::forbidden;
     };
-    session_rights found;
+    TALLYMESH_TRY(const auto users, rows_of(session, fill("describe_user")));
+    const auto& version = users.at(0)["version"];
+    session_rights found{.untested_server =
+                             is_mariadb_ ? note_if_untested("MariaDB", version, {"10.11"})
+                                         : note_if_untested("MySQL", version, {"9.6"})};
     if (is_forbidden("tally_no_such_table"))
       found.failed_precondition = "foreign keys that refer to it could be invisible; grant "
                                   "SELECT and REFERENCES on the "
@@ -325,8 +330,12 @@ public:
     for (const std::string action : {"insert", "update", "delete"}) {
       auto arguments = trigger_arguments(source);
       arguments.insert(arguments.end(), {{"action", quoted(action)},
+                                         {"incomplete_mark", quoted(incomplete_mark)},
                                          {"new_json", action == "delete" ? "null" : new_json},
                                          {"old_json", action == "insert" ? "null" : old_json}});
+      arguments.emplace_back("read_each_column",
+                             (action == "delete" ? "" : read_each_column(source, "new"))
+                                 + (action == "insert" ? "" : read_each_column(source, "old")));
       const auto staging =
           action == "insert" ? "" : staging_body(source, action == "delete", arguments);
       if (!staging.empty()) definitions.push_back({"before", action, staging});
@@ -580,6 +589,15 @@ private:
     for (const auto& column : source.columns)
       if (column.is_key) names.push_back(identifier(column.name));
     return names;
+  }
+
+  std::string read_each_column(capture source, const std::string& row) const {
+    std::string all;
+    for (const auto& column : std::exchange(source.columns, {})) {
+      source.columns = {column};
+      all += fill("add_member", {{"row", row}, {"member", row_json(source, row)}}) + "\n      ";
+    }
+    return all;
   }
 
   std::string omit_long_values(const capture& source) const {

@@ -72,6 +72,8 @@ public:
     define("our_tables", "array[" + join(service_tables, [&](const auto& name) {
                            return quoted(table(name));
                          }) + "]");
+    define("has_columns_function", table("tally_has_columns"));
+    define("partition_mark", quoted(partition_mark));
     define("cluster_function", table("tally_cluster") + "()");
     define("first_number_function", table("tally_first_number") + "()");
   }
@@ -257,8 +259,11 @@ public:
     TALLYMESH_CHECK(session.execute("rollback"));
     if (!replica && replica.error().code != errc::forbidden) return replica.error();
     const auto& user = users.at(0);
-    return session_rights{replica.has_value(), user.is_true("is_superuser"),
-                          user.is_true("can_grant_settings") ? fill("grant_replica_role") : ""};
+    return session_rights{
+        .may_act_as_replica = replica.has_value(),
+        .is_superuser = user.is_true("is_superuser"),
+        .replica_grant = user.number("version") >= 15 ? fill("grant_replica_role") : "",
+        .untested_server = note_if_untested("PostgreSQL", user["version"], {"15", "18"})};
   }
 
   result<database_identity> identity(database::session& session) const override {
@@ -282,6 +287,8 @@ public:
                     .would_be_synchronous = server.is_true("would_be_synchronous"),
                     .has_room = server.is_true("has_room"),
                     .has_messages = server.is_true("has_messages"),
+                    .publishes_generated_columns =
+                        server.is_true("publishes_generated_columns"),
                     .may_replicate = server.is_true("may_replicate"),
                     .may_create = server.is_true("may_create")};
     TALLYMESH_TRY(const auto parts, rows_of(session, fill("replica_identities", arguments)));
@@ -290,12 +297,14 @@ public:
       table.oid = static_cast<std::uint32_t>(part.number("oid"));
       table.may_publish = part.is_true("may_publish");
       table.is_logged = table.is_logged && part.is_true("is_logged");
+      table.has_virtual_identity |=
+          part.is_true("is_full") && part.is_true("has_virtual_column");
       if (!part.is_true("is_full")) table.identities.push_back(quoted_texts(part["columns"]));
     }
     TALLYMESH_TRY(const auto publications,
                   rows_of(session, fill("describe_publications", arguments)));
     for (const auto& row : publications)
-      log.publications[row["name"]] = {row["oid"], row.is_true("may_alter"),
+      log.publications[row["name"]] = {row["version"], row.is_true("may_alter"),
                                        row.is_true("is_intact")};
     TALLYMESH_TRY(const auto members, rows_of(session, fill("published_tables", arguments)));
     for (const auto& row : members) {
@@ -390,7 +399,9 @@ public:
                    {"first_number_body", quoted(fill("first_number_body"))}});
   }
   statements after_service_tables() const override {
-    return {block("set_readers", {}), block("record_numbering", {})};
+    auto all = script("create_column_check", {{"body", quoted(fill("column_check_body"))}});
+    append(all, {block("set_readers", {}), block("record_numbering", {})});
+    return all;
   }
   statements record_numbering() const override { return {block("record_numbering", {})}; }
   statements limit_readers() const override { return {block("limit_readers", {})}; }
@@ -510,9 +521,10 @@ private:
                             {"old_key", row_json(key, "old")}};
     arguments.emplace_back("capture_truncated", quoted(fill("capture_truncated", arguments)));
     if (!source.omits_long_values) arguments.emplace_back("omit_long_values", "");
-    if (!source.table.is_partitioned) arguments.emplace_back("check_partition", "");
     if (!source.table.is_partitioned)
-      arguments.insert(arguments.end(), {{"pair_moves", ""}, {"note_move", ""}});
+      for (const auto* section :
+           {"check_partition", "note_partition", "pair_moves", "note_move"})
+        arguments.emplace_back(section, "");
     return fill("capture_body", arguments);
   }
 
@@ -614,6 +626,7 @@ private:
         table.application_triggers.push_back({name, enabled != "O"});
       if (kind == "application") continue;
       table.fingerprint += name + enabled + " " + row["version"] + " ";
+      if (kind == "part") table.parts.push_back(name);
       if (kind == "function") table.all_triggers.push_back(name);
       if (kind == "ours")
         is_enabled.try_emplace(name.substr(2), true).first->second &= enabled == "A";

@@ -70,6 +70,9 @@ struct step {
   value old_key{}; ///< of a rekey: a list
 };
 
+/// R2.9: of an entry whose table is blocked.
+inline constexpr char blocked_table_reason[] = "blocked_table";
+
 struct entry {
   std::uint64_t number = 0;
   entry_action action = entry_action::store;
@@ -111,6 +114,7 @@ struct entry {
   bool is_new_row() const {
     return action == entry_action::insert || action == entry_action::load;
   }
+  bool waits_for_table() const { return problem && problem->reason == blocked_table_reason; }
   bool is_given_up() const {
     return decision == decision::discard || decision == decision::yield;
   }

@@ -9,7 +9,7 @@ std::string log_position::to_text() const {
   using std::to_string;
   return lsn_text(lsn) + ' ' + to_string(changes) + ' ' + lsn_text(last_commit.lsn) + ' '
          + to_string(last_commit.time_us) + ' ' + lsn_text(snapshot_lsn) + ' ' + source.database
-         + ' ' + to_string(source.timeline) + ' ' + source.publications;
+         + ' ' + to_string(source.timeline) + ' ' + source.publications + ' ' + columns;
 }
 
 std::optional<log_position> log_position::from_text(const std::string& text) {
@@ -17,7 +17,7 @@ std::optional<log_position> log_position::from_text(const std::string& text) {
   std::string lsn, commit_lsn, snapshot_lsn;
   std::istringstream(text) >> lsn >> found.changes >> commit_lsn >> found.last_commit.time_us
       >> snapshot_lsn >> found.source.database >> found.source.timeline
-      >> found.source.publications;
+      >> found.source.publications >> found.columns;
   found.lsn = pgoutput::lsn_in(lsn);
   found.last_commit.lsn = pgoutput::lsn_in(commit_lsn);
   found.snapshot_lsn = pgoutput::lsn_in(snapshot_lsn);

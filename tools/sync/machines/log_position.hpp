@@ -24,6 +24,7 @@ struct log_position {
   std::uint64_t changes = 0;           ///< and so many changes of the one that commits there
   pgoutput::commit_mark last_commit{}; ///< of the last of them that has changed a shared table
   std::uint64_t snapshot_lsn = 0;      ///< of the last repair
+  std::string columns = "-";           ///< see log_plan
 
   /// One line of words, which begins with the LSN.
   std::string to_text() const;

@@ -214,6 +214,7 @@ void sender::on(window_read window) {
     window_ = options_.max_window;
     return finish();
   }
+  hold_for_tables(*units, window);
   std::vector<unit> counted;
   if (window.split)
     judge_split(*units, window);
@@ -317,6 +318,18 @@ std::optional<std::vector<unit>> sender::whole_units(std::vector<unit> transacti
   if (!parts.empty()) units.push_back(std::move(parts));
   sort_by_commit(units);
   return units;
+}
+
+/// R2.9: takes the transactions that touch a blocked table out of `units`.
+void sender::hold_for_tables(std::vector<unit>& units, window_read& window) {
+  std::erase_if(units, [&](const unit& entries) {
+    const auto cause = std::ranges::find_if(entries, &entry::waits_for_table);
+    if (cause == entries.end()) return false;
+    record({entries, entry_status::waiting, blocked_table_reason, (*cause)->problem->context});
+    for (const auto* change : entries)
+      window.held.push_back({change->number, footprint_of(*change)});
+    return true;
+  });
 }
 
 /// R4.3. The brake records a transaction that may go on, whatever its outcome will be. So it

@@ -195,6 +195,7 @@ private:
   void carry_out_discards(std::vector<unit>& transactions);
   std::optional<std::vector<unit>> whole_units(std::vector<unit> transactions,
                                                const window_read& window);
+  void hold_for_tables(std::vector<unit>& units, window_read& window);
   bool must_pause(row_balance balance, std::uint64_t time_ms, window_read& window);
   std::vector<unit> apply_brake(std::vector<unit>& units, window_read& window);
   void judge_split(std::vector<unit>& units, window_read& window);

@@ -47,6 +47,7 @@ struct table_binding {
   std::string load_version{};          ///< changes whenever the table must be loaded again
   bool sends_by_log = false;
   std::vector<std::string> own_values{}; ///< with the log, see owned_values
+  bool is_blocked = false;               ///< see plan::blocked
 
   /// L9: whether the row is sent from the log, and so is never written by the applier.
   bool is_logged(const row_key& key) const;

@@ -114,9 +114,76 @@ column_fields recorded_columns(const table_state& state, const contracts::table&
   return recorded;
 }
 
-recorded_column record_of(const local_column& column) {
-  return {column.identity, derived_name(column.base_type + joined(column.choices)
-                                        + (column.is_nullable ? "?" : ""))};
+static std::string type_digest(const local_column& column) {
+  return derived_name(column.base_type + joined(column.choices)
+                      + (column.is_nullable ? "?" : ""));
+}
+
+recorded_catalog catalog_of(const local_table& table) {
+  recorded_catalog all;
+  for (const auto& column : table.columns)
+    all[column.name] = {column.identity, type_digest(column), all.size() + 1};
+  return all;
+}
+
+std::vector<std::string> lost_local_columns(const table_settings& table,
+                                            const local_table& present,
+                                            const contracts::table& declared) {
+  auto names = table.local_columns;
+  std::erase_if(names, [&](const std::string& name) {
+    return present.find(name) != nullptr || declared.find_renamed(name) != nullptr
+           || std::ranges::any_of(declared.fields, [&](const auto& field) {
+                return column_name_of(declared, field) == name;
+              });
+  });
+  return names;
+}
+
+/// PostgreSQL gives each column an id, which is proof as long as the table is the same one.
+/// Otherwise we have only the names and their order, and must tell from them what has happened.
+/// New columns are harmless, and so is the loss of a shared one unless it may be among them.
+/// But if a local column has gone, it may have taken a shared name, and if the order has
+/// changed, two may have swapped their names.
+std::string why_columns_are_doubted(const table_settings& table, const local_table& present,
+                                    const contracts::table& declared,
+                                    const table_state& state) {
+  if (!state.doubted_columns.empty() || present.columns.empty()) return state.doubted_columns;
+  const auto before = state.catalog(), now = catalog_of(present);
+  const auto has_gone = [](const std::string& name) {
+    return "the column " + name + " has gone, and may have got the name of a shared one";
+  };
+  if (before.empty()) {
+    const auto lost = lost_local_columns(table, present, declared);
+    return lost.empty() ? "" : has_gone(lost.front());
+  }
+  const auto is_shared = [&](const std::string& name) {
+    return table.map.empty()
+               ? std::ranges::count(table.columns, name) > 0
+               : state.columns.contains(name) && !state.columns.at(name).field.empty();
+  };
+  const auto table_in = [](const std::string& id) { return id.substr(0, id.find(' ')); };
+  const auto table_id = table_in(present.columns.front().identity);
+  const auto is_new = [&](const local_column& column) { return !before.contains(column.name); };
+  const auto added = std::ranges::find_if(present.columns, is_new);
+  std::map<std::uint64_t, std::uint64_t> places; // the former and the present one
+  for (const auto& [name, was] : before) {
+    const bool is_proven = !table_id.empty() && table_in(was.identity) == table_id;
+    const auto found = now.find(name);
+    if (found != now.end()) {
+      if (is_shared(name)
+          && (was.place == 0 || (is_proven && found->second.identity != was.identity)))
+        return "the column " + name + " is another one than before";
+      if (!is_proven && was.place > 0) places[was.place] = found->second.place;
+    } else if (!is_proven && was.place > 0) {
+      if (!is_shared(name)) return has_gone(name);
+      if (added != present.columns.end())
+        return "the column " + name + " has gone, and may be called " + added->name + " now";
+    }
+  }
+  if (std::ranges::is_sorted(places, {}, &decltype(places)::value_type::second)
+      || std::ranges::all_of(present.columns, is_shared, &local_column::name))
+    return {};
+  return "its columns have another order, so they may have swapped their names";
 }
 
 /// By column, the field that it has had, or that the contract names for it.
@@ -215,7 +282,7 @@ std::optional<contracts::field> outgrown_type(const contracts::field& field,
                                               const recorded_catalog& recorded,
                                               database::product product) {
   const auto before = recorded.find(column.name);
-  if (before == recorded.end() || before->second.type == record_of(column).type)
+  if (before == recorded.end() || before->second.type == type_digest(column))
     return std::nullopt;
   auto needed =
       widened(field, field_for(product, column, field.kind == contracts::field_kind::int64));

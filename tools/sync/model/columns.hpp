@@ -44,7 +44,16 @@ std::optional<serial_range> range_of(const contracts::contract& contract,
 /// The columns that have been shared, with the present names of their fields.
 column_fields recorded_columns(const table_state& state, const contracts::table& declared);
 
-recorded_column record_of(const local_column& column);
+recorded_catalog catalog_of(const local_table& table);
+
+/// R3.1: why the name of a shared column may now mean another one. Empty if it cannot.
+std::string why_columns_are_doubted(const table_settings& table, const local_table& present,
+                                    const contracts::table& declared, const table_state& state);
+/// The columns that the file keeps local and the table lacks, unless they are named like a
+/// field.
+std::vector<std::string> lost_local_columns(const table_settings& table,
+                                            const local_table& present,
+                                            const contracts::table& declared);
 
 /// A table of the file beside its catalog and its contract. All columns have their present
 /// names.

@@ -29,12 +29,14 @@ void each_table_member(auto& state, const auto& visit) {
   visit("restore_seen", state.verified.restore_seen);
   visit("witness", state.verified.witness.key);
   visit("witness_entry", state.verified.witness.entry);
+  visit("doubted_columns", state.doubted_columns);
 }
 
 /// The same for tally_columns.
 void each_column_member(auto& column, const auto& visit) {
   visit("field", column.field);
   visit("column_id", column.recorded.identity);
+  visit("place", column.recorded.place);
   visit("type_digest", column.recorded.type);
   visit("backfill", column.backfill);
   visit("last_backfilled", column.last_backfilled);

@@ -55,6 +55,15 @@ void handle(table_state& state, const events::catalog_recorded& event) {
     state.columns[name].recorded = recorded;
 }
 
+void handle(table_state& state, const events::columns_doubted& event) {
+  state.doubted_columns = event.cause;
+}
+
+void handle(table_state& state, const events::columns_accepted& event) {
+  handle(state, events::catalog_recorded{event.columns});
+  state.doubted_columns.clear();
+}
+
 void handle(table_state& state, const events::capture_began&) {
   state.sending = sending_phase::capturing;
 }

@@ -39,9 +39,10 @@ constexpr auto names_of(receiving_phase) { return std::array{"", "loading", "liv
 enum class backfill_phase { none, pending, queued };
 constexpr auto names_of(backfill_phase) { return std::array{"", "pending", "queued"}; }
 
-/// A shared column as it was when a person last agreed to it.
+/// A column as it was when it was last known to be the one that its name means (R3.1).
 struct recorded_column {
   std::string identity{}, type{}; ///< local_column::identity, and a digest
+  std::uint64_t place = 0;        ///< in its table, from 1; 0 for a shared one that was dropped
 
   bool operator==(const recorded_column&) const = default;
 };
@@ -101,6 +102,7 @@ struct table_state {
 
   verification verified{};
   std::map<std::string, column_state> columns{}; ///< by name
+  std::string doubted_columns{}; ///< R3.1: why; it stays until a person accepts them
 
   /// Whether its initial load into this table of the chain has begun.
   bool is_loaded_into(std::string_view target) const {
@@ -140,6 +142,13 @@ struct backfill_queued {
 };
 /// It replaces all earlier records.
 struct catalog_recorded {
+  recorded_catalog columns;
+};
+
+struct columns_doubted {
+  std::string cause;
+};
+struct columns_accepted {
   recorded_catalog columns;
 };
 
@@ -210,7 +219,8 @@ struct row_erased {
 using table_event = std::variant<
     table_events::registered, table_events::created, table_events::left_file,
     table_events::blocked, table_events::invalidated, table_events::column_shared,
-    table_events::backfill_queued, table_events::catalog_recorded, table_events::capture_began,
+    table_events::backfill_queued, table_events::catalog_recorded,
+    table_events::columns_doubted, table_events::columns_accepted, table_events::capture_began,
     table_events::load_queued, table_events::load_finished, table_events::repair_needed,
     table_events::sending_ended, table_events::receiving_began, table_events::receiving_ended,
     table_events::reloaded, table_events::missing_rows_inserted, table_events::caught_up,

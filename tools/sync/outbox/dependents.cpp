@@ -7,7 +7,16 @@ namespace tallymesh::tally::sync {
 result<entry> entry_decoder::decode(const outbox_row& row) const {
   TALLYMESH_TRY(const auto contract,
                 row.local_table.empty() ? chain.contract_of(row.target) : contract_ptr());
-  return decode_entry(row, planned.of_local(row.local_table), contract.get());
+  auto change = decode_entry(row, planned.of_local(row.local_table), contract.get());
+  const auto* blocked = planned.blocked_table(row.local_table);
+  if (blocked == nullptr || !blocked->settings.sends() || !change.operation.empty())
+    return change;
+  change.problem =
+      error{errc::bad_config, row.local_table + " has a problem, which `status` names",
+            blocked_table_reason};
+  // R7.2: what refers to its row waits too.
+  if (!blocked->fields.empty()) change.provides = decode_entry(row, blocked, nullptr).provides;
+  return change;
 }
 
 /// Gets all entries in ascending order, once in each pass. A pass looks only at its share of

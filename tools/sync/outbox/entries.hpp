@@ -24,9 +24,9 @@ entry decode_entry(const outbox_row& stored, const table_binding* binding,
                    const contracts::contract* contract);
 
 /// For the column row_key. "-" if it has none, so that nobody reads the entry again to find
-/// one.
+/// one. Empty while it cannot be read yet.
 inline std::string stored_key(const entry& change) {
-  return change.key.empty() ? "-" : change.key.to_text();
+  return change.waits_for_table() ? "" : change.key.empty() ? "-" : change.key.to_text();
 }
 /// Calls `visit` with number, action and keys of the captured entries that satisfy `condition`.
 result<void> each_captured(local_database& local, const plan& planned,

@@ -69,7 +69,7 @@ result<void> read_history(local_database& local, chain_view& chain, const plan& 
       const bool is_held,
       local.exists("has_unmoved_row", {{"key", local.sql().text(order.key.to_text())}}));
   if (is_held
-      || (planned.receiver_of(order.key.table) != nullptr
+      || (planned.follower_of(order.key.table) != nullptr
           && state.local_height < *heights.rbegin()))
     return {};
   order.has_other_row = true;
@@ -96,7 +96,7 @@ result<void> look_at_anonymised_row(local_database& local, chain_view& chain,
   TALLYMESH_TRY(
       const auto inbox,
       local.select("local_row_in_inbox", {{"key", local.sql().text(order.key.to_text())}}));
-  const auto* receiver = planned.receiver_of(order.key.table);
+  const auto* receiver = planned.follower_of(order.key.table);
   const bool goes_both_ways = receiver != nullptr && receiver->settings.sends();
   order.is_erased_here = inbox.at(0).is_true("is_to_erase");
   order.is_applied = !goes_both_ways
@@ -203,7 +203,7 @@ result<void> purge_copies(local_database& local, const plan& planned, const auto
   const auto& sql = local.sql();
   std::vector<std::string> conditions;
   for (const auto& order : orders) {
-    const auto* binding = planned.receiver_of(order.key.table);
+    const auto* binding = planned.follower_of(order.key.table);
     if (!order.anonymised.empty() && binding != nullptr && !binding->settings.is_mirror()) {
       TALLYMESH_CHECK(
           anonymise_copies(local, *binding, order.key, order.anonymised, order.last));
@@ -357,6 +357,9 @@ result<bool> apply_erasures(local_database& local, chain_view& chain, const plan
   // These get their outcome later, so the erasures must be applied again then.
   TALLYMESH_TRY(bool is_incomplete,
                 planned.reads_log() ? false : local.exists("has_open_outcomes"));
+  for (const auto& binding : planned.blocked) // R2.9: its entries cannot be read yet
+    for (const auto& order : orders)
+      is_incomplete = is_incomplete || binding.settings.chain == order.key.table;
   TALLYMESH_CHECK(local.execute("forget_trigger_values"));
   const auto purge_entries = [&](const auto& part) -> result<void> {
     const auto is_entry = [&](const erasure& order) {
@@ -450,7 +453,7 @@ result<void> notice_restore(local_database& local, chain_view& chain, const plan
 std::vector<std::string> bypassed_tables(const sync_state& state, const plan& planned) {
   std::vector<std::string> names;
   for (const auto& binding : planned.tables) {
-    if (!binding.settings.sends()) continue;
+    if (binding.settings.is_mirror()) continue;
     const auto& known = state.table(binding.settings.local).verified.fingerprint;
     const auto now = fingerprint_text(binding);
     if (!known.empty() && known != now && known != now + empty_mark)
@@ -467,7 +470,7 @@ result<void> note_fingerprints(local_database& local, const plan& planned) {
   for (const auto& binding : planned.tables) {
     const auto& name = binding.settings.local;
     if (auto now = fingerprint_text(binding);
-        binding.settings.sends() && state.table(name).verified.fingerprint != now) {
+        !binding.settings.is_mirror() && state.table(name).verified.fingerprint != now) {
       TALLYMESH_CHECK(local.change_table(name, table_events::catalog_seen{std::move(now)}));
     }
   }

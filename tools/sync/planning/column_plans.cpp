@@ -55,6 +55,7 @@ public:
     for (const auto& rule : *rules)
       if (auto found = bind(rule)) return found;
     if (auto found = check_key()) return found;
+    record_catalog();
     list_inventory();
     return {};
   }
@@ -72,7 +73,10 @@ private:
                                      builder_.account, builder_.state_of(binding_));
     std::vector<configs::field_rule> rules;
     for (const auto& [column, field] : match.shared)
-      rules.push_back({.field = field, .column = column});
+      if (was_dropped(column, field))
+        notice("the column " + column + " was dropped");
+      else
+        rules.push_back({.field = field, .column = column});
     for (const auto& column : match.fieldless) {
       if (!recorded_.contains(column))
         return make_error(errc::bad_config, "no field is named like the column " + column
@@ -86,6 +90,14 @@ private:
   }
 
   // --- Changes of schemas
+
+  /// The other columns go on without it.
+  bool was_dropped(const std::string& column, const std::string& field) const {
+    return binding_.table.find(column) == nullptr && recorded_.contains(column)
+           && std::ranges::count(declared_.key,
+                                 declared_.find_field(field) - declared_.fields.data())
+                  == 0;
+  }
 
   bool is_adopted() const { return is_listed(builder_.file.adopted, binding_.contract->name); }
   void notice(const std::string& text) {
@@ -101,20 +113,26 @@ private:
              + joined(undecided));
     for (const auto& [before, now] : match.renamed)
       notice("the column " + before + " is now called " + now);
-    auto catalog = builder_.state_of(binding_).catalog();
-    for (const auto& [column, field] : match.shared) {
-      const auto* present = binding_.table.find(column);
-      if (present == nullptr) continue;
-      // Its old record stays, so that this is reported until a person decides.
-      if (is_adopted()
-          && outgrown_type(*declared_.find_field(field), *present, catalog,
-                           builder_.sql.traits.product))
-        notice("the column " + column + " takes values that its field does not");
-      else if (is_in_catalog_)
-        catalog[column] = record_of(*present);
-    }
-    builder_.record(binding_.settings.local,
-                    table_events::catalog_recorded{std::move(catalog)});
+  }
+
+  void record_catalog() {
+    const auto before = builder_.state_of(binding_).catalog();
+    auto catalog = catalog_of(binding_.table);
+    for (const auto* shared : binding_.columns())
+      if (const auto& name = shared->column.name;
+          is_adopted() && binding_.settings.map.empty()
+          && outgrown_type(*shared->field, shared->column, before,
+                           builder_.sql.traits.product)) {
+        notice("the column " + name + " takes values that its field does not");
+        catalog[name].type = before.at(name).type; // so it is reported until a person decides
+      }
+    // The triggers and the file still have these names, and no other column may take them.
+    for (const auto& [name, was] : before)
+      if (is_listed(binding_.settings.columns, name))
+        catalog.try_emplace(name, recorded_column{was.identity, was.type});
+    if (is_in_catalog_)
+      builder_.record(binding_.settings.local,
+                      table_events::catalog_recorded{std::move(catalog)});
   }
 
   void notice_missing_columns(const column_match& match) {

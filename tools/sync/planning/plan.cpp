@@ -9,18 +9,37 @@ std::string problem::text() const {
          + (consent.empty() ? "" : "add this to its [[table]]: " + consent);
 }
 
-const table_binding* plan::of_local(std::string_view local) const {
+static const table_binding* named_among(const std::vector<table_binding>& tables,
+                                        std::string_view local) {
   const auto found = std::ranges::find(
       tables, local,
       [](const table_binding& binding) -> auto& { return binding.settings.local; });
   return found == tables.end() ? nullptr : &*found;
 }
 
-const table_binding* plan::receiver_of(std::string_view chain) const {
+static const table_binding* receiver_among(const std::vector<table_binding>& tables,
+                                           std::string_view chain) {
   const auto found = std::ranges::find_if(tables, [&](const table_binding& binding) {
     return binding.receives && binding.settings.chain == chain;
   });
   return found == tables.end() ? nullptr : &*found;
+}
+
+const table_binding* plan::of_local(std::string_view local) const {
+  return named_among(tables, local);
+}
+
+const table_binding* plan::blocked_table(std::string_view local) const {
+  return named_among(blocked, local);
+}
+
+const table_binding* plan::receiver_of(std::string_view chain) const {
+  return receiver_among(tables, chain);
+}
+
+const table_binding* plan::follower_of(std::string_view chain) const {
+  const auto* binding = receiver_of(chain);
+  return binding != nullptr ? binding : receiver_among(blocked, chain);
 }
 
 const table_binding* plan::sender_of(std::string_view chain) const {
@@ -31,13 +50,13 @@ const table_binding* plan::sender_of(std::string_view chain) const {
 }
 
 bool plan::is_loaded(const sync_state& state) const {
-  const auto is_loading = [](const auto& table) {
-    return table.second.receiving == receiving_phase::loading
-           || table.second.sending == sending_phase::snapshot
-           || table.second.sending == sending_phase::repairing;
+  const auto is_loading = [&](const auto& table) {
+    return blocked_table(table.first) == nullptr
+           && (table.second.receiving == receiving_phase::loading
+               || table.second.sending == sending_phase::snapshot
+               || table.second.sending == sending_phase::repairing);
   };
   return set_up.empty() && std::ranges::none_of(state.tables, is_loading)
-
          && (std::ranges::none_of(tables, &table_binding::receives)
              || state.loaded_for == load_version);
 }

@@ -22,6 +22,7 @@ struct set_up_step {
   std::string description; ///< empty for bookkeeping
   statements sql;
   statements grants{}; ///< an administrator runs these first
+  statements probes{}; ///< R8.8: they have no effect, and are forbidden if `sql` is
 
   /// With the log, it runs in the file of the state.
   bool is_for_our_tables() const { return action <= kind::our_tables; }
@@ -32,6 +33,8 @@ struct problem {
   enum class kind {
     missing_table,
     missing_right,
+    missing_grant,   ///< it is among `later_grants`
+    doubted_columns, ///< R3.1
     unsupported_table,
     foreign_table,    ///< its name means a table that is not the one that we know
     dependent_object, ///< a foreign key or a view
@@ -61,8 +64,11 @@ struct problem {
 struct log_plan {
   std::string slot; ///< empty if it has triggers instead
   std::vector<std::string> publications;
-  std::string version;                         ///< changes when one of them is created
-  std::map<std::uint32_t, std::string> tables; ///< by oid, the name in the file
+  std::string version; ///< changes when one of them is created
+  std::map<std::uint32_t, std::string>
+      tables; ///< by oid, the name in the file; also if it is blocked
+  /// R3.1: a digest of the ids of the shared columns, in the tables that also have local ones.
+  std::string columns;
   bool has_state_file = false;
   bool is_kafka = false;     ///< then `slot` only names the positions on the chain
   std::string applier_mark;  ///< L9; empty with a file of the state
@@ -71,14 +77,18 @@ struct log_plan {
 
 struct plan {
   std::vector<table_binding> tables; ///< without those that have a problem
-  std::vector<problem> problems;     ///< those of a mirror stop only that mirror
-  bool can_send = true;
+  std::vector<problem> problems;     ///< that of a table stops only that table
+  /// R2.9: the application's tables that have a problem, as they were last shared. Their rows
+  /// cannot be read or written, so the transactions that touch them wait.
+  std::vector<table_binding> blocked;
+  bool can_send = true;  ///< something, at least
   bool is_atomic = true; ///< see settings
   log_plan log;
   std::vector<std::string> inventory; ///< what each table shares
   std::vector<std::string> notes;
   /// Which tables send no whole transactions, and why. It is also among the notes.
   std::string without_transactions;
+  std::string untested_server;              ///< also among the notes
   std::vector<std::string> inexact_columns; ///< see local_column::inexactness
   /// By table, how file, catalog and contract have grown apart. A person must decide about it.
   std::map<std::string, std::string> schema_changes;
@@ -109,6 +119,9 @@ struct plan {
 
   const table_binding* of_local(std::string_view local) const;
   const table_binding* receiver_of(std::string_view chain) const;
+  /// Also one that is blocked.
+  const table_binding* follower_of(std::string_view chain) const;
+  const table_binding* blocked_table(std::string_view local) const;
   /// The first one.
   const table_binding* sender_of(std::string_view chain) const;
   bool reads_log() const { return !log.slot.empty(); }

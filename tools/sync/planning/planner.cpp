@@ -28,6 +28,7 @@ result<void> plan_service_tables(plan_builder& builder) {
                                     std::to_string(chain.self.recoveries.size())}}));
   auto all = sql.script("prepare_database");
   append(all, sql.atomically(tables));
+  const auto probes = sql.script("probe_for_new_table", {{"table", sql.table("tally_state")}});
   statements grants;
   for (const auto& name : service_tables)
     append(grants, sql.script("grant_for_new_table",
@@ -37,7 +38,7 @@ result<void> plan_service_tables(plan_builder& builder) {
        "create "
            + (builder.file.has_state_file() ? builder.file.state_path().string()
                                             : joined(service_tables)),
-       all, grants});
+       all, grants, probes});
   return {};
 }
 
@@ -152,11 +153,15 @@ void add_link(table_binding& child, std::vector<std::string> from, table_binding
 /// By the foreign keys of the database, and the references of the contract.
 void link_tables(plan& planned) {
   std::map<std::string, table_binding*> by_sql_name, by_chain, mirrors;
-  for (auto& binding : planned.tables)
-    if (binding.settings.is_mirror())
-      mirrors[binding.settings.chain] = &binding;
+  std::vector<table_binding*> all;
+  for (auto* tables : {&planned.blocked, &planned.tables})
+    for (auto& binding : *tables)
+      if (binding.declared != nullptr) all.push_back(&binding);
+  for (auto* binding : all)
+    if (binding->settings.is_mirror())
+      mirrors[binding->settings.chain] = binding;
     else
-      by_sql_name[binding.table.sql_name] = by_chain[binding.settings.chain] = &binding;
+      by_sql_name[binding->table.sql_name] = by_chain[binding->settings.chain] = binding;
   for (const auto& key : planned.foreign_keys)
     if (by_sql_name.contains(key.child_table) && by_sql_name.contains(key.parent_table)) {
       auto &child = *by_sql_name.at(key.child_table),
@@ -164,15 +169,15 @@ void link_tables(plan& planned) {
       add_link(child, fields_of(child, key, &foreign_key::part::child), parent,
                fields_of(parent, key, &foreign_key::part::parent));
     }
-  for (auto& child : planned.tables)
-    for (const auto& reference : child.declared->references) {
-      const auto& parents = child.settings.is_mirror() ? mirrors : by_chain;
+  for (auto* child : all)
+    for (const auto& reference : child->declared->references) {
+      const auto& parents = child->settings.is_mirror() ? mirrors : by_chain;
       if (!parents.contains(reference.table)) continue;
       std::vector<std::string> from;
       for (const auto number : reference.fields)
-        from.push_back(child.declared->fields[number].name);
+        from.push_back(child->declared->fields[number].name);
       auto& parent = *parents.at(reference.table);
-      add_link(child, std::move(from), parent, parent.rules.key);
+      add_link(*child, std::move(from), parent, parent.rules.key);
     }
 }
 
@@ -189,7 +194,8 @@ void plan_triggers(plan_builder& builder, const capture& source) {
   auto& step = builder.out.set_up.emplace_back(
       set_up_step{step_kind::replace_triggers, "create triggers on " + source.table.name,
                   sql.replace_triggers(binding.table, needed),
-                  sql.script("grant_for_triggers", binding.arguments(sql))});
+                  sql.script("grant_for_triggers", binding.arguments(sql)),
+                  sql.script("probe_for_triggers", binding.arguments(sql))});
   if (!builder.is_loaded(binding)) {
     const auto revokes = sql.limit_readers();
     step.sql.insert(step.sql.begin(), revokes.begin(), revokes.end());
@@ -479,6 +485,10 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_table(builder, table);
   if (planned.receivers.empty() && !state.position.empty()) plan_end_of_receiving(builder);
   link_tables(planned);
+  // The merger of topics cannot tell the transactions of a table that it does not read.
+  const auto sends = [](const table_binding& binding) { return binding.settings.sends(); };
+  planned.can_send = std::ranges::none_of(planned.blocked, sends)
+                     || (std::ranges::any_of(planned.tables, sends) && !file.reads_kafka());
   if (file.reads_kafka()) {
     plan_topics(builder);
   } else if (file.reads_log()) {
@@ -490,6 +500,8 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
   }
   plan_grants(builder);
   plan_transactions(builder);
+  planned.untested_server = input.catalog.rights.untested_server;
+  if (!planned.untested_server.empty()) planned.notes.push_back(planned.untested_server);
   notice_new_tables(builder);
   if (file.acknowledges_deliveries) check_acknowledging(planned);
   planned.keeps_lost_rows = state.keeps_lost_rows;

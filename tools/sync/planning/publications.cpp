@@ -22,6 +22,12 @@ bool is_publishable(const plan_builder& builder, const table_binding& binding) {
          && builder.input.catalog.log.tables.contains(binding.table.sql_name);
 }
 
+/// Whether the application could not update or delete its rows while it is published.
+bool would_refuse_writes(const log_catalog::table& table) {
+  return table.has_virtual_identity
+         || std::ranges::any_of(table.identities, &std::vector<std::string>::empty);
+}
+
 /// L9
 first_problem check_writers(const table_binding& binding) {
   using enum problem::kind;
@@ -79,12 +85,19 @@ void plan_publication(plan_builder& builder, const std::string& name, bool is_fo
     added.push_back(table);
     is_allowed = is_allowed && log.tables.at(table).may_publish;
   }
-  if (!builder.out.problems.empty()) dropped.clear(); // their changes are needed afterwards
+  // The changes of a table that has a problem must hold their transactions, unless that would
+  // stop the application (R8.8).
+  std::erase_if(dropped, [&](const auto& table) {
+    return !builder.out.problems.empty()
+           && (is_for_inserts || !log.tables.contains(table.first)
+               || !would_refuse_writes(log.tables.at(table.first)));
+  });
   const auto fill = [&](const char* section, const std::string& tables) {
     return sql.fill(
         section,
         {{"publication", identifier(name)},
          {"tables", tables},
+         {"options", log.publishes_generated_columns ? sql.fill("with_generated_columns") : ""},
          {"actions",
           sql.quoted(is_for_inserts ? "insert" : "insert, update, delete, truncate")}});
   };
@@ -146,6 +159,11 @@ first_problem check_for_log(plan_builder& builder, const table_binding& binding)
       return problem{log_unusable, "the log lacks its generated column " + shared->column.name
                                        + "; move that to local_columns"};
   if (is_keyless(*binding.declared)) return {};
+  if (table.has_virtual_identity)
+    return problem{
+        log_unusable,
+        "it has REPLICA IDENTITY FULL and a virtual generated column, so the server would "
+        "refuse its updates while it is published; use REPLICA IDENTITY DEFAULT"};
   if (binding.table.is_partitioned && binding.table.key.empty())
     return problem{log_unusable, "it has no primary key, so a new partition would have no "
                                  "replica identity, and refuse updates"};
@@ -216,12 +234,21 @@ void plan_log(plan_builder& builder) {
         builder.record(name, table_events::backfill_queued{column});
       }
   }
+  std::string ids;
+  for (const auto& binding : planned.tables)
+    if (!binding.local_columns(binding.table).empty())
+      ids +=
+          join(binding.columns(), [](const auto* shared) { return shared->column.identity; });
+  planned.log.columns = derived_name(ids).substr(6);
+  for (const auto& binding : planned.blocked)
+    if (is_publishable(builder, binding))
+      planned.log.tables[log.tables.at(binding.table.sql_name).oid] = binding.settings.local;
   plan_publication(builder, planned.log.slot, false);
   plan_publication(builder, planned.log.slot + "_inserts", true);
   // A publication that is added later has not existed at the slot's earlier positions.
   planned.log.version =
       derived_name(join(planned.log.publications, [&](const auto& name) {
-        return log.publications.contains(name) ? log.publications.at(name).oid : "";
+        return log.publications.contains(name) ? log.publications.at(name).version : "";
       })).substr(6);
 }
 

@@ -31,13 +31,7 @@ public:
     auto found = table.is_mirror() ? plan_mirror() : plan_application_table();
     if (!found && binding_.needs_decrypting())
       found = check_scope(contracts::permission::decrypt);
-    if (found) {
-      builder_.record(name_, table_events::blocked{builder_.state.local_height.value_or(0)});
-      found->table = name_;
-      out_.problems.push_back(std::move(*found));
-      out_.can_send = out_.can_send && !table.sends();
-      return;
-    }
+    if (found) return block(std::move(*found));
     // It misses changes meanwhile, or loses its values.
     if (!binding_.receives || out_.with_load.size() > earlier_steps)
       builder_.record(name_, table_events::invalidated{});
@@ -65,6 +59,45 @@ private:
     builder_.record(
         name_, table_events::registered{role, binding_.settings.chain, binding_.table.sql_name,
                                         builder_.input.now_ms, binding_.settings.sends()});
+  }
+
+  /// R2.9. The inbox needs only keys and names of fields, so it can hold the changes of a table
+  /// that has followed the chain until now. Any other catches up afterwards (R1.5).
+  void block(problem found) {
+    const auto& table = binding_.settings;
+    binding_.receives = binding_.receives && !table.is_mirror() && table.map.empty()
+                        && was_loaded() && state().receiving == receiving_phase::live;
+    if (!binding_.receives)
+      builder_.record(name_, table_events::blocked{builder_.state.local_height.value_or(0)});
+    found.table = name_;
+    out_.problems.push_back(std::move(found));
+    if (table.is_mirror()) return;
+    if (!state().verified.fingerprint.empty()) // R6.1
+      builder_.record(name_, table_events::catalog_seen{"blocked"});
+    binding_.is_blocked = true;
+    binding_.fields.clear();
+    binding_.rules.chain = table.chain;
+    if (binding_.declared != nullptr) {
+      bind_recorded_columns();
+      set_rules();
+    }
+    out_.blocked.push_back(std::move(binding_));
+  }
+
+  void bind_recorded_columns() {
+    const auto& declared = *binding_.declared;
+    for (const auto& [name, meaning] : recorded_columns(state(), declared)) {
+      const auto* field = declared.find_field(meaning);
+      if (field == nullptr || !is_listed(binding_.settings.columns, name)
+          || binding_.column_of(meaning) != nullptr)
+        continue;
+      auto shared = with_new_column(sql_, declared, *field);
+      if (const auto* present = binding_.table.find(name)) shared.column.kind = present->kind;
+      shared.column.name = shared.rule.column = name;
+      const auto place =
+          std::ranges::upper_bound(binding_.fields, field, {}, &field_binding::field);
+      binding_.fields.insert(place, std::move(shared));
+    }
   }
 
   problem unreadable() const {
@@ -282,6 +315,7 @@ private:
                          ? "Kafka has no event in " + builder_.file.kafka->topic_of(name_)
                          : "there is no such table"};
     if (auto found = check_table()) return found;
+    if (auto found = check_columns()) return found;
     if (auto found = !exists || state().is_created ? plan_created_table() : std::nullopt)
       return found;
     if (auto found = bind_columns(builder_, binding_, exists)) return found;
@@ -335,6 +369,13 @@ private:
     if (const auto& known = state().sql_name; !known.empty() && known != table.sql_name)
       return problem{foreign_table, "this name meant " + known + ", and now means "
                                         + table.sql_name + "; rename one of them"};
+    if (const auto& grant = binding_.receives ? table.write_grant : table.read_grant;
+        !grant.empty() && was_loaded() && (!binding_.receives || state().receives_from)) {
+      out_.later_grants.insert(grant);
+      return problem{missing_grant,
+                     "the user of the database has lost a right; an administrator can run: "
+                         + grant};
+    }
     if (!table.failed_precondition.empty())
       return problem{unsupported_table, table.failed_precondition};
     if (const auto& functions = table.foreign_functions; // R5.1
@@ -361,6 +402,19 @@ private:
                            + reference.parent_table
                            + " too, or use RESTRICT instead of CASCADE or SET NULL"};
     return {};
+  }
+
+  /// R3.1. MariaDB and MySQL go on capturing by name, so it is not enough that the change is
+  /// taken back.
+  first_problem check_columns() {
+    const auto cause =
+        why_columns_are_doubted(binding_.settings, binding_.table, *binding_.declared, state());
+    if (cause.empty()) return {};
+    if (builder_.state.is_set_up())
+      builder_.record(name_, table_events::columns_doubted{cause});
+    builder_.note_schema_change(name_, cause);
+    return problem{doubted_columns,
+                   cause + ", so it waits for `tally sync accept " + builder_.file.path + "`"};
   }
 
   /// A table that goes both ways is created if it is missing, and later gets the columns that

@@ -108,6 +108,8 @@ logged_change change_of_all_rows(const table_binding& binding, bool is_truncate)
 streaming::link_reader links_in(const plan& planned) {
   return [&planned](const logged_change& change) -> streaming::row_links {
     const auto* binding = planned.sender_of(change.key.table);
+    for (const auto& blocked : planned.blocked)
+      if (&blocked.rules == change.table) binding = &blocked;
     const auto* row = change.request.arguments.as<value_map>();
     if (binding == nullptr || row == nullptr) return {};
     return {ids_of(binding->identities, *row), ids_of(binding->parents, *row)};

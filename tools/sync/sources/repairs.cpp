@@ -537,11 +537,18 @@ private:
   std::string floor_;
 };
 
-result<std::vector<std::uint64_t>> due_groups(local_database& local, std::uint64_t first,
-                                              std::uint64_t last, std::uint64_t count) {
-  TALLYMESH_TRY(
-      const auto rows,
-      local.ours().select("due_groups", {{"first", first}, {"last", last}, {"count", count}}));
+result<std::vector<std::uint64_t>> due_groups(const plan& planned, local_database& local,
+                                              std::uint64_t first, std::uint64_t last,
+                                              std::uint64_t count) {
+  std::vector<std::string> blocked{""}; // R2.9
+  for (const auto& binding : planned.blocked)
+    blocked.push_back(binding.settings.chain);
+  TALLYMESH_TRY(const auto rows,
+                local.ours().select(
+                    "due_groups", {{"first", first},
+                                   {"last", last},
+                                   {"count", count},
+                                   {"blocked_tables", local.ours().sql().text_list(blocked)}}));
   std::vector<std::uint64_t> groups;
   for (const auto& row : rows)
     groups.push_back(row.number("group_id"));
@@ -558,7 +565,8 @@ result<void> merge_groups_of_whole_tables(repair_job& job) {
       TALLYMESH_TRY(const auto known,
                     job.held.look_up({streaming::all_rows_of(table), {table, ""}}));
       for (const auto& [key, row] : known) {
-        TALLYMESH_TRY(const auto due, due_groups(job.local, row.group, row.group, 1));
+        TALLYMESH_TRY(const auto due,
+                      due_groups(job.planned, job.local, row.group, row.group, 1));
         if (due.empty()) continue;
         TALLYMESH_TRY(const auto others,
                       ours.select("groups_of_table", key_range_of(ours.sql(), table)));
@@ -606,8 +614,8 @@ result<void> repair_group(repair_job& job, std::uint64_t group) {
 
 } // namespace
 
-result<bool> has_due_groups(local_database& local) {
-  TALLYMESH_TRY(const auto groups, due_groups(local, 1, INT64_MAX, 1));
+result<bool> has_due_groups(const plan& planned, local_database& local) {
+  TALLYMESH_TRY(const auto groups, due_groups(planned, local, 1, INT64_MAX, 1));
   return !groups.empty();
 }
 
@@ -624,7 +632,7 @@ result<void> repair_rows(const plan& planned, local_database& local, chain_view&
   std::uint64_t last_group = 0;
   for (;;) {
     TALLYMESH_TRY(const auto groups,
-                  due_groups(local, last_group + 1, before.last_number, 1000));
+                  due_groups(planned, local, last_group + 1, before.last_number, 1000));
     if (groups.empty()) break;
     for (const auto group : groups) {
       TALLYMESH_CHECK(repair_group(job, last_group = group));

@@ -9,7 +9,7 @@
 namespace tallymesh::tally::sync {
 
 /// Whether a group waits for nothing but a repair.
-result<bool> has_due_groups(local_database& local);
+result<bool> has_due_groups(const plan& planned, local_database& local);
 
 /// `sender` must be drained, and is so afterwards. Errors: also overloaded, if it is to be
 /// repeated at another point.

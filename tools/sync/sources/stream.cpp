@@ -90,7 +90,7 @@ private:
   /// Also reads what people and comparisons have asked for.
   result<void> look_for_repairs() {
     TALLYMESH_CHECK(sender_->look_at_held_rows());
-    TALLYMESH_TRY(has_due_groups_, has_due_groups(local_));
+    TALLYMESH_TRY(has_due_groups_, has_due_groups(plan_, local_));
     return {};
   }
   bool needs_repair() const {

@@ -55,6 +55,7 @@ select group_id from {tally_held} where status in ('refused', 'paused')
 -- The comparison of a whole table finds the causes again.
 select group_id from {tally_held} where status = 'waiting' and group_id between {first} and {last}
   and (group_id not in ({groups_with_causes}) or row_key = chain_table || ':*')
+  and group_id not in (select group_id from {tally_held} where chain_table in {blocked_tables})
 group by group_id order by group_id limit {count}
 
 -- name: groups_of_table

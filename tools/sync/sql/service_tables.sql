@@ -11,13 +11,14 @@
   is_created smallint,
   sending varchar(16), receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
   suspicion {long_text}, comparing {long_text}, skipped {long_text}, differences bigint, accepted {long_text},
-  compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32), witness {long_text}, witness_entry bigint){table_options};
+  compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32), witness {long_text}, witness_entry bigint,
+  doubted_columns {long_text}){table_options};
 
 -- name: create_tally_columns
--- One row for each column that is shared, or once was.
+-- One row for each column of a shared table, and each that was once shared.
 {create_service_table} {tally_columns} (
   local_table {name_text}, column_name {name_text}, field varchar(200), column_id varchar(32),
-  type_digest varchar(32), backfill varchar(16), last_backfilled bigint, awaits_values smallint,
+  place bigint, type_digest varchar(32), backfill varchar(16), last_backfilled bigint, awaits_values smallint,
   primary key (local_table, column_name)){table_options};
 
 -- name: create_tally_outbox
@@ -114,3 +115,7 @@ create table if not exists
 -- name: grant_for_new_table
 -- name: grant_for_triggers
 -- name: script_start
+-- name: begin_trial
+-- name: probe_for_new_table
+-- name: probe_for_triggers
+-- name: shape_of_table

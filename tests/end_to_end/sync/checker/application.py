@@ -12,6 +12,13 @@ SMALL_TABLE = range(1, 13)  # enough rows for a pause, if the table loses all
 ROWS_IN_PARTS = 1200  # too many for one operation
 ORDINARY_TABLES = ['accounts', 'orders', 'probes']
 
+# Tables whose definitions change. Only the source has them.
+PRIVATE_MARK = 'marked-as-private'  # the value of the local column `secret`
+PROFILES = ('create table profiles (id bigint primary key, note varchar(40), secret varchar(40), visits bigint)',
+            f"insert into profiles values (1, 'public', '{PRIVATE_MARK}', 0)")
+SETTINGS = ('create table settings (id bigint primary key, obsolete bigint, level bigint)',)
+CALLS = ('create table calls (id bigint primary key) partition by range (id)', 'create table calls_1 partition of calls for values from (0) to (100)')
+
 
 def create_table(table, database, is_source):
     """Only the partners have the table regions, so they can reject an account that the source has accepted."""

@@ -67,6 +67,10 @@ class Mesh:
         rows = [each['row'] for each in json.loads(self._request('/v1/tables/distribution.open_transactions/rows'))['rows']]
         return [row['state'] for row in rows if row['account'].startswith('sync-')]
 
+    def stores(self, text):
+        """Whether any operation has brought it, also one that was refused. With --null-data, grep skips the holes of the stores."""
+        return subprocess.run(['grep', '--recursive', '--null-data', '--quiet', '--fixed-strings', text, self.path]).returncode == 0
+
     def has_row(self, row):
         try:
             return bool(self._request(f'/v1/tables/shop.{row[0]}/rows/{row[1]}'))

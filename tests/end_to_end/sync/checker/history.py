@@ -14,6 +14,7 @@ class Violation(Exception):
 
     WHOLE, EQUAL, STATUS, BOUNDED = '1 (whole)', '2 (it ends equal)', '3 (status is true)', '4 (bounded)'
     ONCE, PROGRESS = 'that a change takes effect once', 'that unrelated work goes on'
+    PRIVATE = 'that only shared columns leave'
 
     def __init__(self, promise, evidence):
         super().__init__(f'the promise {promise} is broken: {evidence}')

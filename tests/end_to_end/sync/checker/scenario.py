@@ -9,7 +9,7 @@ import time
 from contextlib import ExitStack, closing
 
 from administrator import Administrator
-from application import ORDINARY_TABLES, Application, create_table
+from application import ORDINARY_TABLES, PRIVATE_MARK, PROFILES, Application, create_table
 from connector import Connector
 from databases import PRODUCTS
 from deployment import Mesh, Reader, Site
@@ -25,6 +25,7 @@ class Scenario:
         self.numbers = itertools.count(10_000)
         self.history, self.lock = History(), threading.Lock()
         self.tables = list(dict.fromkeys(ORDINARY_TABLES + [table for trouble in plan.troubles for table in trouble.tables]))
+        self.source_tables = [table for trouble in plan.troubles for table in trouble.source_tables]
         self.mesh, self.connector = Mesh(options.programs, directory), None
         self.sites, self.applications = [], []
         self.objectionable_rows = set()  # these cause a wait, so a person may give them up by name
@@ -72,6 +73,7 @@ class Scenario:
         self._is_deciding = False
         self.work()
         administrator.settle(may_decide=False)
+        self._check_source_tables()
         for site in self.sites:
             site.reader.stop()
             site.terminate()
@@ -149,6 +151,12 @@ class Scenario:
             if any(copy['action'] == 'update' for copy in copies) or re.search('local change|may differ', site.status().stdout):
                 raise Violation(Violation.STATUS, f'`status` or `undo` reports a local change at {site.name}, where nobody writes')
 
+    def _check_source_tables(self):
+        if PROFILES in self.source_tables and self.mesh.stores(PRIVATE_MARK):
+            raise Violation(Violation.PRIVATE, 'a value of profiles.secret has reached the chain')
+        if self.source_tables and (compared := self.source.sync('verify', self.source.file, must_succeed=False)).returncode:
+            raise Violation(Violation.STATUS, f'`status` exits with 0, but `verify` says:\n{compared.stdout}')
+
     def add_site(self, name, product, **role):
         site = Site(name, self.mesh, PRODUCTS[product](self.options.servers, self.directory, name), **role)
         self.cleanup.callback(site.close)
@@ -172,6 +180,8 @@ class Scenario:
             if site.writes:
                 self.applications.append(self.cleanup.enter_context(closing(Application(site, place, self))))
         self.applications[0].load(self.tables)
+        for statement in itertools.chain(*self.source_tables):
+            self.applications[0].session(statement)
 
         self._adopt()
         for site in self.sites[1:]:
@@ -196,6 +206,8 @@ class Scenario:
             options = ['--capture', 'log' if self.plan.source == 'log' else 'triggers']
         if 'counters' in self.tables and not self.plan.keeps_rows:
             options += ['--counters', 'counters.amount']
+        if PROFILES in self.source_tables:
+            options += ['--except', 'profiles.secret']
         source.sync('adopt', '--file', source.file, '--db', source.database.url, '--contract', 'shop', *options)
         if self.plan.writers == 2:  # both belong to the one party of the mesh, so `adopt` expects no other writer
             file = source.host.directory / source.file

@@ -8,12 +8,12 @@ import shutil
 import signal
 import sqlite3
 import time
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from typing import Callable
 
 from administrator import Administrator
-from application import COUNTERS, ROWS_IN_PARTS, SMALL_TABLE, SPARE_ACCOUNTS
+from application import CALLS, COUNTERS, PRIVATE_MARK, PROFILES, ROWS_IN_PARTS, SETTINGS, SMALL_TABLE, SPARE_ACCOUNTS
 from history import Violation
 
 MAX_BYTES_PER_ROW = 1000  # by which each further row of a transaction may raise the peak memory of a process
@@ -27,6 +27,7 @@ class Trouble:
     name: str
     begin: Callable
     tables: tuple
+    source_tables: tuple  # the statements for those that only the source has
     applies: Callable  # to a plan
     needs_person: bool
     comes_first: bool  # it measures, so nothing else may wait yet
@@ -37,9 +38,9 @@ class Trouble:
 TROUBLES = {}
 
 
-def trouble(*tables, applies=lambda plan: True, needs_person=False, comes_first=False, recurs=False, weight=1):
+def trouble(*tables, source_tables=(), applies=lambda plan: True, needs_person=False, comes_first=False, recurs=False, weight=1):
     def register(begin):
-        TROUBLES[begin.__name__] = Trouble(begin.__name__, begin, tables, applies, needs_person, comes_first, recurs, weight)
+        TROUBLES[begin.__name__] = Trouble(begin.__name__, begin, tables, tuple(source_tables), applies, needs_person, comes_first, recurs, weight)
     return register
 
 
@@ -452,3 +453,77 @@ def unfinished_transactions(scenario):
     scenario.note(f'{sent:,} bytes were sent, and {growth:,} stored')
     if growth > MAX_STORED_PER_SENT_BYTE * sent:
         raise Violation(Violation.BOUNDED, f'a client has sent {sent:,} bytes, for which a partner stores {growth:,}')
+
+
+# --- Definitions. They change in tables of the source that no partner receives, because the readers' queries would fail.
+
+def has_own_catalog(plan):
+    return plan.source != 'kafka'
+
+
+def keeps_its_state(scenario):
+    """A process without a state does not begin while a table has a problem."""
+    return scenario.plan.source != 'log' or not {'old_state_file', 'standby'} & {each.name for each in scenario.plan.troubles}
+
+
+def change_definition(scenario, *statements):
+    """While the process runs, or while it is stopped."""
+    with stopped(scenario, scenario.source) if scenario.random.random() < 0.5 else nullcontext():
+        for statement in statements:
+            scenario.applications[0].session(statement)
+
+
+def add_profile(scenario):
+    """The shared column comes first, whatever its name is now."""
+    return f"insert into profiles values ({next(scenario.numbers)}, 'public', '{PRIVATE_MARK}', 0)"
+
+
+@trouble(applies=has_own_catalog, source_tables=[PROFILES])
+def swapped_columns(scenario):
+    """A migration gives the private column the name of a shared one. PostgreSQL and SQLite must also see through a rollback."""
+    if not keeps_its_state(scenario):
+        return None
+    swap = [f'alter table profiles rename column {old} to {new}' for old, new in [('note', 'aside'), ('secret', 'note'), ('aside', 'secret')]]
+    is_taken_back = scenario.plan.source != 'mariadb' and scenario.random.random() < 0.5
+    change_definition(scenario, *swap, add_profile(scenario), *swap * is_taken_back)
+    application = scenario.applications[0]
+    commit_with_account(application, 'with a profile', lambda statements: statements.session(add_profile(scenario)))
+    scenario.may_need_person = True
+    return lambda: scenario.source.sync('accept', scenario.source.file, '--except', 'profiles.note', '--yes', must_succeed=False)
+
+
+@trouble(applies=lambda plan: plan.source in ('postgresql', 'log', 'mariadb'), source_tables=[SETTINGS])
+def changed_columns(scenario):
+    """A column is dropped, and another one gets a new type and other values."""
+    if not keeps_its_state(scenario):
+        return None
+    retype = 'modify level smallint' if scenario.plan.source == 'mariadb' else 'alter level type smallint using level + 1'
+    change_definition(scenario, 'insert into settings values (1, 1, 1)', 'alter table settings drop column obsolete',
+                      'insert into settings values (2, 2)', f'alter table settings {retype}')
+    commit_with_account(scenario.applications[0], 'with a setting', lambda statements: statements.session('insert into settings values (3, 3)'))
+    scenario.may_need_person = True
+    return lambda: scenario.source.sync('accept', scenario.source.file, '--yes', must_succeed=False)
+
+
+@trouble(applies=lambda plan: plan.source_product == 'postgresql', source_tables=[CALLS])
+def short_lived_partition(scenario):
+    """Its rows are gone without a delete."""
+    change_definition(scenario, 'create table calls_2 partition of calls for values from (100) to (200)',
+                      'insert into calls values (1), (101)', 'drop table calls_2')
+    scenario.may_need_person = True
+
+
+@trouble('guarded', applies=lambda plan: 'postgresql' in (plan.source_product, *plan.targets))
+def row_security(scenario):
+    """At one site, a table cannot be read or written for a while. Its transactions must wait as a whole."""
+    sites = [site for site in scenario.sites if site.database.product == 'postgresql' and not site.is_mirror
+             and (site is not scenario.source or keeps_its_state(scenario))]
+    if not sites:
+        return None
+    site = scenario.random.choice(sites)
+    session = scenario.cleanup.enter_context(closing(site.database.connect()))
+    session('create policy all_rows on guarded using (true); alter table guarded enable row level security, force row level security')
+    if not scenario.wait_until(lambda: 'row-level security' in site.log.read_text()):
+        raise Violation(Violation.STATUS, f'the process of {site.name} does not name the row security')
+    commit_with_account(scenario.applications[0], 'with a guarded row', lambda statements: statements.insert('guarded'))
+    return lambda: session('alter table guarded disable row level security')

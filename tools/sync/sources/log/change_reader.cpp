@@ -4,11 +4,40 @@ namespace tallymesh::tally::sync {
 
 using streaming::logged_change;
 
+/// R3.1: the log has no ids of columns, only their names in order. These mean the columns of
+/// the plan if nothing has happened between the two but that columns were added, or shared ones
+/// renamed.
+static bool has_same_columns(const table_binding& binding, std::vector<std::string> logged) {
+  const auto& table = binding.table;
+  std::erase_if(logged, [&](const std::string& name) {
+    return table.find(name) != nullptr && table.find(name)->is_generated;
+  });
+  auto name = logged.begin();
+  for (const auto& column : table.columns) {
+    if (column.is_generated || name == logged.end()) continue;
+    const auto had_name = [&](const field_binding& shared) {
+      return shared.column.name == column.name
+             && std::ranges::count(shared.former_columns, *name) > 0
+             && table.find(*name) == nullptr;
+    };
+    if (*name != column.name && std::ranges::none_of(binding.fields, had_name)) return false;
+    ++name;
+  }
+  return true;
+}
+
 void change_reader::learn(const pgoutput::relation& described) {
   relations_.erase(described.oid);
-  const auto* binding = binding_of(described.oid);
-  if (binding == nullptr) return;
+  const auto* binding = columns_of(described.oid);
+  // R6.1: a partition is described after its table. It can have come and gone since the last
+  // look at the catalog.
+  const auto parent_oid = std::exchange(last_described_, described.oid);
+  if (const auto* parent = binding_of(parent_oid);
+      binding == nullptr && parent != nullptr && parent->table.is_partitioned
+      && std::ranges::count(parent->table.parts, std::to_string(described.oid)) == 0)
+    with_lost_partitions_.insert(parent_oid);
   const auto& names = described.columns;
+  if (binding == nullptr || !(binding->is_blocked || has_same_columns(*binding, names))) return;
   relation found{names.size(), {}};
   for (const auto& shared : binding->fields) {
     auto column = std::ranges::find(names, shared.column.name);
@@ -37,12 +66,32 @@ const table_binding* change_reader::binding_of(std::uint32_t oid) const {
   return found == plan_.log.tables.end() ? nullptr : plan_.of_local(found->second);
 }
 
-std::optional<logged_change> change_reader::read(const pgoutput::change& change) const {
+const table_binding* change_reader::columns_of(std::uint32_t oid) const {
+  if (const auto* binding = binding_of(oid);
+      binding != nullptr || !plan_.log.tables.contains(oid))
+    return binding;
+  const auto* blocked = plan_.blocked_table(plan_.log.tables.at(oid));
+  return blocked->fields.empty() ? nullptr : blocked;
+}
+
+std::vector<const table_binding*> change_reader::blocked_as(std::uint32_t oid) const {
+  const auto& names = plan_.log.tables;
+  std::vector<const table_binding*> found;
+  for (const auto& binding : plan_.blocked)
+    if (binding.sends_by_log
+        && (names.contains(oid) ? names.at(oid) == binding.settings.local
+                                : binding.table.columns.empty()))
+      found.push_back(&binding);
+  return found;
+}
+
+std::optional<logged_change> change_reader::read(const pgoutput::change& change) {
   using enum pgoutput::column_value::kind;
   const auto described = relations_.find(change.oid);
-  if (described == relations_.end()) return std::nullopt;
+  if (with_lost_partitions_.erase(change.oid) > 0 || described == relations_.end())
+    return std::nullopt;
   const auto& [width, columns, lacks_owner] = described->second;
-  const auto& binding = *binding_of(change.oid);
+  const auto& binding = *columns_of(change.oid);
   const auto* assumed = lacks_owner ? binding.constant_owner() : nullptr;
   const auto &old_row = change.old_row, &new_row = change.new_row;
   if ((!old_row.empty() && old_row.size() != width)

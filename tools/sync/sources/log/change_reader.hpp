@@ -18,11 +18,16 @@ public:
   bool is_applied() const { return is_applied_; }
   /// Null if the table is not shared.
   const table_binding* binding_of(std::uint32_t oid) const;
-  /// Nothing if the log has other columns or another replica identity than the plan. The table
-  /// must be shared.
-  std::optional<streaming::logged_change> read(const pgoutput::change& change) const;
+  /// R2.9: the blocked tables that it can be. One that was renamed or dropped has no oid.
+  std::vector<const table_binding*> blocked_as(std::uint32_t oid) const;
+  /// Nothing if the log has other columns, partitions or another replica identity than the
+  /// plan. Of a blocked table, it is only what its names suggest.
+  std::optional<streaming::logged_change> read(const pgoutput::change& change);
 
 private:
+  /// Also of a blocked table. Null if it has no fields.
+  const table_binding* columns_of(std::uint32_t oid) const;
+
   struct relation {
     std::size_t width = 0;
     std::vector<std::size_t> columns; ///< for each field; SIZE_MAX if it has none
@@ -31,6 +36,8 @@ private:
 
   const plan& plan_;
   std::map<std::uint32_t, relation> relations_; ///< those that have all shared columns
+  std::uint32_t last_described_ = 0;
+  std::set<std::uint32_t> with_lost_partitions_;
   bool is_applied_ = false;
 };
 

@@ -49,7 +49,16 @@ public:
 
     has_slot_ = found.slot_lsn.has_value();
     TALLYMESH_TRY(const auto state, local_.state());
+    // R3.1: with a new file of the state, only the chain knows which columns were shared.
+    const bool has_other_columns =
+        found.position && !state.has_read_log && found.position->columns != plan_.log.columns;
     const auto note_start = [&]() -> result<void> {
+      for (const auto& binding : plan_.tables)
+        if (has_other_columns && !binding.local_columns(binding.table).empty())
+          TALLYMESH_CHECK(local_.change_table(
+              binding.settings.local,
+              table_events::columns_doubted{
+                  "the state is new, and the chain has last got other columns"}));
       for (const auto& [oid, name] : plan_.log.tables) { // L2, L6
         if (found.position && (!state.has_read_log || from.has_lost_rows))
           TALLYMESH_CHECK(local_.change_table(name, table_events::load_finished{}));
@@ -59,7 +68,9 @@ public:
       return local_.set_state({{state_key::has_read_log, "yes"}});
     };
     TALLYMESH_CHECK(local_.ours().transaction(note_start));
+    if (has_other_columns) return make_error(errc::expired, "columns have changed");
     auto position = start_of_stream_ = found.position.value_or(log_position());
+    position.columns = plan_.log.columns;
     position.source = found.identity;
     chain_lsn_ = has_slot_ ? position.lsn : 0;
     cursor_.emplace(std::move(position), found.slot_lsn.value_or(0));
@@ -330,7 +341,8 @@ private:
   result<void> take(std::monostate, transaction_sink&) { return {}; }
   result<void> take(const pgoutput::relation& described, transaction_sink&) {
     changes_.learn(described);
-    return {};
+    const auto* binding = changes_.binding_of(described.oid);
+    return binding == nullptr ? result<void>() : local_.check_shape(binding->table);
   }
   result<void> take(const pgoutput::logical_message& emitted, transaction_sink&) {
     changes_.learn(emitted);
@@ -353,8 +365,11 @@ private:
     TALLYMESH_TRY(const auto state, cursor_->count_change());
     const auto deleted = std::exchange(last_deleted_, {});
     const auto* binding = loaded_binding(change.oid, state);
-    if (binding == nullptr) return {};
     auto logged = changes_.read(change);
+    if (binding == nullptr)
+      return yield_blocked(
+          change.oid, {entry_action::load, {}, logged ? logged->request.arguments : value()},
+          state, sink);
     if (!logged) return yield(change_of_all_rows(*binding, false), state, sink);
     if (logged->is_delete() && binding->table.is_partitioned) last_deleted_ = logged->key;
     logged->is_attached =
@@ -364,10 +379,25 @@ private:
   result<void> take(const pgoutput::truncate& truncated, transaction_sink& sink) {
     if (changes_.is_applied()) return {};
     TALLYMESH_TRY(const auto state, cursor_->count_change());
-    for (const auto oid : truncated.oids)
-      if (const auto* binding = loaded_binding(oid, state)) {
-        TALLYMESH_CHECK(yield(change_of_all_rows(*binding, true), state, sink));
-      }
+    for (const auto oid : truncated.oids) {
+      const auto* binding = loaded_binding(oid, state);
+      TALLYMESH_CHECK(binding == nullptr
+                          ? yield_blocked(oid, {entry_action::truncate}, state, sink)
+                          : yield(change_of_all_rows(*binding, true), state, sink));
+    }
+    return {};
+  }
+
+  /// R2.9: the transaction waits for a repair of the whole table. The row in `request` only
+  /// tells what refers to it (R7.2).
+  result<void> yield_blocked(std::uint32_t oid, const step& request,
+                             log_cursor::change_state state, transaction_sink& sink) {
+    if (state == log_cursor::change_state::repeated) return {};
+    for (const auto* binding : changes_.blocked_as(oid)) {
+      auto change = change_of_all_rows(*binding, false);
+      change.request = request;
+      TALLYMESH_CHECK(yield(std::move(change), state, sink));
+    }
     return {};
   }
 

@@ -14,6 +14,7 @@ result<log_snapshot> log_snapshot::import(const settings& file, const plan& plan
 result<void> log_snapshot::lock(const table_binding& binding) {
   if (!locked_.insert(&binding).second) return {};
   TALLYMESH_CHECK(reader_.execute("lock_for_load", {{"table", binding.table.sql_name}}));
+  TALLYMESH_CHECK(reader_.check_shape(binding.table));
   const auto& tables = plan_->log.tables;
   const auto oid = std::ranges::find(tables, binding.settings.local,
                                      &decltype(log_plan::tables)::value_type::second)

@@ -134,6 +134,40 @@ result<void> sender_driver::read_entries(sending::window_read& window,
     change.is_frozen = chain_.is_frozen(row.target);
     window.entries.push_back(std::move(change));
   }
+  return check_definitions(rows);
+}
+
+/// The plan can be some seconds old, but a definition is committed before the changes that
+/// follow it. So we look after the entries were read. Errors: also expired.
+result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) {
+  const bool is_by_name = local_.sql().traits.captures_by_name;
+  std::set<const table_binding*> checked;
+  std::map<const table_binding*, const char*> suspected; // R6.1
+  for (const auto& row : rows) {
+    const std::string_view image = row.arguments;
+    const bool is_in_partition = image.starts_with(partition_mark);
+    const auto* binding =
+        is_by_name || is_in_partition ? plan_.of_local(row.local_table) : nullptr;
+    if (binding == nullptr) continue;
+    const auto& table = binding->table;
+    const auto is_its_partition = [&](const std::string& oid) {
+      return image.substr(partition_mark.size()).starts_with(oid + '"');
+    };
+    if (is_in_partition && std::ranges::none_of(table.parts, is_its_partition))
+      suspected[binding] = "a partition with new rows has gone";
+    if (is_by_name && image.find('"' + incomplete_mark + '"') != image.npos)
+      suspected[binding] = "its triggers have missed a column";
+    // R3.1
+    if (suspected.contains(binding)
+        || (is_by_name && !checked.contains(binding) && !binding->local_columns(table).empty()))
+      checked.insert(binding);
+  }
+  for (const auto* binding : checked) {
+    TALLYMESH_CHECK(local_.check_shape(binding->table));
+  }
+  for (const auto& [binding, cause] : suspected) {
+    TALLYMESH_CHECK(local_.suspect(binding->settings.local, cause));
+  }
   return {};
 }
 
@@ -173,18 +207,21 @@ result<void> sender_driver::sum_up(sending::split_transaction& whole) {
   if (!whole.is_blocked && last_decision_) {
     TALLYMESH_TRY(whole.is_blocked, is_behind_held());
   }
-  if (whole.stage != sending::split_stage::queued) return {};
+  const bool is_queued = whole.stage == sending::split_stage::queued;
+  if (!is_queued && plan_.blocked.empty()) return {};
   TALLYMESH_TRY(const auto kinds,
                 local_.select("balance_of_parts", {{"parts", splits_.is_part_of(*split_)}}));
   for (const auto& row : kinds) {
     const auto* binding = plan_.of_local(row["local_table"]);
-    whole.balance.add(
-        {.action = enum_named<entry_action>(row["action"]).value_or(entry_action::store),
-         .table = binding != nullptr ? &binding->rules : nullptr,
-         .key = {row["target"], ""},
-         .decision = enum_named<decision>(row["decision"]).value_or(decision::none),
-         .is_judged = row.is_true("is_judged")},
-        row.number("entries"));
+    whole.is_blocked = whole.is_blocked || plan_.blocked_table(row["local_table"]) != nullptr;
+    if (is_queued)
+      whole.balance.add(
+          {.action = enum_named<entry_action>(row["action"]).value_or(entry_action::store),
+           .table = binding != nullptr ? &binding->rules : nullptr,
+           .key = {row["target"], ""},
+           .decision = enum_named<decision>(row["decision"]).value_or(decision::none),
+           .is_judged = row.is_true("is_judged")},
+          row.number("entries"));
   }
   return {};
 }

@@ -33,6 +33,7 @@ private:
 
   result<void> read_entries(sending::window_read& window, const std::string& condition,
                             const sending::read_window& request);
+  result<void> check_definitions(std::span<const outbox_row> rows);
   result<void> read_turn(sending::window_read& window, const sending::read_window& request);
   result<void> sum_up(sending::split_transaction& whole);
   result<bool> is_behind_held();

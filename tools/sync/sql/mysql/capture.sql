@@ -3,6 +3,10 @@
 -- name: create_capture_trigger
 create trigger {trigger} {event} on {table} for each row {body}
 
+-- name: probe_for_triggers
+-- R8.8: the server checks the rights before it misses the column.
+create trigger tally_probe after insert on {table} for each row set @tally_probe = new.tally_no_such_column
+
 -- name: drop_trigger
 drop trigger {trigger}
 
@@ -27,8 +31,8 @@ unlock tables
 
 -- name: capture_body
 capture: begin
-  declare new_row, old_row longtext {exact_collation};
-  -- If a column is gone, or the row is longer than max_allowed_packet, the application goes on, and the outbox shows the loss.
+  declare new_row, old_row, tally_member longtext {exact_collation};
+  -- If the row is longer than max_allowed_packet, the application goes on, and the outbox shows the loss.
   declare exit handler for 1054, 1301 {insert_entry_without_rows};
   -- insert_id would choose the number of the entry.
   if @@session.insert_id <> 0 then
@@ -40,17 +44,33 @@ capture: begin
     insert into tally_outbox (number, status) values (-1, '');
     signal sqlstate '45000' set message_text = 'tally_outbox is not the table of tally sync';
   end;
-  set new_row = {new_json};
-  set old_row = {old_json};
+  begin
+    -- If a column is gone, the others are read one by one. It may only have another name for a moment, so the entry is marked.
+    declare exit handler for 1054 begin
+      declare continue handler for 1054 begin end;
+      set new_row = if({action} = 'delete', null, json_object({incomplete_mark}, 1));
+      {read_each_column}
+    end;
+    set new_row = {new_json};
+    set old_row = {old_json};
+  end;
   if not (new_row <=> old_row) then
-    {check_ignored_update}
-    {omit_long_values}
+    begin
+      declare continue handler for 1054 begin end;
+      {check_ignored_update}
+      {omit_long_values}
+    end;
     {set_transaction}
     insert into tally_outbox ({captured_columns})
     values ({table_name}, {target}, {action}, new_row, old_row, {transaction_id}, 0);
   end if;
   {release_staged}
 end
+
+-- name: add_member
+-- A statement that fails sets its variable to NULL.
+set tally_member = {member};
+      set {row}_row = json_merge_preserve(coalesce({row}_row, json_object()), coalesce(tally_member, json_object())), tally_member = null;
 
 -- name: omit_long_value
 -- R7.8

@@ -5,7 +5,8 @@
 table_schema = database() and table_name = {table_name}
 
 -- name: describe_user
-select current_user() as user_name, @@log_bin and @@binlog_format = 'STATEMENT' as logs_statements
+select current_user() as user_name, substring_index(version(), '.', 2) as version,
+  @@log_bin and @@binlog_format = 'STATEMENT' as logs_statements
 
 -- name: list_tables
 select table_name from information_schema.tables
@@ -28,6 +29,9 @@ select column_name as name, column_type as type, data_type as type_name, column_
   ordinal_position as version, character_set_name as charset, column_default as default_sql,
   privileges like '%insert%' or privileges like '%update%' as may_write
 from information_schema.columns where {is_this_table} order by ordinal_position
+
+-- name: shape_of_table
+select concat(' ', column_name) from information_schema.columns where {is_this_table} order by ordinal_position
 
 -- name: describe_indexes
 -- One row for each part of each index.

@@ -131,3 +131,7 @@ grant select, insert, update, trigger on tally_outbox to {user};
 
 -- name: grant_for_mysql_transactions
 grant select on performance_schema.events_transactions_current to {user}
+
+-- name: probe_for_new_table
+-- R8.8: the server checks the rights before it finds the same name twice.
+create table {table} (tally_probe int, tally_probe int)

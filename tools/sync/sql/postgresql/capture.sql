@@ -9,6 +9,23 @@ create function {function} returns trigger language plpgsql
 alter function {function} owner to {user};
 revoke all on function {function} from public;
 
+-- name: create_column_check
+-- R3.1. A trigger finds columns by their names, and a migration can give the name of a shared column to a private one. This
+-- function says whether the names still mean the columns that tally_columns has. It is declared immutable, so a session
+-- evaluates it only when it plans the trigger. The table is an argument, so each change of it makes a new plan.
+create function {has_columns_function}(regclass, text, text[]) returns boolean language plpgsql immutable
+  set search_path = {own_search_path} as {body};
+alter function {has_columns_function}(regclass, text, text[]) owner to {user};
+revoke all on function {has_columns_function}(regclass, text, text[]) from public;
+
+-- name: column_check_body
+begin
+  return not exists (
+    select from {known_columns} where local_table = $2 and column_name = any($3) and relation = $1 and {present_name} is distinct from column_name);
+end
+-- name: known_columns
+{tally_columns}, lateral (select split_part(column_id, ' ', 1)::oid, split_part(column_id, ' ', 2)::smallint) id (relation, number)
+
 -- name: revoke_function
 -- Default privileges can have given it to others.
 declare
@@ -64,26 +81,26 @@ begin
     return null;
   end if;
   begin
+    if not {has_columns_function}({table_literal}::regclass, {table_name}, {names}) then raise undefined_column; end if;
     if tg_op <> 'DELETE' then new_row := {new_json}; end if;
     if tg_op <> 'INSERT' then old_row := {old_json}; end if;
-  exception when undefined_column or datatype_mismatch then
-    -- A column has gone, or has another name or type. The application goes on, with a slower query, which finds a
-    -- renamed column by the id that tally_columns has for it.
+  exception when undefined_column or datatype_mismatch or undefined_table or invalid_schema_name or insufficient_privilege then
+    -- A column or the table has gone, or has another name or type. The application goes on, with a slower query, which finds
+    -- each column by the id that tally_columns has for it. Only a table that was restored has none.
     select 'select json_object(array[' || string_agg(quote_literal(label), ', ') || ']::text[], array['
         || string_agg(format('case when num_nulls(($1).%1$I) = 0 then concat(($1).%1$I) end', present), ', ') || '])::text'
       into query
       from (
-        select label, coalesce(
-          (select attname from pg_attribute where attrelid = tg_relid and attname = label),
-          (select attname from pg_attribute, {tally_columns} known
-           where attrelid = coalesce(pg_partition_root(tg_relid), tg_relid) and not attisdropped
-             and known.local_table = {table_name} and known.column_name = label and known.column_id = attrelid || ' ' || attnum)
-        ) as present from unnest({names}) label
+        select label, case when relation is not null then {present_name}
+          else (select attname::text from pg_attribute where attrelid = tg_relid and attname = label) end as present
+        from unnest({names}) label left join (select column_name, relation, number from {known_columns} where local_table = {table_name}) known
+          on column_name = label and relation = coalesce(pg_partition_root(tg_relid), tg_relid)
       ) labels where present is not null;
     if query is null then return new; end if;
     if tg_op <> 'DELETE' then execute query into new_row using new; end if;
     if tg_op <> 'INSERT' then execute query into old_row using old; end if;
   end;
+  {note_partition}
   {pair_moves}
   if new_row is distinct from old_row then
     {omit_long_values}
@@ -113,6 +130,10 @@ insert into {tally_outbox} ({captured_columns})
 -- name: check_partition
 -- Its owner could put this function on other tables.
 if pg_partition_root(tg_relid) is distinct from to_regclass({table_literal}) then return new; end if;
+
+-- name: note_partition
+-- R6.1: a partition can come, get rows and go, all while nobody looks at the catalog.
+if tg_op = 'INSERT' then new_row := {partition_mark} || tg_relid || '", ' || substr(new_row, 2); end if;
 
 -- name: pair_moves
 -- R6.3: a row that moves to another partition fires the triggers of a delete and an insert. So each change of a key is

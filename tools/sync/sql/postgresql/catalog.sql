@@ -86,8 +86,7 @@ select attname as name, format_type(atttypid, atttypmod) as type, coalesce(b.typ
   (select sql_name from {operators} o where o.oid = (
     select operator from {equalities} e where opcdefault and opcintype = coalesce(b.oid, t.oid) limit 1)) as equals,
   -- A row of the catalog gets another xmin with each change.
-  concat(attnum, ' ', pg_attribute.xmin,
-    (select string_agg(xmin::text, ' ' order by oid) from pg_enum where enumtypid in (t.oid, b.oid))) as version,
+  concat(attnum, ' ', pg_attribute.xmin, case when atttypid >= 16384 then ({version_of_type}) end) as version,
   (select string_agg('''' || replace(enumlabel, '''', '''''') || '''', ',' order by enumsortorder)
     from pg_enum where enumtypid in (t.oid, b.oid)) as choices,
   (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = attrelid and adnum = attnum) as default_sql,
@@ -100,8 +99,32 @@ select attname as name, format_type(atttypid, atttypmod) as type, coalesce(b.typ
   attrelid || ' ' || attnum as column_id
 from pg_attribute join pg_type t on t.oid = atttypid left join pg_type b on b.oid = t.typbasetype
 where attnum > 0 and not attisdropped and attrelid = {oid} order by attnum
+-- name: version_of_type
+-- Of the column's type, and of all types within it. A label or an attribute that changes there changes the column's values.
+with recursive within (oid) as (
+    select pg_attribute.atttypid union
+    select inner_type from within join pg_type y using (oid), lateral (
+      select y.typelem union all select y.typbasetype
+      union all select member.atttypid from pg_attribute member where member.attrelid = y.typrelid and member.attnum > 0
+      union all select rngsubtype from pg_range r where y.oid::text in (rngtypid::text, to_jsonb(r) ->> 'rngmultitypid')
+    ) parts (inner_type) where inner_type >= 16384)
+  select md5(string_agg(version::text, ' ' order by version::text)) from within join pg_type y using (oid), lateral (
+    select y.xmin union all select xmin from pg_enum where enumtypid = y.oid
+    union all select xmin from pg_attribute member where member.attrelid = y.typrelid and member.attnum > 0) parts (version)
 -- name: dependents
 select from pg_depend where refobjid = attrelid and refobjsubid = attnum
+
+-- name: shape_of_table
+-- Its columns and partitions. The names are those that a statement would find now, whatever snapshot this one has.
+with recursive parts (oid) as (select to_regclass({table_literal})::oid union select inhrelid from parts join pg_inherits on inhparent = oid)
+select attrelid || ' ' || attnum || ' ' || {present_name} from pg_attribute, lateral (select attrelid, attnum) id (relation, number)
+where attrelid = to_regclass({table_literal}) and attnum > 0 and not attisdropped
+union all
+select oid::text from parts
+-- name: present_name
+-- Of the column `number` of the table `relation`; NULL if it was dropped.
+case when has_column_privilege(relation, number, 'select') is not null
+    then (pg_identify_object_as_address('pg_class'::regclass, relation, number)).object_names[3] end
 
 -- name: find_sequence
 -- By its name in a default such as nextval('name'::text), which the catalog does not record as a dependency.
@@ -144,7 +167,7 @@ select 'application', rulename, ev_enabled::text, '' from pg_rewrite where ev_ty
 union all
 select 'part', oid::text, '', case relkind when 'p' then xmin::text else relfilenode::text end from pg_class where oid in {parts}
 union all
-select 'part', inhrelid::text, '', xmin::text from pg_inherits where inhrelid in {parts}
+select 'membership', inhrelid::text, '', xmin::text from pg_inherits where inhrelid in {parts}
 union all
 select 'function', proname, '', xmin::text from pg_proc p
 where {is_our_function} and (starts_with(proname, {mark}) or p.oid in (select tgfoid from pg_trigger where tgrelid = {oid}))
@@ -182,11 +205,12 @@ select concat_ws(' ', count(*), sum(xmin::text::bigint), pg_conf_load_time(), (s
 from (
   select xmin from pg_class where oid >= 16384 and relpersistence <> 't'
   union all select a.xmin from pg_attribute a join pg_class c on c.oid = attrelid
-    where c.oid >= 16384 and attrelid >= 16384 and relpersistence <> 't' and relkind in ('r', 'p') and attnum > 0
+    where c.oid >= 16384 and attrelid >= 16384 and relpersistence <> 't' and relkind in ('r', 'p', 'c') and attnum > 0
   union all select xmin from pg_proc where oid >= 16384
   union all select xmin from pg_constraint where oid >= 16384
   union all select xmin from pg_index where indexrelid >= 16384
   union all select xmin from pg_trigger union all select xmin from pg_rewrite union all select xmin from pg_attrdef
+  union all select xmin from pg_inherits union all select xmin from pg_type where oid >= 16384 and typtype in ('d', 'e', 'r')
   union all select xmin from pg_enum union all select xmin from pg_sequence union all select xmin from pg_namespace
   union all select xmin from pg_statistic_ext union all select xmin from pg_auth_members
   union all select xmin from pg_database where datname = current_database()
@@ -204,7 +228,7 @@ from pg_sequence join pg_class c on c.oid = seqrelid where seqrelid = {sequence_
 
 -- name: describe_user
 select current_setting('is_superuser') = 'on' as is_superuser,
-  current_setting('server_version_num')::int >= 150000 as can_grant_settings
+  current_setting('server_version_num')::int / 10000 as version
 
 -- name: grant_replica_role
 grant set on parameter session_replication_role to {user}

@@ -9,6 +9,7 @@ select current_setting('wal_level') as wal_level, current_setting('server_encodi
   least(current_setting('max_wal_senders')::int, current_setting('max_replication_slots')::int
     - (select count(*) from pg_replication_slots where not starts_with(slot_name, {slot}))) >= 2 as has_room,
   current_setting('server_version_num')::int >= 140000 as has_messages,
+  current_setting('server_version_num')::int >= 180000 as publishes_generated_columns,
   exists (select from pg_roles where rolname = current_user and (rolsuper or rolreplication)
     or rolname = 'rds_replication' and pg_has_role(oid, 'usage')) as may_replicate,
   has_database_privilege(current_database(), 'create') as may_create
@@ -16,13 +17,15 @@ select current_setting('wal_level') as wal_level, current_setting('server_encodi
 '\*|(^|[\s,("])tally($|[\s,)"])'
 
 -- name: describe_publications
-select pubname as name, oid, pg_has_role(pubowner, 'usage') as may_alter,
+-- Under another name, even for a moment, the log cannot be decoded with it. That gives its row another xmin.
+select pubname as name, concat(oid, ' ', xmin) as version, pg_has_role(pubowner, 'usage') as may_alter,
+  coalesce(to_jsonb(p) ->> 'pubgencols', 's') = 's' and
   pubinsert and pubviaroot and not puballtables and (pubname = {slot}) = all(array[pubupdate, pubdelete, pubtruncate]) as is_intact
-from pg_publication where starts_with(pubname, {slot}) order by pubname
+from pg_publication p where starts_with(pubname, {slot}) order by pubname
 
 -- name: published_tables
 -- Filters of rows and columns exist since version 15.
-select pubname as name, sql_name, concat(m.oid, ' ', p.xmin) as version,
+select pubname as name, sql_name, m.oid as version,
   coalesce(to_jsonb(m) ->> 'prqual', to_jsonb(m) ->> 'prattrs') is null as is_whole
 from pg_publication_rel m join pg_publication p on p.oid = prpubid join {relations} r on r.oid = prrelid
 where starts_with(pubname, {slot})
@@ -31,6 +34,7 @@ where starts_with(pubname, {slot})
 -- One row for each table, and one for each of its partitions.
 select r.oid, sql_name, pg_has_role(root.relowner, 'usage') as may_publish, part.relreplident = 'f' as is_full,
   part.relpersistence = 'p' and part.relkind in ('r', 'p') and not root.relispartition as is_logged,
+  exists (select from pg_attribute where attrelid = part.oid and attgenerated = 'v' and not attisdropped) as has_virtual_column,
   (select string_agg('''' || replace(attname, '''', '''''') || '''', ',') from pg_index join pg_attribute on attrelid = indrelid and attnum = any(indkey[:indnkeyatts - 1])
     where indrelid = part.oid and indimmediate and indisvalid
       and case part.relreplident when 'd' then indisprimary when 'i' then indisreplident end) as columns
@@ -44,7 +48,10 @@ where root.relkind in ('r', 'p') and sql_name = any({names})
 alter role {user} replication
 
 -- name: create_publication
-create publication {publication} for table {tables} with (publish = {actions}, publish_via_partition_root = true)
+create publication {publication} for table {tables} with (publish = {actions}, publish_via_partition_root = true{options})
+-- name: with_generated_columns
+-- Since version 18, the server refuses updates of a table with REPLICA IDENTITY FULL unless they are published.
+, publish_generated_columns = stored
 -- name: add_to_publication
 alter publication {publication} add table {tables}
 -- name: drop_from_publication

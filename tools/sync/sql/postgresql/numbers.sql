@@ -58,4 +58,4 @@ end
 
 
 -- name: clean_up_database
-drop function if exists {first_number_function}, {cluster_function} cascade
+drop function if exists {first_number_function}, {cluster_function}, {has_columns_function}(regclass, text, text[]) cascade

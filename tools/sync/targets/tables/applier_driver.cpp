@@ -33,11 +33,11 @@ applying::options options_of(const settings& file, const plan& planned) {
   }
   options.sum_of = [&planned](const std::string& table, const std::string& field,
                               const value& left, const value& right, int sign) {
-    return contracts::sum_of(*planned.receiver_of(table)->declared->find_field(field), left,
+    return contracts::sum_of(*planned.follower_of(table)->declared->find_field(field), left,
                              right, sign);
   };
   options.may_be_hidden = [&planned](const row_key& key) {
-    const auto& binding = *planned.receiver_of(key.table);
+    const auto& binding = *planned.follower_of(key.table);
     const auto values = key_values(*binding.declared, key);
     return binding.settings.sends() && values
            && !may_read(*binding.declared, binding.account.actor(), *values);
@@ -79,15 +79,16 @@ value_map applier_driver::fitting_values(const contracts::table& declared,
 }
 
 bool applier_driver::is_mirror(const std::string& table) const {
-  const auto* binding = plan_.receiver_of(table);
+  const auto* binding = plan_.follower_of(table);
   return binding != nullptr && !is_local(binding);
 }
 
 std::set<std::string> applier_driver::tables() const {
   std::set<std::string> names{accounts_table, transaction_ends_table};
   names.insert(tier_tables.begin(), tier_tables.end());
-  for (const auto& binding : plan_.tables)
-    if (binding.receives) names.insert(binding.settings.chain);
+  for (const auto* tables : {&plan_.tables, &plan_.blocked})
+    for (const auto& binding : *tables)
+      if (binding.receives) names.insert(binding.settings.chain);
   return names;
 }
 
@@ -185,7 +186,8 @@ result<void> applier_driver::apply_events(std::span<const chain_event> events,
 /// needs none of the applier's work. Returns false, without any effect, for another batch.
 result<bool> applier_driver::write_only_mirrors(std::span<const chain_event> events,
                                                 const batch_settings& settings) {
-  if (std::ranges::any_of(plan_.tables, [](const auto& table) { return is_local(&table); }))
+  if (!plan_.blocked.empty()
+      || std::ranges::any_of(plan_.tables, [](const auto& table) { return is_local(&table); }))
     return false;
   auto changes = changes_in(events, {});
   const auto needs_fetch = [](const row_change& change) {
@@ -252,7 +254,7 @@ result<void> applier_driver::check_for_new_rights(std::span<const chain_event> e
 result<void> applier_driver::suspect_unapplied(std::span<const chain_event> events) {
   std::map<const table_binding*, const char*> causes;
   for (const auto& event : events) {
-    const auto* binding = plan_.receiver_of(event.table);
+    const auto* binding = plan_.follower_of(event.table);
     if (!is_local(binding) || event.spares_row || event.height() <= local_height_) continue;
     const bool is_erasure = event.kind == "erase";
     if (binding->rules.is_keyless
@@ -274,7 +276,7 @@ applier_driver::own_operations(std::span<const chain_event> events) {
   std::map<std::string, std::uint64_t> heights;
   own_operation_map found;
   for (const auto& event : events)
-    if (!plan_.reads_log() && is_local(plan_.receiver_of(event.table))
+    if (!plan_.reads_log() && is_local(plan_.follower_of(event.table))
         && event.author == chain_.self.account)
       heights[event.operation] = event.height();
   if (heights.empty()) return found;
@@ -309,7 +311,7 @@ applier_driver::changes_in(std::span<const chain_event> events,
     if (is_mirror(event.table)) add_mirrored(changes, event);
     if (event.height() <= local_height_) continue;
     if (auto end = end_in(event)) changes.push_back(std::move(*end));
-    const auto* binding = plan_.receiver_of(event.table);
+    const auto* binding = plan_.follower_of(event.table);
     if (!is_local(binding)
         || event.height() <= loaded_.table(binding->settings.local).receives_from.value_or(0))
       continue;
@@ -336,7 +338,7 @@ void applier_driver::add_mirrored(std::vector<row_change>& changes,
                                   const chain_event& event) const {
   if (event.height() <= mirror_height_ || (plan_.keeps_lost_rows && event.kind != "erase"))
     return; // R4.5
-  auto change = mirrored_change_in(*plan_.receiver_of(event.table), event);
+  auto change = mirrored_change_in(*plan_.follower_of(event.table), event);
   if (!change) return;
   if (plan_.keeps_lost_rows) change->action = change_action::erase;
   append_change(changes, std::move(*change), event);
@@ -414,14 +416,14 @@ std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) c
     change.kind = row_kind::open_transaction;
     return change;
   }
-  if (plan_.receiver_of(change.key.table) == nullptr) return std::nullopt;
+  if (plan_.follower_of(change.key.table) == nullptr) return std::nullopt;
   if (is_mirror(change.key.table)) change.kind = row_kind::mirrored;
   change.origin = row_key::from_text(row["origin_key"]);
   change.has_left = row.is_true("has_left");
   change.was_deleted = row.is_true("was_deleted");
   change.deleted_by = row["deleted_by"];
   if (change.action == change_action::upsert) change.action = change_action::refresh;
-  const auto& binding = *plan_.receiver_of(change.key.table);
+  const auto& binding = *plan_.follower_of(change.key.table);
   change.fields = present_names(*binding.declared, words_in(row["fields"]));
   change.anonymised = present_names(*binding.declared, words_in(row["anonymised"]));
   change.is_new = change.fields.contains(binding.rules.key.front());
@@ -434,9 +436,9 @@ std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) c
 applier_driver::answer applier_driver::carry_out(const applying::read_inbox& request) {
   applying::inbox_read found;
   for (const auto& [table, count] : request.counted)
-    if (const auto* binding = plan_.receiver_of(table); is_local(binding)) {
+    if (const auto* binding = plan_.follower_of(table); is_local(binding)) {
       TALLYMESH_TRY(const bool is_locked,
-                    batch_.is_nested ? replica_.is_locked(*binding) : false);
+                    batch_.is_nested ? replica_.is_locked(*binding) : binding->is_blocked);
       const auto size =
           is_locked ? make_error(errc::overloaded, locked_problem)
                     : local_.number("count_rows_up_to",
@@ -490,7 +492,7 @@ applier_driver::answer applier_driver::carry_out(const applying::fetch_rows& req
   applying::rows_fetched fetched;
   std::map<const table_binding*, std::vector<row_key>> by_table;
   for (const auto& row : request.rows)
-    if (!row.with_history) by_table[plan_.receiver_of(row.key.table)].push_back(row.key);
+    if (!row.with_history) by_table[plan_.follower_of(row.key.table)].push_back(row.key);
   for (auto& [binding, keys] : by_table) {
     TALLYMESH_CHECK(fetch_together(*binding, std::move(keys), fetched.rows));
   }
@@ -562,7 +564,7 @@ applier_driver::row_at(const table_binding& binding, const row_key& key, std::ui
 }
 
 result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request& request) {
-  const auto& binding = *plan_.receiver_of(request.key.table);
+  const auto& binding = *plan_.follower_of(request.key.table);
   TALLYMESH_TRY(const auto present, row_at(binding, request.key, height_of(binding)));
   chain_row row;
   if (present) {
@@ -600,7 +602,7 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   auto possible = request;
   for (auto key = request.keys.begin(); key != request.keys.end();) {
     const auto& table = key->table;
-    TALLYMESH_TRY(const bool is_locked, replica_.is_locked(*plan_.receiver_of(table)));
+    TALLYMESH_TRY(const bool is_locked, replica_.is_locked(*plan_.follower_of(table)));
     for (; key != request.keys.end() && key->table == table; ++key)
       if (is_locked)
         found.rows[possible.keys.extract(*key).value()].state =
@@ -612,7 +614,8 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   batch_.was_locked = false;
   for (auto& [key, row] : found.rows) {
     if (unsent.contains(key)) row.unsent = unsent.at(key);
-    if (row.state == applying::local_row::presence::locked) {
+    if (row.state == applying::local_row::presence::locked
+        && plan_.receiver_of(key.table) != nullptr) {
       batch_.was_locked = true;
       busy_row_ = key;
     }
@@ -685,7 +688,7 @@ applier_driver::answer applier_driver::carry_out(applying::write_rows& request) 
   }
   std::set<const table_binding*> overwritten;
   for (const auto& write : request.writes)
-    if (!write.copied.empty()) overwritten.insert(plan_.receiver_of(write.key.table));
+    if (!write.copied.empty()) overwritten.insert(plan_.follower_of(write.key.table));
   for (const auto* binding : overwritten) // R6.6
     if (!binding->settings.sends() || binding->sends_by_log) {
       TALLYMESH_CHECK(
@@ -727,10 +730,10 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
     return local_.execute("delete_copies_of_keys", {{"keys", sql.key_list(part)}});
   }));
   for (const auto& [key, fields] : request.anonymised) {
-    TALLYMESH_CHECK(anonymise_copies(local_, *plan_.receiver_of(key.table), key, fields));
+    TALLYMESH_CHECK(anonymise_copies(local_, *plan_.follower_of(key.table), key, fields));
   }
   for (const auto& table : request.differing) {
-    TALLYMESH_CHECK(local_.suspect(plan_.receiver_of(table)->settings.local,
+    TALLYMESH_CHECK(local_.suspect(plan_.follower_of(table)->settings.local,
                                    "it has kept rows or values that the chain does not have"));
   }
   uncommitted_deletes_ = request.deletes;

@@ -54,11 +54,12 @@ result<void> applier_driver::load(const sync_state& state, const progress_report
   TALLYMESH_CHECK(local_.set_state({{state_key::loaded_for, ""}}));
   mirror_height_ = state.height;
   auto local_height = at;
-  for (const auto& binding : plan_.tables)
-    if (is_local(&binding)) {
-      const auto first = state.table(binding.settings.local).receives_from.value_or(0);
-      local_height = std::min(local_height, std::max(first, state.local_height.value_or(0)));
-    }
+  for (const auto* tables : {&plan_.tables, &plan_.blocked})
+    for (const auto& binding : *tables)
+      if (is_local(&binding)) {
+        const auto first = state.table(binding.settings.local).receives_from.value_or(0);
+        local_height = std::min(local_height, std::max(first, state.local_height.value_or(0)));
+      }
   const auto history = history_version(plan_);
   const bool keeps_history =
       plan_.keeps_lost_rows || (!history.empty() && history == state.history_for);

@@ -183,8 +183,9 @@ result<std::optional<std::string>> replica::attempt(const std::function<result<v
 
 result<bool> replica::is_locked(const table_binding& binding) {
   const auto& table = binding.table;
-  if (outbox_ == outbox_state::locked
-      && (binding.settings.sends() || !table.all_triggers.empty()))
+  if (binding.is_blocked
+      || (outbox_ == outbox_state::locked
+          && (binding.settings.sends() || !table.all_triggers.empty())))
     return true;
   const auto lock = local.sql().fill("lock_for_writing", {{"table", table.sql_name}});
   if (lock.empty()) return false;
