@@ -24,6 +24,7 @@ SYNC_TEXTS = {
     ("sources/log/slot.cpp", "promote"): "a_restored_log_waits_for_a_person",
     ("sources/stream_position.cpp", "remove"): "the_advice_ends_failed_preconditions_of_our_state",
     ("commands/trial.cpp", "check"): "an_administrator_does_a_set_up_that_the_server_refuses",
+    ("outbox/declared_keys.cpp", "verify"): "declared_keys",
     ("outbox/entries.cpp", "verify"): "a_change_that_the_trigger_could_not_read_is_repaired",
     ("planning/plan.cpp", "check"): "an_administrator_sets_up_an_ordinary_user",
     ("planning/planner.cpp", "remove"): "a_database_can_start_again_with_another_mesh",

@@ -65,6 +65,7 @@ add_library(tallymesh_sync STATIC
   outbox/anonymising.cpp
   outbox/corrections.cpp
   outbox/decisions.cpp
+  outbox/declared_keys.cpp
   outbox/dependents.cpp
   outbox/entries.cpp
   outbox/maintenance.cpp

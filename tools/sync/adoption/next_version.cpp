@@ -124,6 +124,16 @@ struct version_drafter {
   }
 };
 
+/// R7.10: the contract says which columns identify a row, also where no index does.
+void declare_key(table_settings& table, const contracts::table& declared,
+                 const local_table& present, const column_fields& fields) {
+  name_list key;
+  for (const auto number : declared.key)
+    for (const auto& [column, field] : fields)
+      if (field == declared.fields[number].name) key.push_back(column);
+  if (key.size() == declared.key.size() && !present.is_unique_by(key)) table.key = key;
+}
+
 struct file_follower {
   const contracts::principal& account;
   const schema_choices& choices;
@@ -153,6 +163,7 @@ struct file_follower {
     };
     for (const auto& [old, now] : match.renamed) {
       std::ranges::replace(table.columns, old, now);
+      std::ranges::replace(table.key, old, now);
       if (match.shared.contains(now))
         update.renames.emplace_back(table.local,
                                     table_events::column_shared{now, match.shared.at(now)});
@@ -184,6 +195,7 @@ struct file_follower {
           std::ranges::count(table.columns, column) == 0
           && (choices.except.has(table.local, column) || is_created))
         share(column, true);
+    if (is_new && !is_created) declare_key(table, declared, present, match.offered);
     return {};
   }
 

@@ -117,7 +117,7 @@ public:
     table_.sql.is_cleaned = choices_.cleaned.has(present_.name);
     if (auto rest = add_label(table_, "", present_.name, present_.comment); !rest.empty())
       table_.comments.push_back(std::move(rest));
-    auto key = local_key();
+    TALLYMESH_TRY(const auto key, chosen_key());
     if (key.empty()) add_row_id();
     name_list undecided;
     for (const auto& column : present_.columns) {
@@ -170,6 +170,21 @@ private:
     if (is_usable(present_.key)) return present_.key;
     const auto other = std::ranges::find_if(present_.unique_keys, is_usable);
     return other == present_.unique_keys.end() ? name_list() : *other;
+  }
+
+  /// R7.10
+  result<name_list> chosen_key() const {
+    const auto named = choices_.key_of(present_.name), own = local_key();
+    if (named.empty() || named == own) return own;
+    if (!own.empty())
+      return unsupported("it has the key (" + joined(own) + ") already; leave out its --key");
+    for (const auto& name : named)
+      if (!is_shared(name) || std::ranges::count(named, name) > 1)
+        return unsupported("--key names " + name + " twice, or it is no shared column");
+    if (named.size() > contracts::max_key_fields)
+      return unsupported("--key can name at most " + std::to_string(contracts::max_key_fields)
+                         + " columns");
+    return named;
   }
 
   void add_row_id() {
@@ -286,7 +301,22 @@ result<void> name_option::check_used(const std::string& option) const {
   return {};
 }
 
+name_list column_choices::key_of(const std::string& table) const {
+  for (const auto& text : keys)
+    if (text.starts_with(table + "=") && text.size() > table.size() + 1) {
+      used_keys_.insert(text);
+      return contracts::key_parts(text.substr(table.size() + 1));
+    }
+  return {};
+}
+
 result<void> column_choices::check_used() const {
+  for (const auto& text : keys)
+    if (!used_keys_.contains(text))
+      return make_error(errc::bad_config,
+                        "--key is " + text
+                            + ", expected TABLE=COLUMN,COLUMN, once for a table that is not "
+                              "shared yet");
   TALLYMESH_CHECK(except.check_used("--except"));
   TALLYMESH_CHECK(as_text.check_used("--as-text"));
   TALLYMESH_CHECK(types.check_used("--type"));

@@ -31,8 +31,14 @@ struct column_choices {
   name_option cleaned; ///< tables
   std::string owner;   ///< the column that says who writes a row, in each table that has it
   name_option types;   ///< TABLE.COLUMN=TYPE, or the same for all columns of a type
+  std::vector<std::string> keys; ///< TABLE=COLUMN,COLUMN
 
+  /// The columns that identify a row of the table (R7.10); empty if nobody has named them.
+  name_list key_of(const std::string& table) const;
   result<void> check_used() const;
+
+private:
+  mutable std::set<std::string> used_keys_;
 };
 
 struct catalog_view {

@@ -125,6 +125,9 @@ void declare_columns(command& to, column_choices& choices) {
   to.option("--type", choices.types.given,
             "TABLE.COLUMN=int64, float64 or decimal:SCALE, if its type leaves that open; "
             "numeric=decimal:4 applies to all such columns");
+  to.option("--key", choices.keys,
+            "TABLE=COLUMN,COLUMN: these identify a row of a table without a key, so its "
+            "updates and deletes are shared");
   to.option("--owner", choices.owner,
             "In tables with this column, its value says which party writes the row");
 }
@@ -337,7 +340,9 @@ public:
   void add(const local_table& present, const table_draft& table) {
     const auto& name = present.name;
     if (table.is_append_only)
-      lists_["these have no key, so only their inserts are shared"].push_back(name);
+      lists_["these have no key, so only their inserts are shared. If some columns identify a "
+             "row, name them with --key TABLE=COLUMN,COLUMN"]
+          .push_back(name);
     if (const auto content = local_content_of(present); !content.empty())
       lists_["these look like " + content + ". Consider keeping them local with --except"]
           .push_back(name);
@@ -445,12 +450,15 @@ result<void> check_rows(const table_binding& binding, local_database& local,
   const auto& table = binding.settings.local;
   auto& rows = found.rows[table];
   std::uint64_t refused = 0, large = 0;
+  std::set<std::string> keys; // R7.10
   progress bar("reading " + table, 0);
   TALLYMESH_CHECK(local.each_row(
       "read_rows", binding.arguments(local.sql()), [&](database::session::row values) {
         bar.update(++rows);
         const auto row = binding.read(local.sql().restored(values["row_json"].value_or("")));
-        const auto why = misfit_of(binding, row);
+        auto why = misfit_of(binding, row);
+        if (why.empty() && binding.rules.has_declared_key && !keys.insert(row.key.hex).second)
+          why = "another row has the same key; both would be refused";
         if (why.empty() && !binding.declared->encrypted.empty())
           large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
         if (!why.empty() && ++refused <= max_named)
@@ -513,6 +521,7 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
       (column.is_generated || choices.except.has(name, column.name) ? listed.local_columns
                                                                     : listed.columns)
           .push_back(column.name);
+    listed.key = choices.key_of(name);
     notes.add(present, *table);
     taken.push_back(tables.emplace_back(std::move(*table)).name);
   }
@@ -566,10 +575,13 @@ std::string why_writers_need_triggers(const adopt_options& options,
 /// Only one database writes the topics.
 result<void> check_kafka_options(const adopt_options& options) {
   if (options.writers.given.empty() && options.choices.owner.empty()
-      && options.choices.counters.given.empty() && options.capture.empty())
+      && options.choices.counters.given.empty() && options.capture.empty()
+      && options.choices.keys.empty())
     return {};
-  return make_error(errc::bad_config, "through Kafka, a table has one writer, so --writers, "
-                                      "--owner, --counters and --capture do not apply");
+  return make_error(errc::bad_config,
+                    "through Kafka, a table has one writer, so --writers, "
+                    "--owner, --counters and --capture do not apply; nor does "
+                    "--key, because the events have the key");
 }
 
 outcome adopt(adopt_options options, const invocation& args) {
@@ -1028,6 +1040,7 @@ void add_adoption(command& parent) {
         "hq=0,sd=37,js=32"),
        ("tally sync adopt --db postgresql://tally@db/bank --writers sd --counters "
         "accounts.balance"),
+       "tally sync adopt --db sqlite3://trac.db --key permission=username,action",
        "tally sync adopt --kafka broker:9092 --topics 'erp.shop.*'"});
   adopting->declare(adopt_command, true);
   adopt_command.option("--contract", adopting->contract,

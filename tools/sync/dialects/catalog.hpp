@@ -134,6 +134,8 @@ struct local_table {
   std::string missing_schema{}; ///< quoted; it must be created before the table
 
   const local_column* find(std::string_view column) const;
+  /// Whether an index keeps two rows from having the same values in these columns.
+  bool is_unique_by(const std::vector<std::string>& names) const;
 };
 
 struct foreign_key {

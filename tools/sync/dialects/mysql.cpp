@@ -613,7 +613,14 @@ private:
   }
 
   std::string check_ignored_update(const capture& source) const {
-    if (!is_mariadb_ || key_of(source).empty()) return {};
+    // Only a unique index or a foreign key makes IGNORE skip a row in this way.
+    const bool can_skip =
+        !source.table.unique_keys.empty()
+        || std::ranges::any_of(source.foreign_keys, [&](const foreign_key& key) {
+             return key.child_table == source.table.sql_name
+                    || key.parent_table == source.table.sql_name;
+           });
+    if (!is_mariadb_ || key_of(source).empty() || !can_skip) return {};
     auto arguments = trigger_arguments(source);
     arguments.insert(arguments.end(), {{"has_old_key", has_key_of(source, "old")},
                                        {"row", row_json(source, "tally_row")}});

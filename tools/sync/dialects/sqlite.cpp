@@ -188,7 +188,10 @@ public:
   }
 
   trigger_set triggers(const capture& source) const override {
-    const bool has_key = std::ranges::any_of(source.columns, &local_column::is_key);
+    // R7.10: without a unique index, an insert replaces no row, even if it has the same key.
+    const bool has_key =
+        std::ranges::any_of(source.columns, &local_column::is_key)
+        && !(source.table.unique_keys.empty() && source.table.conflicts.empty());
     const auto definitions = has_key ? triggers_with_key(source) : triggers_without_key(source);
     const auto stem =
         trigger_name(source.table.name, join(definitions, &trigger_definition::body));

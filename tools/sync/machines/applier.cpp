@@ -617,6 +617,9 @@ void applier::plan(task& row, const local_row& local) {
   if (local.state == local_row::presence::locked
       || (is_erasure ? local.unsent == local_row::outbox::created : has_unsent && !targets))
     return hold(row, inbox_status::waiting);
+  if (local.state == local_row::presence::duplicated) // R7.10
+    return hold(row, inbox_status::rejected,
+                "several rows of the database have this key; leave one of them");
   row.has_unsent = has_unsent && is_erasure;
   if (change.is_delete()) {
     if (local.state != local_row::presence::present) return;

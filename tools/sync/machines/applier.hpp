@@ -23,8 +23,9 @@ struct local_row {
   enum class presence {
     absent,
     present,
-    locked,    ///< by another transaction
-    ambiguous, ///< the database takes the key of another row for this one
+    locked,     ///< by another transaction
+    ambiguous,  ///< the database takes the key of another row for this one
+    duplicated, ///< several rows have the key (R7.10)
   };
   /// Its captured changes that the chain did not have at the height of the batch.
   enum class outbox { none, changed, created };

@@ -96,6 +96,7 @@ struct captured_table {
   field_names encrypted{};
   bool has_deferred_key = false; ///< within a transaction, two local rows can have one key
   bool is_cleaned = false;       ///< its deletes never pause (R4.3)
+  bool has_declared_key = false; ///< no index enforces it, so it is also deferred (R7.10)
 };
 
 /// A delete that empties a table of fewer rows does not pause.

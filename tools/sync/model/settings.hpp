@@ -28,7 +28,8 @@ struct table_settings {
   std::vector<std::string> columns{}, local_columns{}; ///< shared, and not shared (R3.1)
   std::vector<std::string> triggers{}; ///< these may fire for changes of the chain (R2.1)
   std::vector<std::string>
-      functions{}; ///< of other users: these may run with our rights (R5.1)
+      functions{};                ///< of other users: these may run with our rights (R5.1)
+  std::vector<std::string> key{}; ///< these identify a row, without a unique index (R7.10)
 
   /// Otherwise it is a table of the application.
   bool is_mirror() const { return way == direction::mirror; }

@@ -239,8 +239,9 @@ result<applying::local_row> read_local_row(local_database& local, const table_bi
                        local.sql(), {{"condition", binding.key_condition(local.sql(), *values)},
                                      {"lock", lock}})));
   if (found.empty()) return local_row();
+  if (found.size() > 1) return local_row{local_row::presence::duplicated};
   auto image = binding.read(found.front()["row_json"]);
-  if (found.size() > 1 || image.key != key) return local_row{local_row::presence::ambiguous};
+  if (image.key != key) return local_row{local_row::presence::ambiguous};
   return local_row{local_row::presence::present, std::move(image.values)};
 }
 

@@ -283,13 +283,29 @@ private:
                        "no column has the key field " + name
                            + "; name one in `columns`, or in a `map` (see `tally map --help`)"};
     const auto key = key_columns(binding_);
-    const auto is_within_key = [&](const auto& columns) {
-      return std::ranges::all_of(columns, std::bind_front(is_listed, key));
-    };
-    if (std::ranges::any_of(binding_.table.unique_keys, is_within_key)) return {};
-    return problem{problem::kind::key,
-                   "two rows could have the same key on the chain; create a unique index on ("
-                       + joined(key) + ")"};
+    if (binding_.table.is_unique_by(key)) return {};
+    const auto& declared = binding_.settings.key;
+    if (declared.empty() || !std::ranges::all_of(declared, std::bind_front(is_listed, key)))
+      return problem{problem::kind::key,
+                     "two rows could have the same key on the chain; create a unique index on ("
+                         + joined(key) + "). If the application keeps them apart, ",
+                     "key = [" + join(key, text::json_quoted) + "]"};
+    for (const auto* part : binding_.columns()) // R7.10
+      if (part->column.is_key
+          && (part->column.kind == column_kind::other || part->field->is_float()
+              || part->column.base_type.starts_with("json")))
+        return problem{problem::kind::key,
+                       "its column " + part->column.name
+                           + " has a type without exact equality, so it cannot be in `key`"};
+    builder_.note(
+        binding_,
+        "no index enforces its key, so rows are refused if they share it or have NULL "
+        "in it"
+            + (has_index_on_key(binding_)
+                   ? ""
+                   : ". Each change reads the whole table, until it has an index on ("
+                         + joined(key) + ")"));
+    return {};
   }
 
   void list_inventory() {

@@ -168,6 +168,14 @@ std::vector<std::string> key_columns(const table_binding& binding) {
   return names;
 }
 
+bool has_index_on_key(const table_binding& binding) {
+  const auto key = key_columns(binding);
+  return std::ranges::any_of(binding.table.all_indexes, [&](const local_index& index) {
+    return index.is_plain && !index.columns.empty()
+           && std::ranges::count(key, index.columns.front()) > 0;
+  });
+}
+
 set_up_step create_table(const dialect& sql, table_binding& binding) {
   auto& table = binding.table = {binding.settings.local,
                                  sql.table(binding.settings.local),

@@ -27,6 +27,8 @@ statements widen_column(const dialect& sql, const table_binding& binding,
 
 /// In the order of the chain's key.
 std::vector<std::string> key_columns(const table_binding& binding);
+/// Whether an index of the table begins with one of them.
+bool has_index_on_key(const table_binding& binding);
 
 /// For the fields of `binding`. Also makes `binding.table` what it will be.
 set_up_step create_table(const dialect& sql, table_binding& binding);

@@ -429,6 +429,7 @@ void set_versions(plan& planned, const client::session& session) {
     (binding.receives ? loaded : all) += binding.load_version;
     all += binding.contract->source.hex() + (binding.range ? "serial" : "")
            + (binding.rules.has_deferred_key ? "deferred" : "")
+           + (binding.rules.has_declared_key ? "declared" : "")
            + (binding.table.hides_truncate ? "watched" : "");
     if (!binding.receives || binding.settings.is_mirror()) continue;
     for (const auto& column : binding.table.columns)

@@ -112,7 +112,14 @@ private:
             account_name() + " may not read " + chain + "; see `tally account explain`"};
   }
 
+  /// R7.10
+  bool has_declared_key() const {
+    return !binding_.settings.key.empty() && !is_keyless(*binding_.declared)
+           && !binding_.table.is_unique_by(key_columns(binding_));
+  }
+
   bool has_deferred_key() const {
+    if (has_declared_key()) return true;
     const auto is_in_key = std::bind_front(is_listed, key_columns(binding_));
     const auto is_immediate_key = [&](const local_index& index) {
       return index.is_unique && std::ranges::all_of(index.columns, is_in_key);
@@ -135,7 +142,8 @@ private:
         .is_keyless = !binding_.settings.is_mirror() && is_keyless(declared),
         .retires = declared.retire.has_value(),
         .has_deferred_key = has_deferred_key(),
-        .is_cleaned = declared.sql.is_cleaned};
+        .is_cleaned = declared.sql.is_cleaned,
+        .has_declared_key = has_declared_key()};
     for (const auto number : declared.key)
       rules.key.push_back(declared.fields[number].name);
     for (const auto number : declared.counters)
@@ -320,6 +328,9 @@ private:
       return found;
     if (auto found = bind_columns(builder_, binding_, exists)) return found;
     if (auto found = binding_.receives ? check_triggers() : std::nullopt) return found;
+    if (binding_.sends_by_log && has_declared_key()) // R7.10
+      return problem{log_unusable, "no index enforces its key, and only triggers let us find "
+                                   "two rows with the same one"};
     if (auto found = binding_.sends_by_log ? check_for_log(builder_, binding_) : std::nullopt)
       return found;
     if (auto found = builder_.file.has_state_file() ? std::nullopt : plan_serials())

@@ -227,6 +227,10 @@ select {key_columns} from {tally_outbox} where {is_unfinished}
 union all
 select {key_columns} from {tally_outbox} where height > {height} and status in ('done', 'discarded')
 
+-- name: is_unfinished_change
+-- R7.10: the local table has its effect. It has that of a reversal only later.
+{is_unfinished} and local_table = {table_name} and action <> 'load' and is_reversal is null
+
 -- name: unsent_among_keys
 select * from ({unsent_keys}) entries
 where local_table in {table_names} and (row_key is null or row_key in {keys} or old_key in {keys}) limit {count}

@@ -3,7 +3,7 @@
 #include "contracts/builtin/mesh/checkpoints.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
-#include "tools/sync/outbox/entries.hpp"
+#include "tools/sync/outbox/declared_keys.hpp"
 
 #include <algorithm>
 
@@ -100,6 +100,7 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   if (window.split && !window.entries.front().is_given_up())
     TALLYMESH_CHECK(sum_up(*window.split));
   TALLYMESH_CHECK(find_empty_tables(window));
+  TALLYMESH_CHECK(refuse_duplicates(local_, plan_, window));
   return window;
 }
 
