@@ -60,9 +60,11 @@ result<void> match_initial_loads(const plan& planned, local_database& local,
   for (const auto& binding : planned.tables) {
     const auto& table = state.table(binding.settings.local);
     if (table.sending != sending_phase::matching) continue;
-    // Later rows arrive as changes.
-    TALLYMESH_CHECK(match_initial_load(binding, table.receives_from.value_or(planned.height),
-                                       local, chain));
+    // Later rows arrive as changes. It can have received long before it began to send.
+    const auto height = table.receives_from
+                            ? std::max(*table.receives_from, state.local_height.value_or(0))
+                            : planned.height;
+    TALLYMESH_CHECK(match_initial_load(binding, height, local, chain));
   }
   return {};
 }
