@@ -220,6 +220,7 @@ sync_groups(applying 2 chain_changes shared_columns copies)
 sync_groups(side_effects 0 side_effects)
 sync_groups(removals 1 removals)
 sync_groups(privileges 2 privileges deliveries)
+sync_groups(switch_over 0 switch_over)
 foreach(database postgresql mariadb sqlite) # each scenario has one of them
   sync_test(${database}_advice run ${database} advice)
   extended(end_to_end_sync_${database}_advice)

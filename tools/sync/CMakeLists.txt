@@ -55,6 +55,7 @@ target_link_libraries(tallymesh_sync_kafka PUBLIC tallymesh_sync_debezium PRIVAT
 # Carries out plans and decisions, and has the target of tables.
 add_library(tallymesh_sync STATIC
   adoption/contract_text.cpp
+  adoption/generators.cpp
   adoption/next_version.cpp
   adoption/table_drafts.cpp
   chain.cpp
@@ -141,6 +142,7 @@ tallymesh_subprogram(sync SOURCES
   commands/screens.cpp
   commands/status.cpp
   commands/supervision.cpp
+  commands/switch_over.cpp
   commands/topic_target.cpp
   commands/trial.cpp
   targets/topics/publisher.cpp

@@ -148,7 +148,9 @@ the_advice_ends_a_change_of_the_schema() {
   once
 
   at_partner on 1 run --once
+  take_advice 1 'only if no migration will add what is missing' --yes
   at_partner db "$(sed -n '/^these statements/,/^$/{/^  /p}' "$scratch/out")"
+  at_partner on 1 status
   take_advice 0 'shares what the contract has' --yes
   at_partner once
 }

@@ -146,7 +146,7 @@ accept_gives_the_statements_for_wider_columns() {
   on 0 draft
   change_contract propose app-2.lua
   on 0 accept --yes
-  as_partner on 0 accept --yes -o json
+  as_partner on 0 accept --yes --create -o json
   as_partner db "$(out_value '.statements | join(";")')"
   db "insert into sessions values (1, 'zh-Hans', 5000000000, 'ok'), (2, null, 1, 'sad')"
   once

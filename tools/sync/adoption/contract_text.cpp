@@ -6,6 +6,7 @@
 #include "tools/tables/contract_draft.hpp"
 
 #include <algorithm>
+#include <charconv>
 
 namespace tallymesh::tally::sync {
 
@@ -189,6 +190,23 @@ std::string with_declarations(std::string_view block, std::string declarations) 
   return text;
 }
 
+const std::string writers_start = "\nlocal writers = ",
+                  last_keys_start = "\nlocal last_keys = { -- of the former writer, for `tally "
+                                    "sync take-over`";
+
+std::string last_key_start(const std::string& generator) {
+  return "\n  [" + lua_string(generator) + "] = ";
+}
+
+error lost_layout(const contracts::contract& present, const std::string& part) {
+  return make_error(errc::bad_config,
+                    "the contract " + present.name
+                        + " no longer has the layout that `tally sync adopt` gave it: " + part
+                        + " is missing. Write the next version by hand, from `tally contract "
+                          "show "
+                        + present.name + "`");
+}
+
 } // namespace
 
 field_draft* table_draft::find(std::string_view field) {
@@ -281,14 +299,7 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
 
 result<std::string> next_version_text(std::string source, const contracts::contract& present,
                                       const std::vector<table_draft>& tables) {
-  const auto lacks = [&](const std::string& part) {
-    return make_error(
-        errc::bad_config,
-        "the contract " + present.name
-            + " no longer has the layout that `tally sync adopt` gave it: " + part
-            + " is missing. Write the next version by hand, from `tally contract show "
-            + present.name + "`");
-  };
+  const auto lacks = [&](const std::string& part) { return lost_layout(present, part); };
   const auto version = "version = " + std::to_string(present.version) + ",";
   const auto start = source.find("\n  tables = {\n"), at = source.rfind(version, start);
   if (start == source.npos || at == source.npos)
@@ -312,6 +323,38 @@ result<std::string> next_version_text(std::string source, const contracts::contr
   }
   return source.replace(at, version.size(),
                         "version = " + std::to_string(present.version + 1) + ",");
+}
+
+result<std::string> handed_over_text(std::string source, const contracts::contract& present,
+                                     const std::string& account,
+                                     const std::map<std::string, std::int64_t>& last_keys) {
+  if (const auto start = source.find(last_keys_start), end = source.find("\n}", start);
+      end != source.npos)
+    source.erase(start, end + 2 - start);
+  const auto start = source.find(writers_start);
+  if (start == source.npos) return lost_layout(present, "`local writers`");
+  auto text = writers_start + lua_list({account}) + last_keys_start;
+  for (const auto& [generator, key] : last_keys)
+    text += last_key_start(generator) + std::to_string(key) + ",";
+  source.replace(start, source.find('\n', start + 1) - start, text + "\n}");
+  return next_version_text(std::move(source), present, {});
+}
+
+bool has_last_keys_for(const std::string& source, const std::string& account) {
+  return source.find(writers_start + lua_list({account}) + last_keys_start) != source.npos;
+}
+
+std::optional<std::int64_t> last_key_in(const std::string& source,
+                                        const std::string& generator) {
+  const auto start = last_key_start(generator);
+  const auto at = source.find(start, source.find(last_keys_start));
+  std::int64_t key = 0;
+  if (at == source.npos
+      || std::from_chars(source.data() + at + start.size(), source.data() + source.size(), key)
+                 .ec
+             != std::errc())
+    return std::nullopt;
+  return key;
 }
 
 } // namespace tallymesh::tally::sync

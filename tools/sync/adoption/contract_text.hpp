@@ -60,4 +60,14 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
 result<std::string> next_version_text(std::string source, const contracts::contract& present,
                                       const std::vector<table_draft>& tables);
 
+/// The next version, in which only this account writes. `last_keys`: by generator::name (R9.4).
+/// Errors: as above.
+result<std::string> handed_over_text(std::string source, const contracts::contract& present,
+                                     const std::string& account,
+                                     const std::map<std::string, std::int64_t>& last_keys);
+/// Whether `handed_over_text` has written it.
+bool has_last_keys_for(const std::string& source, const std::string& account);
+std::optional<std::int64_t> last_key_in(const std::string& source,
+                                        const std::string& generator);
+
 } // namespace tallymesh::tally::sync

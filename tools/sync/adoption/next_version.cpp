@@ -111,6 +111,14 @@ struct version_drafter {
       follow_rename(table, field, column);
       has_changed = true;
     }
+    // It can have become local before it was dropped, as SQLite demands.
+    for (const auto& field : declared.fields)
+      if (const auto column = column_name_of(declared, field);
+          std::ranges::count(listed.local_columns, column) > 0 && !present.find(column)
+          && std::ranges::count(match.offered, field.name, &column_fields::value_type::second)
+                 == 0)
+        if (auto* lost = table.find(field.name))
+          has_changed = !std::exchange(lost->type.optional, true) || has_changed;
     for (const auto& column : match.unlisted) {
       // Old rows get their values by the backfill, and not all writers have the column yet.
       TALLYMESH_TRY(auto* added,
@@ -297,10 +305,21 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
   const bool is_adopted = std::ranges::count(file.adopted, contract.name) > 0;
   auto new_tables = unlisted_tables(file, contract, account);
   if (!is_adopted && std::ranges::count(file.joined, contract.name) == 0) new_tables.clear();
-  for (const auto* declared : new_tables)
-    file.tables.push_back({.chain = declared->full_name,
-                           .local = local_name_of(*declared),
-                           .way = is_adopted ? direction::capture : direction::receive});
+  // R3.4: `run` would create a missing table, and the application's migration would then fail.
+  const bool may_create = is_adopted || choices.creates
+                          || std::ranges::all_of(file.tables, [&](const table_settings& table) {
+                               return !table.chain.starts_with(contract.name + ".")
+                                      || table.is_mirror()
+                                      || follower.state.table(table.local).is_created;
+                             });
+  for (const auto* declared : new_tables) {
+    const auto name = local_name_of(*declared);
+    TALLYMESH_TRY(const auto present, local.describe(name));
+    if (may_create || !present.columns.empty() || choices.except.has(name))
+      file.tables.push_back({.chain = declared->full_name,
+                             .local = name,
+                             .way = is_adopted ? direction::capture : direction::receive});
+  }
   for (auto& table : std::exchange(file.tables, {})) {
     const auto* declared =
         table.chain.starts_with(contract.name + ".") && !table.is_mirror()

@@ -9,6 +9,7 @@ namespace tallymesh::tally::sync {
 
 struct schema_choices : column_choices {
   std::vector<std::string> renames; ///< TABLE.OLD=NEW
+  bool creates = false; ///< no migration of the application will add what is missing
 };
 
 /// The tables of the contract that must change, and those that are new. `takes_new_tables`: a

@@ -4,6 +4,7 @@
 #include "tools/client/declaration.hpp"
 #include "tools/common/contract/contract_files.hpp"
 #include "tools/common/contract/differences.hpp"
+#include "tools/sync/adoption/generators.hpp"
 #include "tools/sync/adoption/next_version.hpp"
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/planning/created_tables.hpp"
@@ -14,25 +15,17 @@ namespace tallymesh::tally::sync {
 
 namespace {
 
-/// An insert without it fails.
-bool needs_value(const local_column& column) {
-  return !column.is_nullable && column.default_sql.empty() && !column.is_serial
-         && !column.is_generated;
-}
-
 /// What a command has found, and what follows from it.
 struct findings {
   std::vector<std::string> notes, decisions, written, next;
   std::vector<std::string> effects;          ///< on the application (R8.6)
-  statements widening;                       ///< of columns
+  statements remedies;                       ///< for columns
   std::map<std::string, std::uint64_t> rows; ///< by local table, if they were counted
 };
 
 void print_findings(const plan& planned, findings found, const invocation& args) {
   append(found.notes, planned.notes);
   append(found.notes, planned.inexact_columns);
-  auto remedies = planned.missing_columns;
-  append(remedies, found.widening);
   const std::vector<std::string> grants(planned.grants.begin(), planned.grants.end());
   if (args.json())
     return print_json(json::object{{"tables", planned.tables.size()},
@@ -40,7 +33,7 @@ void print_findings(const plan& planned, findings found, const invocation& args)
                                    {"effects", json_list(found.effects)},
                                    {"decisions", json_list(found.decisions)},
                                    {"grants", json_list(grants)},
-                                   {"statements", json_list(remedies)},
+                                   {"statements", json_list(found.remedies)},
                                    {"written", json_list(found.written)}});
   std::vector<column> columns{{"database"}, {""}, {"chain"}, {"key"}, {"columns", true}};
   if (!found.rows.empty()) columns.push_back({"rows", true});
@@ -61,7 +54,7 @@ void print_findings(const plan& planned, findings found, const invocation& args)
   if (!lines.empty()) print_table(std::cout, columns, lines);
   print_lines("notes:", found.notes);
   print_lines("your application can notice this:", found.effects);
-  print_statements(remedies);
+  print_statements(found.remedies);
   print_lines("an administrator of the database must run:", grants);
   print_lines(painted(colour::red, "to be decided:"), found.decisions);
   std::cout << '\n'
@@ -213,6 +206,16 @@ result<void> write_contract(const std::string& path, const std::string& source,
   found.next = {"tally contract propose " + path,
                 "tally contract approve ID   # at a quorum of the nodes"};
   return configs::replace_file(path, source);
+}
+
+result<void> note_free_sequences(local_database& local, findings& found) {
+  TALLYMESH_TRY(const auto sequences, free_sequences(local));
+  if (!sequences.empty())
+    found.notes.push_back(
+        "these are no column's default, so they do not follow a partner's keys, and several "
+        "writers would draw the same ones; only a switch-over moves them ahead: "
+        + join(sequences, &generator::name));
+  return {};
 }
 
 // --- Log or triggers
@@ -630,6 +633,7 @@ outcome adopt(adopt_options options, const invocation& args) {
       TALLYMESH_CHECK(check_rows(binding, both.local, misfits, found));
     }
   if (file.kafka) append(found.notes, both.local.topics().notes());
+  TALLYMESH_CHECK(note_free_sequences(both.local, found));
   if (!options.trusts_producer && !both.planned.inexact_columns.empty()) {
     append(found.decisions, std::exchange(both.planned.inexact_columns, {}));
     found.decisions.emplace_back(
@@ -668,26 +672,25 @@ bool rounds_times(const dialect& sql, const local_column& column) {
          && (sql.traits.commits_definitions || type.find('(') != type.npos);
 }
 
-/// Adds the statements for columns that are narrower than their fields.
-void check_widths(const dialect& sql, const plan& planned, findings& found) {
+/// Adds the statements that let the tables take all rows of the contract.
+void check_columns(const dialect& sql, const plan& planned, bool with_additions,
+                   findings& found) {
+  remedies needed{.additions = planned.missing_columns};
   std::vector<std::string> rounding;
   for (const auto& binding : planned.tables) {
+    needed.add(sql, binding);
     if (!binding.receives || binding.settings.is_mirror() || !binding.settings.map.empty())
       continue;
-    for (const auto* shared : binding.columns()) {
+    for (const auto* shared : binding.columns())
       if (rounds_times(sql, shared->column))
         rounding.push_back(binding.settings.local + "." + shared->column.name);
-      const auto remedy = widen_column(sql, binding, *shared);
-      if (remedy.empty()) continue;
-      found.notes.push_back(binding.settings.local + ": the column " + shared->column.name
-                            + " (" + shared->column.type + ") may reject or alter values of "
-                            + shared->field->type_text() + "; such rows would wait");
-      if (found.widening.empty() && planned.missing_columns.empty()
-          && sql.traits.commits_definitions)
-        found.widening = sql.script("script_start"); // MySQL's quotes need its settings
-      append(found.widening, remedy);
-    }
   }
+  append(found.notes, needed.obstacles);
+  found.remedies = needed.script(sql, with_additions);
+  if (with_additions && !needed.additions.empty())
+    found.notes.emplace_back(
+        "a migration of your application fails if it adds a column or a "
+        "label that these statements have added, so run such a one instead");
   if (!rounding.empty())
     found.notes.push_back(
         "these columns keep no microseconds, so a partner's row that has them "
@@ -713,17 +716,10 @@ result<void> watch_firing_triggers(settings& file, examined& both, const consent
   return allowed.plan_with(file, both, found);
 }
 
-/// What could keep rows of the chain out of a table that exists.
+/// What becomes of the rows that a table has already.
 result<void> check_table(const table_binding& binding, local_database& local, name_list& filled,
                          findings& found) {
   const auto& name = binding.settings.local;
-  const auto shared = binding.capture().columns;
-  for (const auto& column : binding.table.columns)
-    if (needs_value(column)
-        && std::ranges::count(shared, column.name, &local_column::name) == 0)
-      found.notes.push_back(name + ": new rows would be rejected, because the column "
-                            + column.name
-                            + " is not shared and needs a value; give it a default");
   TALLYMESH_TRY(const bool has_rows, binding.table.read_grant.empty() ? local.exists(
                                          "has_rows", binding.arguments(local.sql()))
                                                                       : false);
@@ -787,6 +783,7 @@ outcome join_contract(join_options options, const invocation& args) {
   file.joined.push_back(contract->name);
   const auto earlier_tables = file.tables.size();
   const auto earlier_range = file.range;
+  options.choices.creates = true;
   TALLYMESH_CHECK(follow_contract(file, *contract, account, both.local, options.choices));
   TALLYMESH_CHECK(options.tables.check_used("--tables"));
   TALLYMESH_CHECK(options.choices.check_used());
@@ -813,7 +810,8 @@ outcome join_contract(join_options options, const invocation& args) {
   const auto& planned = both.planned;
   if (needs_triggers(options, planned, with_triggers))
     return join_contract(std::move(with_triggers), args);
-  check_widths(both.local.sql(), planned, found);
+  check_columns(both.local.sql(), planned, true, found);
+  TALLYMESH_CHECK(note_free_sequences(both.local, found));
   if (!file.reads_log() && std::ranges::any_of(file.tables, &table_settings::sends))
     found.effects = both.local.sql().visible_effects();
   name_list filled, created;
@@ -909,9 +907,7 @@ outcome draft(const settings& file, const schema_choices& choices, const invocat
                                 both.local, choices, name == file.adopted.back()));
     if (tables.empty()) continue;
     TALLYMESH_TRY(const auto present, both.chain.node.contract(name));
-    const auto path = (std::filesystem::path(file.path).parent_path()
-                       / (name + "-" + std::to_string(contract->version + 1) + ".lua"))
-                          .string();
+    const auto path = path_of_next_version(file, *contract);
     TALLYMESH_TRY(sources[path], next_version_text(present.source, *contract, tables));
     const auto next = check_contract(sources[path], path);
     append(differences, next ? differences_between(*contract, *next)
@@ -1007,14 +1003,18 @@ outcome accept(settings file, const accept_options& options, const invocation& a
   TALLYMESH_CHECK(found.decisions.empty() ? write() : result<void>());
   TALLYMESH_CHECK(found.decisions.empty() ? record(update.accepted) : result<void>());
   TALLYMESH_CHECK(both.make_plan(file));
-  check_widths(both.local.sql(), both.planned, found);
+  check_columns(both.local.sql(), both.planned, options.choices.creates, found);
   auto planned = both.planned;
   planned.tables.clear(); // only what is new
   planned.notes.clear();
   for (const auto& [table, changes] : planned.schema_changes)
     found.notes.push_back(table + ": " + changes);
-  if (!planned.missing_columns.empty())
-    found.next.push_back("tally sync accept " + file.path + "   # after these statements");
+  const auto again = "tally sync accept " + file.path;
+  if (options.choices.creates && !planned.missing_columns.empty())
+    found.next.push_back(again + "   # after these statements");
+  if (!options.choices.creates && !planned.schema_changes.empty() && !file.joined.empty())
+    append(found.next, {again + "   # after your application's migration",
+                        again + " --create   # only if no migration will add what is missing"});
   if (!found.written.empty()) add_run_steps(file, planned, found);
   if (!found.written.empty()) found.next.back() += "   # a process that runs follows by itself";
   print_findings(planned, found, args);
@@ -1025,6 +1025,19 @@ outcome accept(settings file, const accept_options& options, const invocation& a
 exit_code exit_code_of(const outcome& done) { return done ? *done : report(done.error()); }
 
 } // namespace
+
+result<std::vector<std::string>> plan_with_triggers(settings& file, examined& both,
+                                                    bool allows_triggers) {
+  findings found;
+  TALLYMESH_CHECK(watch_firing_triggers(file, both, {.triggers = allows_triggers}, found));
+  return found.decisions;
+}
+
+std::string path_of_next_version(const settings& file, const contracts::contract& present) {
+  return (std::filesystem::path(file.path).parent_path()
+          / (present.name + "-" + std::to_string(present.version + 1) + ".lua"))
+      .string();
+}
 
 void add_adoption(command& parent) {
   const auto adopting = std::make_shared<adopt_options>();
@@ -1099,7 +1112,9 @@ void add_schema_changes(command& parent) {
   auto& accept_command = add_with_file(
       parent, "accept",
       "Share the new tables and columns of a contract.\nRewrites the file, and shows the "
-      "statements for columns that are missing. Old rows are backfilled.",
+      "statements for columns that would reject rows. Old rows are backfilled. Missing tables "
+      "and "
+      "columns are left to the application's migration.",
       {"tally sync accept sync.toml", "tally sync accept sync.toml --except orders.cost --yes"},
       [options](const settings& file, const invocation& args) {
         return accept(file, *options, args);
@@ -1107,6 +1122,9 @@ void add_schema_changes(command& parent) {
   accept_command.option("--except", options->choices.except.given,
                         "TABLE or TABLE.COLUMN: keep it local");
   accept_command.option("--rename", options->choices.renames, rename_help);
+  accept_command.flag("--create", options->choices.creates,
+                      "No migration will add what is missing: create new tables, and show the "
+                      "statements for new columns");
   options->allowed.declare(accept_command);
   accept_command.flag("--yes", options->is_confirmed, "Do not ask");
 }

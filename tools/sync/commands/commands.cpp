@@ -8,6 +8,7 @@
 #include "tools/sync/commands/process.hpp"
 #include "tools/sync/commands/process_lock.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/switch_over.hpp"
 #include "tools/sync/commands/topic_target.hpp"
 #include "tools/sync/commands/trial.hpp"
 #include "tools/sync/feed.hpp"
@@ -940,6 +941,7 @@ outcome remove(const settings& file, const remove_options& options, const invoca
                                                      + "; the offsets stay on the chain"}}
       : file.reads_log() ? plan_log_removal(local.sql(), state, catalog.log)
                          : std::vector<set_up_step>();
+  append(steps, plan_write_guards(local.sql(), catalog, {}));
   if (!file.has_state_file())
     append(steps, plan_removal(file, local.sql(), state, catalog, options.with_mirrors));
   if (steps.empty() && !args.json())
@@ -1014,6 +1016,7 @@ void tallymesh::tally::add_sync(command& program) {
   sync::add_schema_changes(parent);
   sync::add_undo(parent);
   sync::add_verify(parent);
+  sync::add_switch_over(parent);
   sync::add_promote(parent);
   sync::add_remove(parent);
 }

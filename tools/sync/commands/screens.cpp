@@ -146,7 +146,7 @@ json::object status_json(const settings& file, const status& now,
   auto& expired = out["expired_transactions"].emplace_array();
   for (const auto& [account, id] : now.expired)
     expired.push_back(json::object{{"account", account}, {"id", id}});
-  out["statements"] = json_list(now.missing_columns);
+  out["statements"] = json_list(now.remedies);
   out["notes"] = json_list(now.notes);
   return out;
 }
@@ -411,6 +411,7 @@ void print_status(const settings& file, const status& now, const health_evidence
   print_chain_deletes(file, now);
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");
+  print_statements(now.remedies);
   print_overruling(file, now);
   if (now.keeps_lost_rows)
     print_commands(
@@ -438,20 +439,25 @@ void print_status(const settings& file, const status& now, const health_evidence
   for (const auto& [table, text] : now.schema_changes)
     changes.push_back(table + ": " + text);
   print_lines("the schema has changed, and not all is shared:", changes);
-  print_statements(now.missing_columns);
   std::vector<std::array<std::string, 3>> commands{
       {"accept", "", "shares what the contract has"},
       {"accept", " --except NAME", "keeps a table or TABLE.COLUMN local"}};
   if (!file.adopted.empty())
     commands.insert(commands.begin(), {"draft", "", "writes the next version of the contract"});
-  print_commands(file, "next:", commands);
+  if (!file.joined.empty())
+    commands.push_back(
+        {"accept", " --create", "only if no migration will add what is missing"});
+  print_commands(file,
+                 file.joined.empty()
+                     ? "next:"
+                     : "next, after your application's migration, if it has one:",
+                 commands);
 }
 
-void print_statements(statements missing_columns) {
-  for (auto& statement : missing_columns)
+void print_statements(statements remedies) {
+  for (auto& statement : remedies)
     statement += ';';
-  print_lines("these statements let the tables take all values of the contract:",
-              missing_columns);
+  print_lines("these statements let the tables take all values of the contract:", remedies);
 }
 
 void print_comparisons(const settings& file, const std::vector<verified_table>& tables,

@@ -19,7 +19,7 @@ std::string counted(std::uint64_t count, const std::string& one, const std::stri
 /// Nothing without lines.
 void print_lines(std::string_view title, const std::vector<std::string>& lines);
 json::array json_list(const std::vector<std::string>& texts);
-void print_statements(statements missing_columns);
+void print_statements(statements remedies);
 
 /// The first lines of the status of a target that is no database.
 void print_process(const settings& file, const health_evidence& evidence);

@@ -5,6 +5,7 @@
 #include "tools/sync/commands/supervision.hpp"
 #include "tools/sync/feed.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
+#include "tools/sync/planning/created_tables.hpp"
 #include "tools/sync/sources/sources.hpp"
 #include "tools/sync/verification/repair.hpp"
 
@@ -140,6 +141,22 @@ static result<void> read_inbox(local_database& local, status& now) {
   return {};
 }
 
+/// Only where something is amiss, because a narrow column may never get a value that it
+/// rejects.
+static void add_remedies(const dialect& sql, const plan& planned, status& now) {
+  remedies found;
+  for (const auto& binding : planned.tables) {
+    const auto is_rejected_here = [&](const status::stuck_row& row) {
+      return row.state == inbox_status::rejected && row.key.table == binding.settings.chain;
+    };
+    if (now.schema_changes.contains(binding.settings.local)
+        || std::ranges::any_of(now.stuck_rows, is_rejected_here))
+      found.add(sql, binding);
+  }
+  append(now.notes, found.obstacles);
+  now.remedies = found.script(sql, false);
+}
+
 result<status> read_status(local_database& local, const plan* planned, bool with_finished) {
   status now;
   TALLYMESH_TRY(const auto state, local.state());
@@ -149,7 +166,6 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   now.unverified = unverified_tables(state, planned);
   if (planned != nullptr) {
     now.schema_changes = planned->schema_changes;
-    now.missing_columns = planned->missing_columns;
     if (!planned->without_transactions.empty()) now.notes = {planned->without_transactions};
     if (!planned->untested_server.empty()) now.notes.push_back(planned->untested_server);
   }
@@ -159,6 +175,7 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   TALLYMESH_TRY(now.copies, with_finished ? local.ours().number("count_copies") : 0);
   if (local.has_topics()) now.notes = local.topics().notes();
   if (planned == nullptr) return now;
+  add_remedies(local.sql(), *planned, now);
   TALLYMESH_TRY(now.retained_log_bytes, retained_log_bytes(*planned, local));
   return now;
 }

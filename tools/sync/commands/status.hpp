@@ -43,8 +43,8 @@ struct status {
   waiting_deletes local_deletes, chain_deletes;
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
   std::map<std::string, std::string> schema_changes; ///< see plan
-  statements missing_columns;
-  bool keeps_lost_rows = false;                    ///< see sync_state
+  statements remedies;          ///< they let rows arrive, and break no migration (R3.4)
+  bool keeps_lost_rows = false; ///< see sync_state
   std::map<std::string, std::string> idle_writers; ///< of other organisations
   std::vector<expired_transaction> expired;
   std::uint64_t applied_in_part = 0;               ///< R2.7: transactions that have not expired

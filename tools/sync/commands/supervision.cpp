@@ -55,6 +55,8 @@ void log_line(const std::string& text) {
 }
 
 void stop_on_signals(exit_code if_blocked) {
+  static std::atomic_flag is_installed;
+  if (is_installed.test_and_set()) return;
   ::sem_init(&signal_event, 0, 0);
   std::thread(exit_after_signal, if_blocked).detach();
   struct sigaction action {};

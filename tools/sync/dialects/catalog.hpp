@@ -44,6 +44,7 @@ struct local_column {
   std::string equals = "=";    ///< its operator
   std::string position{};      ///< changes if the column is dropped and added again, or altered
   std::string charset{};       ///< in MariaDB and MySQL
+  std::string collation{};     ///< in MariaDB and MySQL
   std::string base_type{};     ///< `type`, or that of its domain
   std::vector<std::string> choices{}; ///< of an enum
   std::string default_sql{};
@@ -131,7 +132,8 @@ struct local_table {
 
   std::string comment{};
   std::vector<local_index> all_indexes{};
-  std::string missing_schema{}; ///< quoted; it must be created before the table
+  std::string missing_schema{};            ///< quoted; it must be created before the table
+  std::vector<std::string> write_guards{}; ///< our triggers that make it read-only (R9.1)
 
   const local_column* find(std::string_view column) const;
   /// Whether an index keeps two rows from having the same values in these columns.

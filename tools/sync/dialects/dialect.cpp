@@ -22,6 +22,10 @@ std::string derived_name(std::string_view content) {
   return "tally_" + hash(digest_kind::record, as_bytes(content)).short_hex();
 }
 
+std::string write_guard_name(const std::string& table) {
+  return "tally_read_only_" + derived_name(table).substr(6);
+}
+
 bool is_derived_name(std::string_view name) {
   constexpr std::string_view prefix = "tally_";
   return name.starts_with(prefix)

@@ -253,6 +253,8 @@ std::string derived_name(std::string_view content);
 bool is_derived_name(std::string_view name);
 /// Of a table's triggers. It begins with derived_name(table), so they can be found anywhere.
 std::string trigger_name(const std::string& table, std::string_view definition);
+/// The start of the names in local_table::write_guards.
+std::string write_guard_name(const std::string& table);
 
 /// The results of `text_of` for all items, with a separator between them.
 std::string join(const auto& items, const auto& text_of, std::string_view separator = ", ") {

@@ -471,6 +471,7 @@ private:
                                .updates_itself = row.is_true("updates_itself"),
                                .position = row["version"],
                                .charset = row["charset"],
+                               .collation = row["column_collation"],
                                .base_type = type,
                                .choices = quoted_texts(has_plain_choices ? type : ""),
                                .default_sql = row["default_sql"],
@@ -509,6 +510,8 @@ private:
       if (is_derived_name(row["name"])) {
         table.triggers.push_back(row["name"]);
         table.fingerprint += row["name"] + row["created"];
+      } else if (row["name"].starts_with(write_guard_name(table.name))) {
+        table.write_guards.push_back(row["name"]);
       } else {
         TALLYMESH_TRY(table.application_triggers.emplace_back(),
                       application_trigger_in(session, row, table));

@@ -622,7 +622,10 @@ private:
     std::map<std::string, bool> is_enabled; // in all partitions
     for (const auto& row : rows) {
       const auto &kind = row["kind"], &name = row["name"], &enabled = row["enabled"];
-      if (kind == "application" && enabled != "D")
+      if (kind == "application" && enabled != "D"
+          && name.starts_with(write_guard_name(table.name)))
+        table.write_guards.push_back(name);
+      else if (kind == "application" && enabled != "D")
         table.application_triggers.push_back({name, enabled != "O"});
       if (kind == "application") continue;
       table.fingerprint += name + enabled + " " + row["version"] + " ";

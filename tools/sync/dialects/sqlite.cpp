@@ -350,6 +350,8 @@ private:
     } else if (type == "trigger" && is_derived_name(name)) {
       found.all_triggers.push_back(name);
       if (row.is_true("is_here")) found.triggers.push_back(name);
+    } else if (type == "trigger" && name.starts_with(write_guard_name(found.name))) {
+      found.write_guards.push_back(name);
     } else if (type == "trigger") {
       // A full-text index that misses a change is corrupt.
       found.application_triggers.push_back(

@@ -30,6 +30,7 @@ struct table_settings {
   std::vector<std::string>
       functions{};                ///< of other users: these may run with our rights (R5.1)
   std::vector<std::string> key{}; ///< these identify a row, without a unique index (R7.10)
+  bool is_read_only = false;      ///< for the application (R9.1)
 
   /// Otherwise it is a table of the application.
   bool is_mirror() const { return way == direction::mirror; }

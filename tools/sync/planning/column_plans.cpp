@@ -142,16 +142,12 @@ private:
       return;
     notice("it has no column for these fields: "
            + join(match.missing, &contracts::field::name));
-    auto& remedies = builder_.out.missing_columns;
     for (const auto* field : match.missing) {
       const auto column = with_adopted_column(sql, declared_, *field).column;
       // R5.1: a person pastes these into a client.
       if (is_created_ || !sql.is_safe_in_script(column.name + binding_.settings.local))
         continue;
-      if (remedies.empty()
-          && sql.traits.commits_definitions) // MySQL's quotes need its settings
-        remedies = sql.script("script_start");
-      remedies.push_back(add_column(sql, binding_.table, column));
+      builder_.out.missing_columns.push_back(add_column(sql, binding_.table, column));
     }
   }
 

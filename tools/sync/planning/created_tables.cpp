@@ -118,8 +118,44 @@ std::string add_column(const dialect& sql, const local_table& table,
                   {{"table", table.sql_name}, {"definition", sql.definition(column)}});
 }
 
-statements widen_column(const dialect& sql, const table_binding& binding,
-                        const field_binding& shared) {
+bool needs_value(const local_column& column) {
+  return !column.is_nullable && column.default_sql.empty() && !column.is_serial
+         && !column.is_generated;
+}
+
+/// `type`: empty if it stays. SQLite cannot change a column.
+static statements change_column(const dialect& sql, const local_table& table,
+                                const local_column& column, const std::string& type,
+                                bool needs_null) {
+  // R5.1: a person pastes these into a client.
+  if (column.kind == column_kind::dynamic || sql.traits.product == database::product::sqlite
+      || !sql.is_safe_in_script(column.name + table.name + type))
+    return {};
+  // MODIFY drops what it does not repeat. Only MariaDB shows each default as SQL.
+  const auto constant = constant_default(column);
+  const bool is_sql = sql.traits.product == database::product::mariadb
+                      && sql.is_safe_in_script(column.default_sql);
+  const auto preset = constant ? sql.quoted(*constant) : is_sql ? column.default_sql : "";
+  const sql_arguments arguments{
+      {"table", table.sql_name},
+      {"column", identifier(column.name)},
+      {"type", type.empty() ? column.type : type},
+      {"attributes", (column.collation.empty() ? "" : " collate " + column.collation)
+                         + (column.is_nullable || needs_null ? "" : " not null")
+                         + (preset.empty() ? "" : " default " + preset)
+                         + (column.is_serial ? " auto_increment" : "")
+                         + (column.comment.empty() || !sql.is_safe_in_script(column.comment)
+                                ? ""
+                                : " comment " + sql.quoted(column.comment))}};
+  if (sql.traits.product != database::product::postgresql)
+    return sql.script("change_column", arguments);
+  auto all = type.empty() ? statements() : sql.script("change_column", arguments);
+  if (needs_null) all.push_back(sql.fill("allow_null", arguments));
+  return all;
+}
+
+static void widen_column(const dialect& sql, const table_binding& binding,
+                         const field_binding& shared, remedies& found) {
   const auto& [field, rule, column, former] = shared;
   auto type = field_for(sql.traits.product, column, true);
   type.optional = field->optional;
@@ -129,35 +165,52 @@ statements widen_column(const dialect& sql, const table_binding& binding,
           || field->kind == contracts::field_kind::long_decimal || field->is_float());
   const auto needed = widened(type, *field);
   const bool is_narrow =
-                 lacks_fraction
-                 || (type.kind == field->kind && needed.type_text() != type.type_text()),
+                 column.kind != column_kind::dynamic
+                 && (lacks_fraction
+                     || (type.kind == field->kind && needed.type_text() != type.type_text())),
              needs_null = field->optional && !column.is_nullable && !column.is_key;
-  // R5.1: a person pastes these into a client.
-  if (!(is_narrow || needs_null) || column.kind == column_kind::dynamic
-      || !sql.is_safe_in_script(column.name + binding.settings.local + joined(needed.choices)))
-    return {};
+  if (!is_narrow && !needs_null) return;
+  found.obstacles.push_back(binding.settings.local + ": the column " + column.name + " ("
+                            + column.type + (needs_null ? " not null" : "")
+                            + ") may reject or alter values of " + field->type_text()
+                            + "; such rows would wait");
   const auto quoted = [&](const std::string& text) { return sql.quoted(text); };
-  const bool is_enum = !column.choices.empty();
-  const auto preset = constant_default(column);
-  sql_arguments arguments{
-      {"table", binding.table.sql_name},
-      {"column", identifier(column.name)},
-      {"type", !is_narrow ? column.type
-               : is_enum  ? "enum(" + join(needed.choices, quoted) + ")"
-                          : sql.column_for(*binding.declared, *field).type},
-      {"attributes", (column.charset.empty() ? "" : " character set " + column.charset)
-                         + (column.is_nullable || needs_null ? "" : " not null")
-                         + (preset ? " default " + quoted(*preset) : "")
-                         + (column.is_serial ? " auto_increment" : "")}};
-  if (sql.traits.product != database::product::postgresql)
-    return sql.script("change_column", arguments);
-  statements all;
-  if (is_narrow && !is_enum) all = sql.script("change_column", arguments);
-  for (const auto& choice : std::span(needed.choices).subspan(type.choices.size()))
-    all.push_back(
-        sql.fill("add_choice", {{"type", column.base_type}, {"choice", quoted(choice)}}));
-  if (needs_null) all.push_back(sql.fill("allow_null", arguments));
-  return all;
+  std::string wider;
+  if (is_narrow && column.choices.empty())
+    wider = sql.column_for(*binding.declared, *field).type;
+  else if (is_narrow && sql.traits.product != database::product::postgresql)
+    wider = "enum(" + join(needed.choices, quoted) + ")";
+  else if (is_narrow && sql.is_safe_in_script(joined(needed.choices)))
+    for (const auto& choice : std::span(needed.choices).subspan(type.choices.size()))
+      found.additions.push_back(
+          sql.fill("add_choice", {{"type", column.base_type}, {"choice", quoted(choice)}}));
+  append(found.changes, change_column(sql, binding.table, column, wider, needs_null));
+}
+
+void remedies::add(const dialect& sql, const table_binding& binding) {
+  if (!binding.receives || binding.settings.is_mirror()) return;
+  if (binding.settings.map.empty())
+    for (const auto* shared : binding.columns())
+      widen_column(sql, binding, *shared, *this);
+  const auto shared = binding.capture().columns;
+  for (const auto& column : binding.table.columns) {
+    if (!needs_value(column)
+        || std::ranges::count(shared, column.name, &local_column::name) > 0)
+      continue;
+    obstacles.push_back(binding.settings.local
+                        + ": new rows would be rejected, because the column " + column.name
+                        + " is not shared and needs a value; give it a default, or allow NULL");
+    if (!column.is_key) append(changes, change_column(sql, binding.table, column, "", true));
+  }
+}
+
+statements remedies::script(const dialect& sql, bool with_additions) const {
+  auto all = with_additions ? additions : statements();
+  append(all, changes);
+  if (all.empty() || !sql.traits.commits_definitions) return all;
+  auto start = sql.script("script_start"); // MySQL's quotes need its settings
+  append(start, all);
+  return start;
 }
 
 std::vector<std::string> key_columns(const table_binding& binding) {

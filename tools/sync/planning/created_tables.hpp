@@ -21,9 +21,19 @@ field_binding with_adopted_column(const dialect& sql, const contracts::table& de
 std::string add_column(const dialect& sql, const local_table& table,
                        const local_column& column);
 
-/// They let the column take all values of its field. Empty if it does, or no statement can.
-statements widen_column(const dialect& sql, const table_binding& binding,
-                        const field_binding& shared);
+/// What keeps rows of the chain out of the application's tables, and what a person can do.
+struct remedies {
+  std::vector<std::string> obstacles{};
+  statements changes{};   ///< a migration that makes the same change still works after them
+  statements additions{}; ///< it would fail (R3.4)
+
+  void add(const dialect& sql, const table_binding& binding);
+  /// For the client of the database.
+  statements script(const dialect& sql, bool with_additions) const;
+};
+
+/// An insert without it fails.
+bool needs_value(const local_column& column);
 
 /// In the order of the chain's key.
 std::vector<std::string> key_columns(const table_binding& binding);

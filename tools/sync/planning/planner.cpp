@@ -499,6 +499,8 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_initial_load(builder);
     plan_backfills(builder);
   }
+  // After the capture, which must see the first write.
+  append(planned.set_up, plan_write_guards(sql, input.catalog, builder.tables));
   plan_grants(builder);
   plan_transactions(builder);
   planned.untested_server = input.catalog.rights.untested_server;
@@ -513,6 +515,29 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
   // MySQL commits each of these steps, so a load that was interrupted must not count as done.
   if (!planned.with_load.empty()) builder.require_load();
   return std::move(planned);
+}
+
+std::vector<set_up_step> plan_write_guards(const dialect& sql, const catalog_snapshot& catalog,
+                                           std::span<const table_settings> tables) {
+  std::vector<set_up_step> steps;
+  for (const auto& [name, table] : catalog.application_tables) {
+    const auto listed = std::ranges::find(tables, name, &table_settings::local);
+    const bool is_needed = listed != tables.end() && listed->is_read_only;
+    const auto guard = write_guard_name(name);
+    bool is_complete = true;
+    for (const auto* event : {"_insert", "_update", "_delete"})
+      is_complete = is_complete && is_listed(table.write_guards, guard + event);
+    if (table.columns.empty() || (is_needed ? is_complete : table.write_guards.empty()))
+      continue;
+    const sql_arguments arguments{
+        {"guard", guard}, {"function", sql.table(guard)}, {"table", table.sql_name}};
+    auto all = sql.script("drop_write_guard", arguments);
+    if (is_needed) append(all, sql.script("create_write_guard", arguments));
+    steps.push_back({step_kind::replace_triggers,
+                     "make " + name + (is_needed ? " read-only" : " writable"),
+                     sql.atomically(all), sql.script("grant_for_triggers", arguments)});
+  }
+  return steps;
 }
 
 std::vector<set_up_step> plan_removal(const settings& file, const dialect& sql,

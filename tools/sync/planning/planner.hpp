@@ -58,4 +58,8 @@ std::string why_log_is_unusable(const log_catalog& log, bool is_set_up);
 /// Changes with everything of the account that decides its rights.
 std::string account_identity(const client::session& self);
 
+/// R9.1: makes those of `tables` read-only that ask for it, and all others writable.
+std::vector<set_up_step> plan_write_guards(const dialect& sql, const catalog_snapshot& catalog,
+                                           std::span<const table_settings> tables);
+
 } // namespace tallymesh::tally::sync

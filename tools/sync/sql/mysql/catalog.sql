@@ -26,7 +26,7 @@ select table_id from {innodb}tables where name = {innodb_name}
 select column_name as name, column_type as type, data_type as type_name, column_comment as comment,
   coalesce(generation_expression, '') <> '' as is_generated, is_nullable = 'YES' as is_nullable,
   extra like '%on update%' as updates_itself, extra like '%auto_increment%' as is_serial,
-  ordinal_position as version, character_set_name as charset, column_default as default_sql,
+  ordinal_position as version, character_set_name as charset, collation_name as column_collation, column_default as default_sql,
   privileges like '%insert%' or privileges like '%update%' as may_write
 from information_schema.columns where {is_this_table} order by ordinal_position
 

@@ -77,7 +77,7 @@ set local synchronous_commit = off; commit
 -- D2: a synchronous commit flushes all earlier ones. It must write a row, or it would not wait.
 update {tally_state} set value = value where name = 'position'
 -- name: begin_applying
-set constraints all deferred
+set constraints all deferred; set local tally.applying = 'on'
 -- name: act_as_replica
 set local session_replication_role = replica
 

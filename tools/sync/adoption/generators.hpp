@@ -1,0 +1,29 @@
+// What generates the keys of shared rows: serial columns, and the sequences from which an
+// application draws keys itself. Only the first follow the rows that arrive, so a switch-over
+// carries the last key of each to the new writer (R9.4). Errors are those of the database. One
+// thread.
+#pragma once
+
+#include "tools/sync/local_database.hpp"
+
+namespace tallymesh::tally::sync {
+
+struct generator {
+  std::string name;     ///< the same in all databases: "column orders.id" or "sequence numbers"
+  std::string sequence; ///< its SQL name; empty if the table counts by itself
+  const table_binding* binding = nullptr; ///< null if it is no column's default
+  const local_column* column = nullptr;
+};
+
+/// The sequences that are no column's default.
+result<std::vector<generator>> free_sequences(local_database& local);
+/// These, and those of the shared columns in one contract. `planned` must outlive them.
+result<std::vector<generator>> generators_of(local_database& local, const plan& planned,
+                                             const std::string& contract);
+
+/// No key beyond it has been handed out.
+result<std::int64_t> last_key_of(local_database& local, const generator& source);
+/// It never goes back. Errors: also refused, if that would nearly use it up.
+result<void> move_past(local_database& local, const generator& target, std::int64_t key);
+
+} // namespace tallymesh::tally::sync

@@ -1,0 +1,534 @@
+// A switch-over (section 9 of RULES.md). Two databases must never both take writes, and the new
+// writer must have all that the former one has committed. The vote gives the order: `hand-over`
+// writes the contract to vote on only when its database refuses writes and equals the chain,
+// and `take-over` does nothing before that contract is in force.
+//
+// Neither command keeps a state. Each step rewrites the file, and then waits until `run` has
+// followed it, so a command can be repeated after a crash at any point.
+#include "tools/sync/commands/switch_over.hpp"
+
+#include "contracts/builtin/distribution.hpp"
+#include "tools/client/declaration.hpp"
+#include "tools/common/contract/contract_files.hpp"
+#include "tools/sync/adoption/contract_text.hpp"
+#include "tools/sync/adoption/generators.hpp"
+#include "tools/sync/commands/adoption.hpp"
+#include "tools/sync/commands/process.hpp"
+#include "tools/sync/commands/process_lock.hpp"
+#include "tools/sync/commands/screens.hpp"
+#include "tools/sync/planning/created_tables.hpp"
+#include "tools/sync/sources/sources.hpp"
+#include "tools/sync/verification/verification.hpp"
+
+#include <iostream>
+#include <thread>
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using namespace std::chrono_literals;
+using steady = std::chrono::steady_clock;
+
+/// Another process does the work, and only the database shows how far it is.
+constexpr auto poll_interval = 200ms;
+
+struct switch_options {
+  place administrator;
+  std::string successor, capture;
+  bool allows_triggers = false, is_confirmed = false;
+};
+
+/// The contracts that a switch-over concerns, by name.
+using contract_set = std::map<std::string, contract_ptr>;
+
+bool concerns(const contract_set& contracts, const table_settings& table) {
+  return !table.is_mirror() && contracts.contains(table.chain.substr(0, table.chain.find('.')));
+}
+
+/// Those of the file in which only this organisation writes.
+result<contract_set> written_alone(const settings& file, chain_view& chain) {
+  if (file.kafka)
+    return make_error(errc::bad_config, "a database behind Kafka is only read, so it cannot "
+                                        "take part in a switch-over");
+  TALLYMESH_CHECK(head_height(chain.node, true));
+  TALLYMESH_CHECK(chain.refresh());
+  const auto account = client::principal_of(chain.self);
+  const auto is_ours = [&](const contracts::table& declared) {
+    return declared.is_dropped
+           || (covered_in_part(declared.storers, account.actor())
+               && !has_other_writers(declared, account.party));
+  };
+  contract_set found;
+  for (const auto* names : {&file.adopted, &file.joined})
+    for (const auto& name : *names) {
+      TALLYMESH_TRY(const auto contract, chain.contract_of(name));
+      if (contract && std::ranges::all_of(contract->tables, is_ours)) found[name] = contract;
+    }
+  return found;
+}
+
+/// Only the writer drafts new versions, so it counts as the adopter.
+void move_contracts(const contract_set& contracts, name_list& from, name_list& to) {
+  for (const auto& [name, contract] : contracts)
+    if (std::erase(from, name) > 0) to.push_back(name);
+}
+
+result<settings> rewrite(const settings& present, const settings& next) {
+  if (to_toml(next) == to_toml(present)) return present;
+  if (present.text != to_toml(present)) // it has comments of a person
+    TALLYMESH_CHECK(configs::replace_file(present.path + ".old", present.text));
+  return write_file(next);
+}
+
+/// Plans for a file that is not written yet, with the scopes that its account can be granted.
+struct rehearsal {
+  examined both;
+  own_account account{};
+  name_list obstacles{};
+
+  static result<rehearsal> of(settings& file, const switch_options& options) {
+    TALLYMESH_TRY(auto connected, examined::connect(file));
+    rehearsal made{std::move(connected)};
+    TALLYMESH_CHECK(made.both.chain.refresh());
+    auto administrator = options.administrator;
+    if (administrator.node.empty()) administrator.node = file.mesh.node;
+    if (administrator.mesh == place().mesh) administrator.mesh = file.mesh.mesh;
+    TALLYMESH_CHECK(made.account.prepare(administrator, {}, made.both.chain));
+    TALLYMESH_TRY(made.obstacles, plan_with_triggers(file, made.both, options.allows_triggers));
+    for (const auto& grant : made.both.planned.grants)
+      made.obstacles.push_back("an administrator of the database must run: " + grant);
+    return made;
+  }
+
+  result<void> check() const {
+    if (obstacles.empty()) return {};
+    return make_error(errc::bad_config, join(obstacles, std::identity(), "; "));
+  }
+
+  result<void> grant_scopes(settings& file, name_list& notes) {
+    TALLYMESH_TRY(const auto note, account.establish(file, both.chain, both.planned.tables));
+    if (!note.empty()) notes.push_back(note);
+    return {};
+  }
+};
+
+// --- Waiting for `run`
+
+enum class milestone {
+  set_up,  ///< the database is as the file describes it
+  in_sync, ///< and no change is on its way, in either direction
+};
+
+std::string see_status(const settings& file) {
+  return "; see `tally sync status " + file.path + "`";
+}
+
+result<void> check_nothing_is_stuck(const settings& file, local_database& local) {
+  TALLYMESH_TRY(const auto now, read_status(local, nullptr, false));
+  if (!now.is_stuck()) return {};
+  return make_error(errc::conflict, "changes wait for a person" + see_status(file));
+}
+
+/// Empty if the milestone is reached.
+result<std::string> what_is_missing(const settings& file, examined& both, milestone goal,
+                                    const process_view& process) {
+  TALLYMESH_CHECK(both.make_plan(file));
+  auto& [local, chain, planned] = both;
+  if (const auto problem = planned.why_incomplete(file.path); !problem.empty())
+    return make_error(errc::bad_config, problem);
+  TALLYMESH_TRY(const auto state, local.state());
+  if (!planned.is_loaded(state)) return std::string("the tables are not set up and loaded");
+  if (goal == milestone::set_up) return std::string();
+  TALLYMESH_CHECK(check_nothing_is_stuck(file, local));
+  TALLYMESH_TRY(auto now, read_status(local, nullptr, false));
+  if (planned.reads_log()) {
+    const auto unsent = read_log_backlog(planned, local, chain);
+    if (!unsent) return unsent.error().context;
+    now.add(*unsent);
+  }
+  if (const auto unsent = now.pending() + now.count(entry_status::waiting); unsent > 0)
+    return "the chain lacks " + counted(unsent, "change", "changes");
+  const auto height = now.height.value_or(0);
+  if (!now.inbox.empty() || receiving_lag_ms(chain, process, planned.receivers, height) != 0)
+    return "changes after the height " + std::to_string(height) + " have not been applied";
+  return std::string();
+}
+
+/// If no process runs, it does that work itself. It gives up after max_lag_seconds without
+/// progress.
+result<examined> reach(const settings& file, milestone goal) {
+  // The process changes the catalog while we read it, so one error proves nothing.
+  constexpr int max_failures = 3;
+  int failures = 0;
+  std::string missing;
+  for (auto last_progress = steady::now();; std::this_thread::sleep_for(poll_interval)) {
+    TALLYMESH_TRY(auto both, examined::connect(file));
+    const auto process = observe_process(file, both.chain.node).process;
+    const auto now = what_is_missing(file, both, goal, process);
+    failures = now ? 0 : failures + 1;
+    if (failures == max_failures) return now.error();
+    if (!now) continue;
+    if (now->empty()) return both;
+    if (std::exchange(missing, *now) != *now || process.state == process_state::loading)
+      last_progress = steady::now();
+    if (steady::now() - last_progress > std::chrono::seconds(file.max_lag_seconds) + 10s)
+      return make_error(errc::unavailable, missing + see_status(file));
+    TALLYMESH_TRY(const bool has_process, process_lock::is_taken(file, both.local));
+    const auto done = has_process ? result<status>(status()) : run_once(file);
+    // A process gives up its lock for a moment when it makes a new plan.
+    if (!done && done.error().code != errc::conflict) return done.error();
+  }
+}
+
+/// Changes can have bypassed the capture, and a table that only receives has none.
+result<void> check_equal(const settings& file, examined& both, const contract_set& contracts) {
+  auto& [local, chain, planned] = both;
+  name_list differing;
+  for (const auto& binding : planned.tables) {
+    if (!concerns(contracts, binding.settings)) continue;
+    progress bar("comparing " + binding.settings.local, 0);
+    const auto report = [&](std::uint64_t rows) {
+      bar.update(rows);
+      return true;
+    };
+    TALLYMESH_TRY(const auto compared,
+                  compare_and_record(binding, planned, local, chain, {true, false, report}));
+    if (!compared.differences.empty()) differing.push_back(binding.settings.local);
+  }
+  if (differing.empty()) return {};
+  return make_error(errc::conflict, "these tables differ from the chain: " + joined(differing)
+                                        + "; `tally sync verify " + file.path
+                                        + "` lists the rows, and how to repair them");
+}
+
+void print_outcome(const std::string& summary, const name_list& notes, const name_list& written,
+                   const name_list& next, const invocation& args) {
+  if (args.json())
+    return print_json(
+        json::object{{"notes", json_list(notes)}, {"written", json_list(written)}});
+  std::cout << printable(summary) << '\n';
+  if (!written.empty()) std::cout << "wrote " << printable(joined(written)) << '\n';
+  print_lines("notes:", notes);
+  print_lines("next:", next);
+}
+
+// --- hand-over
+
+/// The account of the partner's synchronisation. `name`: that account, or its node.
+result<std::string> find_successor(const std::string& name, const contract_set& contracts,
+                                   chain_view& chain) {
+  namespace distribution = contracts::distribution;
+  constexpr std::size_t max_rows = 10'000;
+  std::set<std::string> accounts;
+  std::size_t rows = 0;
+  const auto visit = [&](const client::row& sync) {
+    const auto account = sync.text("account") + "@" + sync.text("party");
+    bool is_fit = (account == name || sync.text("party") == name)
+                  && account != chain.self.account
+                  && sync.text("state") != name_of(writer_state::removed)
+                  && sync.text("signed_off_by").empty();
+    for (const auto& [contract_name, contract] : contracts)
+      for (const auto& declared : contract->tables)
+        is_fit = is_fit
+                 && (declared.is_dropped
+                     || distribution::reads_table(sync.text("tables"), declared.full_name));
+    if (is_fit) accounts.insert(account);
+    return ++rows < max_rows;
+  };
+  TALLYMESH_CHECK(chain.node.each_row(distribution::syncs_table, {}, visit));
+  if (accounts.size() == 1) return *accounts.begin();
+  return make_error(
+      errc::not_found,
+      accounts.empty()
+          ? "no synchronisation of " + name
+                + " receives all tables; it must join, accept the new ones, and run"
+          : "several synchronisations of " + name
+                + " receive the tables; give --to one of these accounts: "
+                + join(accounts, std::identity()));
+}
+
+/// By path, the next version of each contract.
+result<std::map<std::string, std::string>> next_versions(const settings& file, examined& both,
+                                                         const contract_set& contracts,
+                                                         const std::string& successor) {
+  std::map<std::string, std::string> sources;
+  for (const auto& [name, contract] : contracts) {
+    TALLYMESH_TRY(const auto generators, generators_of(both.local, both.planned, name));
+    std::map<std::string, std::int64_t> last_keys;
+    for (const auto& source : generators) {
+      TALLYMESH_TRY(last_keys[source.name], last_key_of(both.local, source));
+    }
+    TALLYMESH_TRY(const auto present, both.chain.node.contract(name));
+    const auto path = path_of_next_version(file, *contract);
+    auto& source = sources[path];
+    TALLYMESH_TRY(source, handed_over_text(present.source, *contract, successor, last_keys));
+    TALLYMESH_TRY(const auto next, check_contract(source, path));
+    for (const auto& declared : next.tables)
+      if (declared.storers.size() != 1
+          || declared.storers.front().type != contracts::grantee::kind::account
+          || declared.storers.front().name != successor)
+        return make_error(errc::bad_config,
+                          declared.full_name
+                              + " has rights of its own; propose a version in "
+                                "which it has `store = writers` again");
+    const auto earlier = read_contract_file(path);
+    if (earlier && !has_last_keys_for(*earlier, successor))
+      return make_error(errc::conflict, path + " exists; remove it first");
+  }
+  return sources;
+}
+
+/// With the last table that sends, it stops reading the log, which the slot would keep.
+result<settings> as_receiver(settings file, const contract_set& contracts) {
+  for (auto& table : file.tables)
+    if (concerns(contracts, table)) {
+      table.way = direction::receive;
+      table.is_read_only = true;
+    }
+  move_contracts(contracts, file.adopted, file.joined);
+  if (std::ranges::none_of(file.tables, &table_settings::sends)) {
+    file.capture = capture_method::triggers;
+    file.has_state_in_database = false;
+  }
+  if (!file.has_state_file()) return file;
+  return make_error(errc::conflict, file.path
+                                        + " only sends, and has tables of other "
+                                          "contracts; move those to a file of their own");
+}
+
+/// What is left of the time when `file` read the log. The file of the state goes last, because
+/// it has the name of the slot.
+result<void> remove_log(settings file) {
+  std::error_code absent;
+  file.capture = capture_method::log;
+  file.has_state_in_database = !std::filesystem::exists(file.state_path(), absent);
+  TALLYMESH_TRY(auto both, examined::connect(file));
+  if (both.local.session().kind() != database::product::postgresql) return {};
+  TALLYMESH_TRY(const auto state, both.local.state());
+  const auto remove = [&]() -> result<void> {
+    // A process can still work by the former file, and use the slot.
+    TALLYMESH_TRY(const auto lock, file.has_state_file() ? process_lock::take(file, both.local)
+                                                         : process_lock());
+    TALLYMESH_TRY(const auto catalog, survey_catalog(file, both.local, state));
+    for (const auto& step : plan_log_removal(both.local.sql(), state, catalog.log)) {
+      TALLYMESH_CHECK(both.local.run_all(step.sql));
+    }
+    return {};
+  };
+  result<void> removed;
+  poll_until(30s, poll_interval, [&] { return (removed = remove()).has_value(); });
+  if (!removed || !file.has_state_file()) return removed;
+  std::erase_if(file.tables, std::mem_fn(&table_settings::receives));
+  TALLYMESH_CHECK(both.chain.refresh());
+  TALLYMESH_CHECK(chain_reporter(state.instance).report_removal(file, both.chain, false));
+  for (const auto* suffix : {"-wal", "-shm", "-tally", ""})
+    std::filesystem::remove(file.state_path() += suffix, absent);
+  return {};
+}
+
+/// R9.1, R9.2. Returns the paths of the contracts.
+result<name_list> stop_writing(settings file, const settings& receiver,
+                               const contract_set& contracts, const std::string& successor) {
+  auto guarded = file;
+  for (auto& table : guarded.tables)
+    table.is_read_only |= concerns(contracts, table);
+  TALLYMESH_TRY(file, rewrite(file, guarded));
+  TALLYMESH_TRY(auto both, reach(file, milestone::in_sync));
+  TALLYMESH_CHECK(check_equal(file, both, contracts));
+
+  TALLYMESH_TRY(file, rewrite(file, receiver));
+  TALLYMESH_TRY(both, reach(file, milestone::set_up));
+  if (!file.reads_log()) TALLYMESH_CHECK(remove_log(file));
+  TALLYMESH_TRY(const auto sources, next_versions(file, both, contracts, successor));
+  name_list paths;
+  for (const auto& [path, source] : sources) {
+    TALLYMESH_CHECK(configs::replace_file(paths.emplace_back(path), source));
+  }
+  return paths;
+}
+
+outcome hand_over(const settings& file, const switch_options& options, const invocation& args) {
+  TALLYMESH_TRY(auto both, examined::open(file));
+  TALLYMESH_TRY(const auto contracts, written_alone(file, both.chain));
+  if (contracts.empty() && std::ranges::none_of(file.tables, &table_settings::is_read_only))
+    return make_error(errc::conflict, "this database is not the only writer of any contract in "
+                                          + file.path + ", so it has nothing to hand over");
+  if (contracts.empty()) {
+    print_outcome("this database has handed over already", {}, {}, {}, args);
+    return exit_code::ok;
+  }
+
+  // Whatever can be known now must not be found while the application cannot write.
+  TALLYMESH_TRY(const auto successor, find_successor(options.successor, contracts, both.chain));
+  TALLYMESH_CHECK(next_versions(file, both, contracts, successor));
+  TALLYMESH_CHECK(check_nothing_is_stuck(file, both.local));
+  TALLYMESH_TRY(const auto state, both.local.state());
+  if (both.planned.is_loaded(state)
+      && std::ranges::none_of(file.tables, &table_settings::is_read_only))
+    TALLYMESH_CHECK(check_equal(file, both, contracts));
+  TALLYMESH_TRY(auto receiver, as_receiver(file, contracts));
+  TALLYMESH_TRY(auto rehearsed, rehearsal::of(receiver, options));
+  TALLYMESH_CHECK(rehearsed.check());
+  TALLYMESH_CHECK(require_confirmation("this makes the shared tables read-only for your "
+                                       "application, so that "
+                                           + successor + " can write them",
+                                       options.is_confirmed, args));
+  name_list notes;
+  TALLYMESH_CHECK(rehearsed.grant_scopes(receiver, notes));
+  remedies needed;
+  for (const auto& binding : rehearsed.both.planned.tables)
+    needed.add(rehearsed.both.local.sql(), binding);
+  append(notes, needed.obstacles);
+
+  const auto resume = "tally sync take-over " + file.path;
+  const auto paths = stop_writing(file, receiver, contracts, successor);
+  if (!paths)
+    return make_error(paths.error().code,
+                      paths.error().context
+                          + "\nThe tables may be read-only now. Repeat this command, or let `"
+                          + resume + "` give them back to the application");
+  name_list next;
+  for (const auto& path : *paths)
+    next.push_back("tally contract propose " + path);
+  append(next, {"tally contract approve ID   # at a quorum of the nodes",
+                "tally sync take-over FILE   # at " + successor,
+                resume + "   # only instead of the vote: this database writes again"});
+  print_outcome("the tables are read-only, and the chain has all their changes", notes, *paths,
+                next, args);
+  return exit_code::ok;
+}
+
+// --- take-over
+
+/// With the log where it works at once, as `adopt` chooses.
+result<rehearsal> choose_capture(settings& file, bool has_capture,
+                                 const switch_options& options) {
+  TALLYMESH_TRY(const auto chosen, options.capture.empty() ? capture_method::log
+                                                           : choice_in<capture_method>(
+                                                               "--capture", options.capture));
+  if (has_capture && !options.capture.empty() && chosen != file.capture)
+    return make_error(errc::bad_config, file.path + " has capture = \"" + name_of(file.capture)
+                                            + "\" already; leave --capture out");
+  if (has_capture || chosen == capture_method::triggers) return rehearsal::of(file, options);
+  auto with_log = file;
+  with_log.capture = capture_method::log;
+  with_log.has_state_in_database = true;
+  TALLYMESH_TRY(auto rehearsed, rehearsal::of(with_log, options));
+  auto& local = rehearsed.both.local;
+  TALLYMESH_TRY(const auto log, local.sql().describe_log(local.session(), slot_name(""), {}));
+  // The plan takes the room for a slot for granted, because the database is set up.
+  if (const auto why = why_log_is_unusable(log, false);
+      rehearsed.obstacles.empty() && !why.empty())
+    rehearsed.obstacles.push_back(why);
+  if (options.capture.empty() && !(rehearsed.obstacles.empty() && file.is_atomic))
+    return rehearsal::of(file, options);
+  file = std::move(with_log);
+  return rehearsed;
+}
+
+/// R9.4. Returns the names of the free sequences for which no contract has a last key.
+result<name_list> move_generators(examined& both, const contract_set& contracts) {
+  std::set<std::string> unknown;
+  for (const auto& [name, contract] : contracts) {
+    TALLYMESH_TRY(const auto present, both.chain.node.contract(name));
+    TALLYMESH_TRY(const auto generators, generators_of(both.local, both.planned, name));
+    for (const auto& target : generators) {
+      const auto key = last_key_in(present.source, target.name);
+      if (key) TALLYMESH_CHECK(move_past(both.local, target, *key));
+      if (!key && target.binding == nullptr) unknown.insert(target.name);
+    }
+  }
+  return name_list(unknown.begin(), unknown.end());
+}
+
+outcome take_over(const settings& file, const switch_options& options, const invocation& args) {
+  TALLYMESH_TRY(auto both, examined::connect(file));
+  TALLYMESH_TRY(const auto contracts, written_alone(file, both.chain));
+  if (contracts.empty())
+    return make_error(errc::conflict,
+                      "no contract in " + file.path + " has " + both.chain.self.account
+                          + " as its only writer. The present writer must hand over first; "
+                            "`tally contract status` shows whether the vote is still open");
+  auto writer = file;
+  for (auto& table : writer.tables)
+    if (concerns(contracts, table)) {
+      table.way = table.keeps_history ? direction::both : direction::capture;
+      table.is_read_only = false;
+      if (table.on_conflict == conflict_rule::chain) table.on_conflict = conflict_rule::wait;
+    }
+  move_contracts(contracts, writer.joined, writer.adopted);
+  if (file.adopted.empty()) { // an adopter is asked about each table that its file lacks
+    TALLYMESH_TRY(const auto others, unlisted_tables(file, both.local));
+    append(writer.local_tables, others);
+  }
+  TALLYMESH_TRY(auto rehearsed,
+                choose_capture(writer, std::ranges::any_of(file.tables, &table_settings::sends),
+                               options));
+  TALLYMESH_CHECK(rehearsed.check());
+  name_list notes;
+  TALLYMESH_CHECK(rehearsed.grant_scopes(writer, notes));
+
+  if (writer.adopted != file.adopted) { // R9.3
+    TALLYMESH_TRY(both, reach(file, milestone::in_sync));
+    TALLYMESH_CHECK(check_equal(file, both, contracts));
+    if (!file.reads_log()) TALLYMESH_CHECK(remove_log(file)); // after an interrupted hand-over
+    TALLYMESH_TRY(const auto unknown, move_generators(both, contracts));
+    if (!unknown.empty())
+      notes.push_back("the former writer has named no last key for these; if the application "
+                      "draws keys of shared rows from them, move them yourself: "
+                      + joined(unknown));
+  }
+  TALLYMESH_TRY(const auto written, rewrite(file, writer));
+  TALLYMESH_CHECK(reach(written, milestone::set_up));
+  notes.push_back(written.reads_log() ? "the changes are read from the log"
+                                      : "triggers capture the changes");
+  for (const auto& [name, contract] : contracts)
+    if (const auto path = path_of_next_version(file, *contract); read_contract_file(path))
+      notes.push_back("if `hand-over` has written " + path
+                      + ", remove it, and withdraw its proposal: it would stop this writer");
+  print_outcome("this database is the writer now, and the application can use it", notes, {},
+                {"tally sync run " + file.path + "   # a process that runs follows by itself"},
+                args);
+  return exit_code::ok;
+}
+
+command& add_side(command& parent, std::string name, std::string description,
+                  std::vector<std::string> examples, decltype(hand_over)* work,
+                  const std::shared_ptr<switch_options>& options) {
+  auto& added = add_with_file(
+      parent, std::move(name), std::move(description), std::move(examples),
+      [=](const settings& file, const invocation& args) { return work(file, *options, args); });
+  options->administrator.declare(added, true);
+  return added;
+}
+
+} // namespace
+
+void add_switch_over(command& parent) {
+  const auto options = std::make_shared<switch_options>();
+  auto& handing = add_side(
+      parent, "hand-over",
+      "Stop writing, so that a partner can become the writer.\nMakes the shared tables "
+      "read-only, sends their last changes, lets them receive, and writes the contract for "
+      "the vote. It can be repeated.",
+      {"tally sync hand-over sync.toml --to coop"}, hand_over, options);
+  handing.required_option("--to", options->successor,
+                          "The partner's node, or the account of its synchronisation");
+  handing.flag("--allow-triggers", options->allows_triggers,
+               "Triggers that cannot be switched off may fire for changes of the chain");
+  handing.flag("--yes", options->is_confirmed, "Do not ask");
+
+  add_side(
+      parent, "take-over",
+      "Become the writer, after `hand-over` and the vote.\nApplies the last changes, "
+      "compares the tables with the chain, moves the sequences ahead, and begins to send. "
+      "At the former writer, it cancels a hand-over that was not voted on. It can be "
+      "repeated.",
+      {"tally sync take-over sync.toml", "tally sync take-over sync.toml --capture triggers"},
+      take_over, options)
+      .option("--capture", options->capture,
+              "log or triggers (default: the log of PostgreSQL, if it can be read)");
+}
+
+} // namespace tallymesh::tally::sync
