@@ -134,7 +134,7 @@ result<void> check_nothing_is_stuck(const settings& file, local_database& local)
 result<std::string> what_is_missing(const settings& file, examined& both, milestone goal,
                                     const process_view& process) {
   TALLYMESH_CHECK(both.make_plan(file));
-  auto& [local, chain, planned] = both;
+  auto& [local, chain, planned, assumed] = both;
   if (const auto problem = planned.why_incomplete(file.path); !problem.empty())
     return make_error(errc::bad_config, problem);
   TALLYMESH_TRY(const auto state, local.state());
@@ -183,7 +183,7 @@ result<examined> reach(const settings& file, milestone goal) {
 
 /// Changes can have bypassed the capture, and a table that only receives has none.
 result<void> check_equal(const settings& file, examined& both, const contract_set& contracts) {
-  auto& [local, chain, planned] = both;
+  auto& [local, chain, planned, assumed] = both;
   name_list differing;
   for (const auto& binding : planned.tables) {
     if (!concerns(contracts, binding.settings)) continue;

@@ -53,8 +53,9 @@ const local_column* local_table::find(std::string_view column) const {
 
 bool local_table::is_unique_by(const std::vector<std::string>& names) const {
   const auto is_named = [&](const auto& part) { return std::ranges::count(names, part) > 0; };
-  return std::ranges::any_of(
-      unique_keys, [&](const auto& parts) { return std::ranges::all_of(parts, is_named); });
+  return std::ranges::any_of(unique_keys, [&](const auto& key_parts) {
+    return std::ranges::all_of(key_parts, is_named);
+  });
 }
 
 result<std::unique_ptr<dialect>> dialect::open(database::session& session) {

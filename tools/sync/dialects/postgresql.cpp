@@ -308,6 +308,7 @@ public:
                                        row.is_true("is_intact")};
     TALLYMESH_TRY(const auto members, rows_of(session, fill("published_tables", arguments)));
     for (const auto& row : members) {
+      if (!log.publications.contains(row["name"])) continue; // it was created just now
       auto& publication = log.publications[row["name"]];
       publication.tables[row["sql_name"]] = row["version"];
       publication.is_intact = publication.is_intact && row.is_true("is_whole");

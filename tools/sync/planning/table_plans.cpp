@@ -415,13 +415,14 @@ private:
     return {};
   }
 
-  /// R3.1. MariaDB and MySQL go on capturing by name, so it is not enough that the change is
-  /// taken back.
+  /// R3.1. Where changes are captured by name, they can have private values even after the
+  /// migration is taken back. So there the doubt stays.
   first_problem check_columns() {
     const auto cause =
         why_columns_are_doubted(binding_.settings, binding_.table, *binding_.declared, state());
     if (cause.empty()) return {};
-    if (builder_.state.is_set_up())
+    if (builder_.state.is_set_up() && (sql_.traits.captures_by_name || builder_.file.kafka)
+        && binding_.settings.sends())
       builder_.record(name_, table_events::columns_doubted{cause});
     builder_.note_schema_change(name_, cause);
     return problem{doubted_columns,
