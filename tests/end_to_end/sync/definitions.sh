@@ -75,6 +75,63 @@ a_migration_that_is_taken_back_leaves_nothing_private_in_the_outbox() { migratio
 scenario a_migration_that_is_taken_back_leaves_nothing_private_in_the_log postgresql
 a_migration_that_is_taken_back_leaves_nothing_private_in_the_log() { migration_is_taken_back --capture log; }
 
+scenario the_log_sends_nothing_of_a_private_column_that_had_a_shared_name_and_has_gone postgresql
+the_log_sends_nothing_of_a_private_column_that_had_a_shared_name_and_has_gone() {
+  db 'create table customers (id int primary key, phone_full text, phone text)'
+  share_log --except customers.phone_full
+  db 'alter table customers rename phone to masked; alter table customers rename phone_full to phone'
+  db "insert into customers values (1, 'private', 'masked')"
+  db 'alter table customers drop phone; alter table customers rename masked to phone'
+  once
+  chain_gives 'select phone from history(app.customers)' masked
+}
+
+scenario changes_of_a_migration_that_is_taken_back_are_not_sent mariadb
+changes_of_a_migration_that_is_taken_back_are_not_sent() {
+  share_customers
+  swap_phones
+  add_customer 2
+  on 2 run --once
+  swap_phones
+  on 2 run --once
+  on 0 accept --yes
+  once 1
+  on 0 discard --all --yes
+  once 1
+  on 1 verify --repair-from local
+  once
+  app_gives 'select id, phone from customers' '1|masked' '2|masked'
+  nothing_private_has_left
+}
+
+scenario a_private_column_does_not_leave_when_its_name_is_used_again
+a_private_column_does_not_leave_when_its_name_is_used_again() {
+  share_customers
+  db "alter table customers rename column phone to former; alter table customers rename column phone_full to phone"
+  if is mariadb; then db 'alter table customers add phone_full text after phone'; else db 'alter table customers add phone_full text'; fi
+  on 2 run --once
+  err_has 'sync accept'
+}
+
+scenario the_triggers_follow_when_another_column_is_accepted
+the_triggers_follow_when_another_column_is_accepted() {
+  share_customers --capture triggers
+  swap_phones
+  on 0 accept --yes
+  once 1
+  db "insert into customers (id, phone, phone_full) values (2, 'shared', 'private')"
+  once 1
+  app_gives 'select phone from customers where id = 2' shared
+}
+
+scenario a_truncate_neither_fails_nor_exposes_a_column_with_a_shared_name postgresql
+a_truncate_neither_fails_nor_exposes_a_column_with_a_shared_name() {
+  share_customers --capture triggers
+  swap_phones
+  db 'truncate customers; alter table customers drop visits; truncate customers'
+  db_gives "select count(*) from tally_outbox where expect like '%private%'" 0
+}
+
 scenario an_open_session_notices_that_columns_have_swapped_names postgresql
 an_open_session_notices_that_columns_have_swapped_names() {
   share_customers --capture triggers
@@ -269,6 +326,25 @@ a_table_with_a_problem_holds_only_its_transactions_in_the_inbox() {
   db 'alter table aside rename to items'
   once
   db_gives 'select id from items union all select count(*) from parts' 1 2
+}
+
+scenario a_cascade_into_a_table_with_a_problem_waits_for_it mariadb
+a_cascade_into_a_table_with_a_problem_waits_for_it() {
+  db 'create table items (id int primary key); insert into items values (1);
+    create table parts (id int primary key, parent int, cost int, foreign key (parent) references items (id) on delete cascade);
+    insert into parts values (1, 1, 0)'
+  init 0 --capture items=trade.items --capture parts=trade.parts
+  once
+  db 'alter table parts drop column cost'
+  on 2 run --once
+  db 'delete from items'
+  on 2 run --once
+  chain_gives 'select id from trade.items' 1
+  on 1 verify
+  err_has 'not compared: parts'
+  on 0 accept --yes
+  once
+  chain_gives 'select id from trade.items union all select id from trade.parts'
 }
 
 scenario a_lost_right_stops_only_its_table postgresql

@@ -447,6 +447,21 @@ mass_deletes_in_the_log_pause_only_their_table() {
   app_gives 'select count(*) from items' 11
 }
 
+scenario a_truncate_in_the_log_pauses_unless_its_rows_are_replaced postgresql
+a_truncate_in_the_log_pauses_unless_its_rows_are_replaced() {
+  db 'create table items (id int primary key); insert into items values (1), (2)'
+  share_log
+  db 'truncate items; insert into items values (3), (4)'
+  once
+  db 'truncate items'
+  db 'insert into items values (5)'
+  once 1
+  app_gives 'select id from items' 3 4
+  on 0 retry --deletes --yes
+  once
+  app_gives 'select id from items' 5
+}
+
 scenario the_log_follows_changes_of_the_schema postgresql
 the_log_follows_changes_of_the_schema() {
   db "create table calls (month int, id int, fee int, primary key (month, id)) partition by list (month);

@@ -147,6 +147,7 @@ struct file_follower {
   const schema_choices& choices;
   local_database& local;
   const sync_state state;
+  const bool reads_log;
   file_update update{};
 
   result<void> follow_table(table_settings& table, const contracts::table& declared,
@@ -219,6 +220,16 @@ struct file_follower {
           table.local + ": share what is now called "
           + (table.map.empty() ? joined(table.columns) : "as in its mapping") + ", although "
           + cause);
+    auto undoubted = known;
+    undoubted.doubted_columns.clear();
+    if (!known.doubted_columns.empty() && !reads_log
+        && known.doubted_columns
+               != why_columns_are_doubted(before, present, declared, undoubted)) {
+      update.distrusted.push_back(table.local);
+      update.changes.push_back(table.local
+                               + ": its columns have changed again since, so send none of its "
+                                 "waiting changes; `status` will ask for a repair");
+    }
     for (const auto& name : lost_local_columns(table, present, declared))
       std::erase(table.local_columns, name);
     auto catalog = catalog_of(present);
@@ -300,7 +311,7 @@ result<file_update> follow_contract(settings& file, const contracts::contract& c
                                     const contracts::principal& account, local_database& local,
                                     const schema_choices& choices) {
   TALLYMESH_TRY(auto state, local.state());
-  file_follower follower{account, choices, local, std::move(state)};
+  file_follower follower{account, choices, local, std::move(state), file.reads_log()};
   auto& changes = follower.update.changes;
   const bool is_adopted = std::ranges::count(file.adopted, contract.name) > 0;
   auto new_tables = unlisted_tables(file, contract, account);

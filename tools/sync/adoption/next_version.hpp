@@ -24,6 +24,8 @@ struct file_update {
   /// By table: the fields of renamed columns, before the file is written; and afterwards the
   /// columns as they are now.
   table_event_list renames, accepted;
+  /// R3.1: their entries can have values of columns that nobody sees any more.
+  std::vector<std::string> distrusted;
 };
 
 /// Gives the file all columns of the contract that `choices` does not keep local. Also its

@@ -967,6 +967,7 @@ outcome accept(settings file, const accept_options& options, const invocation& a
     append(update.changes, more.changes);
     append(update.renames, more.renames);
     append(update.accepted, more.accepted);
+    append(update.distrusted, more.distrusted);
   }
   TALLYMESH_CHECK(
       keep_new_tables_local(file, both.local, options.choices.except, update.changes));
@@ -997,6 +998,10 @@ outcome accept(settings file, const accept_options& options, const invocation& a
     return {};
   };
   TALLYMESH_CHECK(record(update.renames));
+  for (const auto& table : update.distrusted) {
+    TALLYMESH_CHECK(both.local.execute("forget_unsent_rows",
+                                       {{"table_name", both.local.sql().text(table)}}));
+  }
   // The columns count as accepted only once the file keeps the private ones local.
   both.assumed = update.accepted;
   TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));

@@ -760,7 +760,9 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   }
   std::vector<verified_table> tables;
   removals removed;
-  bool has_doubts = false;
+  bool has_doubts = !planned.problems.empty();
+  for (const auto& found : planned.problems)
+    std::cerr << "not compared: " << printable(found.text()) << '\n';
   for (const auto& binding : planned.tables) {
     if (!may_read_some(*binding.declared, binding.account)) {
       TALLYMESH_TRY(const bool is_suspected,

@@ -34,8 +34,9 @@ result<examined> examined::open(const settings& file) {
 }
 result<examined> examined::open_ready(const settings& file) {
   TALLYMESH_TRY(auto both, open(file));
-  if (const auto problem = both.planned.why_incomplete(file.path); !problem.empty())
-    return make_error(errc::bad_config, problem);
+  if (const auto& planned = both.planned; planned.is_stopped() || planned.tables.empty())
+    if (const auto problem = planned.why_incomplete(file.path); !problem.empty())
+      return make_error(errc::bad_config, problem);
   TALLYMESH_TRY(const auto state, both.local.state());
   if (!both.planned.is_loaded(state))
     return make_error(errc::conflict,

@@ -22,7 +22,7 @@ struct examined {
 
   static result<examined> connect(const settings& file);
   static result<examined> open(const settings& file);
-  /// For commands that need all tables as the file describes them.
+  /// For commands that need the tables loaded. Some of them can be blocked.
   static result<examined> open_ready(const settings& file);
 
   result<void> make_plan(const settings& file);

@@ -209,11 +209,8 @@ private:
       TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     }
     TALLYMESH_TRY(const auto state, local_.state());
-    const auto of_database = [&] {
-      return std::ranges::count(plan_.problems, "", &problem::table);
-    };
     if (!plan_.grants.empty() || (!state.is_set_up() && !plan_.problems.empty())
-        || (refuses_failed_preconditions && of_database() > 0))
+        || (refuses_failed_preconditions && plan_.is_stopped()))
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     if (plan_.set_up.empty()) return {};
     if (!state.is_set_up()) TALLYMESH_CHECK(try_set_up(file_, local_, plan_));
@@ -285,13 +282,14 @@ private:
 
   /// The height up to which the database has carried out all erasures; 0 if it is unknown.
   result<std::uint64_t> erased_height() {
-    for (const auto& binding : plan_.tables) {
-      const auto& table = binding.settings;
-      // It learns of no erasure, or may have kept a row or a value.
-      if (table.receives() && !table.is_mirror()
-          && (!binding.receives || last_status_.unverified.contains(table.local)))
-        return 0;
-    }
+    for (const auto* tables : {&plan_.tables, &plan_.blocked})
+      for (const auto& binding : *tables) {
+        const auto& table = binding.settings;
+        // It learns of no erasure, or may have kept a row or a value.
+        if (table.receives() && !table.is_mirror()
+            && (!binding.receives || last_status_.unverified.contains(table.local)))
+          return 0;
+      }
     TALLYMESH_TRY(const auto state, local_.state());
     TALLYMESH_TRY(const bool is_waiting, local_.ours().exists("has_waiting_erasures"));
     return is_waiting || !state.reused_keys.empty()

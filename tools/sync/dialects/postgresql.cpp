@@ -66,6 +66,7 @@ public:
     for (const auto& name : service_tables)
       define(name, table(name));
     define("user", user_);
+    define("cluster", quoted(""));
     define("search_path", join(search_path_, identifier));
     define("own_schema", quoted(search_path_.front()));
     define("outbox_literal", quoted(table("tally_outbox")));
@@ -696,6 +697,9 @@ result<std::unique_ptr<dialect>> postgresql_dialect(database::session& session) 
   const auto home = std::ranges::find_first_of(path, homes);
   if (home != path.end()) std::rotate(path.begin(), home, home + 1);
   auto opened = postgresql_dialect(std::move(path), schemas.front()["user_name"]);
+  const auto cluster = first_column_of(session, sql.fill("cluster_identifier"));
+  if (!cluster && cluster.error().code != errc::forbidden) return cluster.error();
+  if (cluster) opened->define("cluster", opened->quoted(cluster->at(0)));
   if (const auto& encoding = schemas.front()["encoding"];
       encoding == "UTF8" || encoding == "LATIN1")
     return opened;

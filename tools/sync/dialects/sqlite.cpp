@@ -193,8 +193,14 @@ public:
         std::ranges::any_of(source.columns, &local_column::is_key)
         && !(source.table.unique_keys.empty() && source.table.conflicts.empty());
     const auto definitions = has_key ? triggers_with_key(source) : triggers_without_key(source);
+    // R3.1: a trigger follows a column that is renamed. So if a person shares another column
+    // under that name, the same text needs a new trigger.
+    const auto place_of = [&](const local_column& column) {
+      return std::to_string(source.table.find(column.name) - source.table.columns.data());
+    };
     const auto stem =
-        trigger_name(source.table.name, join(definitions, &trigger_definition::body));
+        trigger_name(source.table.name, join(definitions, &trigger_definition::body)
+                                            + join(source.columns, place_of));
     trigger_set all;
     for (const auto& [timing, action, body] : definitions) {
       all.names.push_back(stem + "_" + timing + "_" + action);

@@ -139,11 +139,19 @@ std::vector<std::string> lost_local_columns(const table_settings& table,
   return names;
 }
 
+bool has_recorded_ids(const local_table& present, const recorded_catalog& before) {
+  const auto table_in = [](const std::string& id) { return id.substr(0, id.rfind(' ')); };
+  const auto table = present.columns.empty() ? "" : table_in(present.columns.front().identity);
+  return !table.empty() && std::ranges::any_of(before, [&](const auto& column) {
+    return table_in(column.second.identity) == table;
+  });
+}
+
 /// PostgreSQL gives each column an id, which is proof as long as the table is the same one.
 /// Otherwise we have only the names and their order, and must tell from them what has happened.
 /// New columns are harmless, and so is the loss of a shared one unless it may be among them.
 /// But if a local column has gone, it may have taken a shared name, and if the order has
-/// changed, two may have swapped their names.
+/// changed, or a shared name is further back than before, two may have swapped their names.
 std::string why_columns_are_doubted(const table_settings& table, const local_table& present,
                                     const contracts::table& declared,
                                     const table_state& state) {
@@ -161,27 +169,31 @@ std::string why_columns_are_doubted(const table_settings& table, const local_tab
                ? std::ranges::count(table.columns, name) > 0
                : state.columns.contains(name) && !state.columns.at(name).field.empty();
   };
-  const auto table_in = [](const std::string& id) { return id.substr(0, id.find(' ')); };
-  const auto table_id = table_in(present.columns.front().identity);
+  const bool is_proven = has_recorded_ids(present, before);
   const auto is_new = [&](const local_column& column) { return !before.contains(column.name); };
   const auto added = std::ranges::find_if(present.columns, is_new);
   std::map<std::uint64_t, std::uint64_t> places; // the former and the present one
+  bool has_moved_back = false;
   for (const auto& [name, was] : before) {
-    const bool is_proven = !table_id.empty() && table_in(was.identity) == table_id;
     const auto found = now.find(name);
     if (found != now.end()) {
       if (is_shared(name)
           && (was.place == 0 || (is_proven && found->second.identity != was.identity)))
         return "the column " + name + " is another one than before";
       if (!is_proven && was.place > 0) places[was.place] = found->second.place;
+      has_moved_back =
+          has_moved_back || (!is_proven && is_shared(name) && found->second.place > was.place);
     } else if (!is_proven && was.place > 0) {
       if (!is_shared(name)) return has_gone(name);
       if (added != present.columns.end())
         return "the column " + name + " has gone, and may be called " + added->name + " now";
     }
   }
-  if (std::ranges::is_sorted(places, {}, &decltype(places)::value_type::second)
-      || std::ranges::all_of(present.columns, is_shared, &local_column::name))
+  const bool had_local_columns =
+      !std::ranges::all_of(before, is_shared, &recorded_catalog::value_type::first);
+  if (!had_local_columns
+      || (!has_moved_back
+          && std::ranges::is_sorted(places, {}, &decltype(places)::value_type::second)))
     return {};
   return "its columns have another order, so they may have swapped their names";
 }

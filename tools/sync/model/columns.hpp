@@ -46,6 +46,8 @@ column_fields recorded_columns(const table_state& state, const contracts::table&
 
 recorded_catalog catalog_of(const local_table& table);
 
+/// Whether the database has ids of columns, and those in `before` are of this very table.
+bool has_recorded_ids(const local_table& present, const recorded_catalog& before);
 /// R3.1: why the name of a shared column may now mean another one. Empty if it cannot.
 std::string why_columns_are_doubted(const table_settings& table, const local_table& present,
                                     const contracts::table& declared, const table_state& state);

@@ -40,7 +40,9 @@ result<bool> may_have_moved_row(local_database& local, const plan& planned,
         const auto& table = binding.settings;
         return table.chain == key.table && table.receives() && !table.is_mirror();
       };
-  if (std::ranges::none_of(planned.tables, receives)) return false;
+  if (std::ranges::none_of(planned.tables, receives)
+      && std::ranges::none_of(planned.blocked, receives))
+    return false;
   if (state.local_height < height) return true;
   return local.exists("has_leaving_row", {{"key", local.sql().text(key.to_text())}});
 }

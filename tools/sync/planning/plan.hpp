@@ -125,6 +125,10 @@ struct plan {
   /// The first one.
   const table_binding* sender_of(std::string_view chain) const;
   bool reads_log() const { return !log.slot.empty(); }
+  /// Whether something is in the way of the whole database.
+  bool is_stopped() const {
+    return !grants.empty() || std::ranges::count(problems, "", &problem::table) > 0;
+  }
   /// Whether set-up and loads are complete.
   bool is_loaded(const sync_state& state) const;
   /// Why the synchronisation cannot run in full. Empty if it can.

@@ -212,6 +212,18 @@ void plan_end_of_sending(plan_builder& builder, const std::string& table) {
   append(step.sql, builder.change_table(table, table_events::sending_ended{}));
 }
 
+/// R7.6: the SQL names of the tables whose triggers capture cascades in a blocked table. New
+/// ones would leave that out.
+std::set<std::string> ancestors_of_blocked_tables(const plan& planned) {
+  std::set<std::string> found;
+  for (const auto& binding : planned.blocked)
+    if (binding.settings.sends()) found.insert(binding.table.sql_name);
+  for (std::size_t known = 0; std::exchange(known, found.size()) < found.size();)
+    for (const auto& key : planned.foreign_keys)
+      if (key.acts() && found.contains(key.child_table)) found.insert(key.parent_table);
+  return found;
+}
+
 void plan_all_triggers(plan_builder& builder) {
   auto& tables = builder.out.tables;
   std::vector<capture> sources;
@@ -229,11 +241,15 @@ void plan_all_triggers(plan_builder& builder) {
   }
   // R6.1: the triggers of a parent capture changes of its children.
   std::map<std::string, std::string> triggers_of_parents;
+  const auto kept = builder.sql.traits.captures_cascades
+                        ? std::set<std::string>()
+                        : ancestors_of_blocked_tables(builder.out);
   for (const auto& source : sources) {
     for (const bool is_delete : {false, true})
       for (const auto& path : cascade_paths(source, is_delete))
         triggers_of_parents[path.reached->table.name] += joined(source.table.triggers);
-    plan_triggers(builder, source);
+    if (source.table.triggers.empty() || !kept.contains(source.table.sql_name))
+      plan_triggers(builder, source);
   }
   for (auto& binding : tables)
     binding.table.fingerprint += triggers_of_parents[binding.settings.local];

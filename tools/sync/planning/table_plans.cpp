@@ -421,8 +421,10 @@ private:
     const auto cause =
         why_columns_are_doubted(binding_.settings, binding_.table, *binding_.declared, state());
     if (cause.empty()) return {};
-    if (builder_.state.is_set_up() && (sql_.traits.captures_by_name || builder_.file.kafka)
-        && binding_.settings.sends())
+    const bool is_by_name = builder_.file.kafka
+                            || (sql_.traits.product != database::product::sqlite
+                                && !has_recorded_ids(binding_.table, state().catalog()));
+    if (builder_.state.is_set_up() && binding_.settings.sends() && is_by_name)
       builder_.record(name_, table_events::columns_doubted{cause});
     builder_.note_schema_change(name_, cause);
     return problem{doubted_columns,

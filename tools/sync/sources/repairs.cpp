@@ -126,6 +126,7 @@ public:
 
 private:
   result<void> emit(logged_change change) {
+    gained_rows_ += change.is_insert ? 1 : change.is_delete() ? -1 : 0;
     TALLYMESH_CHECK(job_.sender.add(std::move(change)));
     return group_ == 0 ? job_.commit({}) : result<void>();
   }
@@ -475,8 +476,13 @@ private:
                  {.on_chain = presence::present, .is_ours = !of_others_.contains(hex)})
                  == remedy::remove)
         gone.insert(hex);
+    // R4.3
+    const bool is_lost_by_truncate =
+        truncated_at_ != 0 && !binding_.rules.is_cleaned && std::ssize(gone) > gained_rows_;
+    const held_row lost{.status =
+                            is_lost_by_truncate ? entry_status::paused : entry_status::waiting};
     for (const auto& hex : gone) {
-      TALLYMESH_CHECK(job_.sender.add(removal_of({table_, hex}, {})));
+      TALLYMESH_CHECK(job_.sender.add(removal_of({table_, hex}, lost)));
     }
     // Also those of a load are one transaction, so that the brake judges them together.
     if (group_ == 0 && !gone.empty()) TALLYMESH_CHECK(job_.commit({.time_ms = job_.time_ms}));
@@ -525,7 +531,8 @@ private:
   const std::uint64_t group_;
   bool is_whole_, has_given_up_ = false;
   std::uint64_t truncated_at_ = 0, rows_ = 0;
-  held_row unkeyed_; ///< it stands for the rows without a key
+  std::int64_t gained_rows_ = 0; ///< by the changes so far
+  held_row unkeyed_;             ///< it stands for the rows without a key
   number_set moved_;
 
   // Of the whole table, by row_key::hex:

@@ -99,6 +99,10 @@ update {tally_outbox} set arguments = null, expect = null where number = {earlie
 update {tally_outbox} set decision = 'pause'
 where status = 'pending' and action = 'delete' and decision is null and operation_id is null and local_table <> {table_name}
 
+-- name: forget_unsent_rows
+-- R3.1: they are refused then, like all that a trigger could not read.
+update {tally_outbox} set arguments = null, expect = null where {is_unfinished} and local_table = {table_name} and operation_id is null
+
 -- name: finish_entries
 update {tally_outbox} set status = 'done', reason = 'done', height = {height} where {condition}
 

@@ -17,7 +17,7 @@
 -- name: create_tally_columns
 -- One row for each column of a shared table, and each that was once shared.
 {create_service_table} {tally_columns} (
-  local_table {name_text}, column_name {name_text}, field varchar(200), column_id varchar(32),
+  local_table {name_text}, column_name {name_text}, field varchar(200), column_id varchar(64),
   place bigint, type_digest varchar(32), backfill varchar(16), last_backfilled bigint, awaits_values smallint,
   primary key (local_table, column_name)){table_options};
 

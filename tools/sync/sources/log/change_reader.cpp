@@ -23,7 +23,7 @@ static bool has_same_columns(const table_binding& binding, std::vector<std::stri
     if (*name != column.name && std::ranges::none_of(binding.fields, had_name)) return false;
     ++name;
   }
-  return true;
+  return name == logged.end();
 }
 
 void change_reader::learn(const pgoutput::relation& described) {

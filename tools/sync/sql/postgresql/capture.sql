@@ -24,7 +24,9 @@ begin
     select from {known_columns} where local_table = $2 and column_name = any($3) and relation = $1 and {present_name} is distinct from column_name);
 end
 -- name: known_columns
-{tally_columns}, lateral (select split_part(column_id, ' ', 1)::oid, split_part(column_id, ' ', 2)::smallint) id (relation, number)
+-- A restore in another cluster can give a table the same oid, and its columns other numbers.
+{tally_columns}, lateral (select case when split_part(column_id, ' ', 1) in ('', {cluster_function}) then split_part(column_id, ' ', 2)::oid end,
+      split_part(column_id, ' ', 3)::smallint) id (relation, number)
 
 -- name: revoke_function
 -- Default privileges can have given it to others.
@@ -70,21 +72,23 @@ declare
 begin
   {check_partition}
   if tg_op = 'TRUNCATE' then
-    -- Reading the table could run code of its owner. An entry without rows makes the sender report the table instead.
+    -- Reading the table could run code of its owner, or its columns have changed. An entry without rows is reported instead.
     -- The query has an IF of its own. Behind an AND, its plan would be started for each row.
-    if exists ({foreign_functions}) then
+    begin
+      if exists ({foreign_functions}) then raise insufficient_privilege; end if;
+      {check_columns}
+      execute {capture_truncated} || tg_relid::regclass || ' tally_row';
+    exception when {changed_definition} then
       insert into {tally_outbox} ({captured_columns})
       select {table_name}, {target}, 'update', null, null, txid_current(), 0;
-      return null;
-    end if;
-    execute {capture_truncated} || tg_relid::regclass || ' tally_row';
+    end;
     return null;
   end if;
   begin
-    if not {has_columns_function}({table_literal}::regclass, {table_name}, {names}) then raise undefined_column; end if;
+    {check_columns}
     if tg_op <> 'DELETE' then new_row := {new_json}; end if;
     if tg_op <> 'INSERT' then old_row := {old_json}; end if;
-  exception when undefined_column or datatype_mismatch or undefined_table or invalid_schema_name or insufficient_privilege then
+  exception when {changed_definition} then
     -- A column or the table has gone, or has another name or type. The application goes on, with a slower query, which finds
     -- each column by the id that tally_columns has for it. Only a table that was restored has none.
     select 'select json_object(array[' || string_agg(quote_literal(label), ', ') || ']::text[], array['
@@ -109,6 +113,11 @@ begin
   end if;
   return null;
 end
+
+-- name: check_columns
+if not {has_columns_function}({table_literal}::regclass, {table_name}, {names}) then raise undefined_column; end if;
+-- name: changed_definition
+undefined_column or datatype_mismatch or undefined_table or invalid_schema_name or insufficient_privilege
 
 -- name: omit_long_values
 -- R7.8. Short rows are not worth the query.

@@ -96,9 +96,11 @@ select attname as name, format_type(atttypid, atttypmod) as type, coalesce(b.typ
     union select refobjid from pg_attrdef d join pg_depend
       on classid = 'pg_attrdef'::regclass and objid = d.oid and refclassid = 'pg_class'::regclass
     where adrelid = attrelid and adnum = attnum) limit 1)) as sequence,
-  attrelid || ' ' || attnum as column_id
+  {column_id} as column_id
 from pg_attribute join pg_type t on t.oid = atttypid left join pg_type b on b.oid = t.typbasetype
 where attnum > 0 and not attisdropped and attrelid = {oid} order by attnum
+-- name: column_id
+{cluster} || ' ' || attrelid || ' ' || attnum
 -- name: version_of_type
 -- Of the column's type, and of all types within it. A label or an attribute that changes there changes the column's values.
 with recursive within (oid) as (
@@ -117,7 +119,7 @@ select from pg_depend where refobjid = attrelid and refobjsubid = attnum
 -- name: shape_of_table
 -- Its columns and partitions. The names are those that a statement would find now, whatever snapshot this one has.
 with recursive parts (oid) as (select to_regclass({table_literal})::oid union select inhrelid from parts join pg_inherits on inhparent = oid)
-select attrelid || ' ' || attnum || ' ' || {present_name} from pg_attribute, lateral (select attrelid, attnum) id (relation, number)
+select {column_id} || ' ' || {present_name} from pg_attribute, lateral (select attrelid, attnum) id (relation, number)
 where attrelid = to_regclass({table_literal}) and attnum > 0 and not attisdropped
 union all
 select oid::text from parts
