@@ -11,7 +11,7 @@ constexpr std::size_t max_joins = 300; // each statement on the root opens them 
 
 struct route {
   cascade_path path;
-  std::vector<std::string> tables{}, conditions{};
+  std::vector<std::string> tables{}, indexed_tables{}, conditions{};
   std::vector<const capture*> updated{};
 };
 
@@ -30,9 +30,11 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
   auto& path = next.path = {&child,
                             "tally_" + std::to_string(from.tables.size() + 1),
                             {},
+                            {},
                             parent.deletes && action == cascade};
-  std::vector<std::string> changes;
+  std::vector<std::string> changes, columns;
   for (const auto& part : key.parts) {
+    columns.push_back(part.child);
     const auto old = parent.alias + "." + identifier(part.parent);
     const auto assigned = parent.assigned.find(part.parent);
     next.conditions.push_back(path.alias + "." + identifier(part.child) + " = " + old);
@@ -46,8 +48,13 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
     next.conditions.push_back("(" + join(changes, std::identity(), " or ") + ")");
   if (!path.deletes) next.updated.push_back(&child);
   next.tables.push_back(child.table.sql_name + " " + path.alias);
-  path.source = " from " + join(next.tables, std::identity(), " straight_join ") + " where "
-                + join(next.conditions, std::identity(), " and ");
+  next.indexed_tables.push_back(next.tables.back() + index_hint(child.table, columns));
+  const auto source = [&](const auto& tables) {
+    return " from " + join(tables, std::identity(), " straight_join ") + " where "
+           + join(next.conditions, std::identity(), " and ");
+  };
+  path.source = source(next.tables);
+  path.indexed_source = source(next.indexed_tables);
   path.is_incomplete =
       action == other || std::ranges::none_of(child.columns, &local_column::is_key);
   return next;
@@ -55,8 +62,22 @@ std::optional<route> follow_foreign_key(const route& from, const foreign_key& ke
 
 } // namespace
 
+std::string index_hint(const local_table& table, const std::vector<std::string>& columns) {
+  // Whether it finds one row, and how many of the columns it can use.
+  const auto rank = [&](const local_index& index) {
+    const auto rest = std::ranges::find_if(index.columns, [&](const auto& name) {
+      return std::ranges::count(columns, name) == 0;
+    });
+    return std::pair(index.is_plain && index.is_unique && rest == index.columns.end(),
+                     index.is_plain ? rest - index.columns.begin() : 0);
+  };
+  const auto best = std::ranges::max_element(table.all_indexes, {}, rank);
+  if (best == table.all_indexes.end() || rank(*best).second == 0) return {};
+  return " force index (" + identifier(best->name) + ")";
+}
+
 std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete) {
-  std::vector<route> routes{{{&root, "old", {}, is_delete}}};
+  std::vector<route> routes{{{&root, "old", {}, {}, is_delete}}};
   if (!is_delete) routes.front().updated = {&root};
   for (const auto& column : is_delete ? std::span<const local_column>() : root.table.columns)
     routes.front().path.assigned[column.name] = "new." + identifier(column.name);

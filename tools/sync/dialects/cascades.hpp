@@ -12,7 +12,8 @@ namespace tallymesh::tally::sync {
 struct cascade_path {
   const capture* reached = nullptr;
   std::string alias;
-  std::string source; ///< the rest of a SELECT
+  std::string source;         ///< the rest of a SELECT
+  std::string indexed_source; ///< the same, with the index to be used for each table
   bool deletes = false;
   /// By column, "null" or a column of the row "new".
   std::map<std::string, std::string> assigned{};
@@ -20,6 +21,10 @@ struct cascade_path {
   /// from it.
   bool is_incomplete = false;
 };
+
+/// " force index (…)" for a search by these columns; empty if no index serves it. A locking
+/// read locks all that it scans, and in a small table the server would rather scan all rows.
+std::string index_hint(const local_table& table, const std::vector<std::string>& columns);
 
 /// The shorter ones first.
 std::vector<cascade_path> cascade_paths(const capture& root, bool is_delete);

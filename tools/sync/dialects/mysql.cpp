@@ -603,6 +603,13 @@ private:
     return all;
   }
 
+  static std::string key_hint(const capture& source) {
+    std::vector<std::string> names;
+    for (const auto& column : source.columns)
+      if (column.is_key) names.push_back(column.name);
+    return index_hint(source.table, names);
+  }
+
   std::string omit_long_values(const capture& source) const {
     std::string all;
     for (const auto& column : source.columns)
@@ -638,6 +645,9 @@ private:
     for (auto path = paths.rbegin(); path != paths.rend(); ++path)
       if (std::ranges::count(tables, path->reached) == 0) tables.push_back(path->reached);
     statements blocks;
+    for (const auto& path : paths)
+      if (!path.is_incomplete)
+        blocks.push_back(fill("lock_cascaded_rows", {{"source", path.indexed_source}}));
     for (const auto* child : tables)
       for (const bool is_incomplete : {false, true}) {
         std::vector<cascade_path> ways;
@@ -645,12 +655,23 @@ private:
           return path.reached == child && path.is_incomplete == is_incomplete;
         });
         if (ways.empty()) continue;
+        const auto stage = [&](bool is_indexed) {
+          return fill("stage_rows",
+                      {{"query", is_incomplete ? unreadable_rows(ways, is_indexed)
+                                               : cascaded_rows(root, ways, is_indexed)},
+                       {"table_name", quoted(child->table.name)},
+                       {"target", quoted(child->target)},
+                       {"last_staged", "@" + derived_name(root.table.name)}});
+        };
+        statements probes{fill(
+            "probe_indexes",
+            {{"source", " from " + child->table.sql_name + key_hint(*child) + " where true"}})};
+        for (const auto& path : ways)
+          probes.push_back(fill("probe_indexes", {{"source", path.indexed_source}}));
         blocks.push_back(
-            fill("stage_rows",
-                 {{"query", is_incomplete ? unreadable_rows(ways) : cascaded_rows(root, ways)},
-                  {"table_name", quoted(child->table.name)},
-                  {"target", quoted(child->target)},
-                  {"last_staged", "@" + derived_name(root.table.name)}}));
+            fill("stage_rows_by_indexes", {{"probes", join(probes, std::identity(), " + ")},
+                                           {"with_indexes", stage(true)},
+                                           {"without_indexes", stage(false)}}));
       }
     arguments.emplace_back("stage_children", join(blocks, std::identity(), "\n    "));
     arguments.emplace_back("cascades", is_delete ? "true" : changes_referenced_column(root));
@@ -668,12 +689,15 @@ private:
     return join(changes, std::identity(), " or ");
   }
 
-  std::string unreadable_rows(const std::vector<cascade_path>& ways) const {
-    const auto exists = [](const auto& path) { return "exists (select 1" + path.source + ")"; };
+  std::string unreadable_rows(const std::vector<cascade_path>& ways, bool is_indexed) const {
+    const auto exists = [&](const auto& path) {
+      return "exists (select 1" + (is_indexed ? path.indexed_source : path.source) + ")";
+    };
     return fill("unreadable_cascade", {{"condition", join(ways, exists, "\n        or ")}});
   }
 
-  std::string cascaded_rows(const capture& root, const std::vector<cascade_path>& ways) const {
+  std::string cascaded_rows(const capture& root, const std::vector<cascade_path>& ways,
+                            bool is_indexed) const {
     const auto& child = *ways.front().reached;
     const auto key = key_of(child);
     std::vector<std::string> selects, effects, deleting{"false"};
@@ -683,7 +707,7 @@ private:
           fill("cascade_way",
                {{"way", number},
                 {"key", join(key, [&](const auto& name) { return path.alias + "." + name; })},
-                {"source", path.source}}));
+                {"source", is_indexed ? path.indexed_source : path.source}}));
       effects.push_back("max(tally_way = " + number + ") as tally_" + number);
       if (path.deletes) deleting.push_back("tally_hit.tally_" + number);
     }
@@ -705,6 +729,7 @@ private:
                  {"effects", join(effects, std::identity())},
                  {"ways", join(selects, std::identity(), "\n          union all ")},
                  {"table", child.table.sql_name},
+                 {"index_hint", is_indexed ? key_hint(child) : ""},
                  {"is_hit", has_key_of(child, "tally_hit")},
                  {"is_root", has_root ? has_key_of(child, "old") : "false"}});
   }

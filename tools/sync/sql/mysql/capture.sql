@@ -139,8 +139,35 @@ begin
   end if;
 end
 
+-- name: lock_cascaded_rows
+-- The foreign key is about to lock these rows exclusively. If we shared them first, and another writer queued for one in
+-- between, that would be a deadlock. The server refuses this lock if the application's statement uses the table (1442).
+begin
+      declare tally_count bigint;
+      declare continue handler for 1142, 1176, 1442 begin end;
+      select count(*) into tally_count{source} for update;
+    end;
+
+-- name: stage_rows_by_indexes
+-- Only a locking read sees the newest rows, and without the right index it would also lock those of other parents. If an
+-- index has been dropped or renamed (1176), the server chooses until the trigger is replaced. MariaDB cannot open a cursor
+-- after another one has failed, so a query without rows finds that out.
+begin
+      declare tally_count bigint;
+      begin
+        declare exit handler for 1176 begin end;
+        select {probes} into tally_count;
+      end;
+      if tally_count is not null then {with_indexes}
+      else {without_indexes}
+      end if;
+    end;
+
+-- name: probe_indexes
+exists (select 1{source} and false)
+
 -- name: stage_rows
-staging: begin
+begin
       declare tally_new, tally_old longtext {exact_collation};
       declare tally_rows cursor for {query};
       declare exit handler for not found begin end;
@@ -159,7 +186,7 @@ staging: begin
 select if({is_deleted}, null, {new_json}),
         {old_json}
         from (select {key}, {effects} from ({ways}) tally_ways group by {key}) tally_hit
-        straight_join {table} tally_row on {is_hit} where not ({is_root}) lock in share mode
+        straight_join {table} tally_row{index_hint} on {is_hit} where not ({is_root}) lock in share mode
 
 -- name: cascade_way
 (select {way} as tally_way, {key} {source} lock in share mode)
