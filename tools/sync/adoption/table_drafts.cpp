@@ -500,4 +500,45 @@ std::string private_content_of(const local_column& column) {
   return personal_data_named(column.name);
 }
 
+std::string secret_in(std::string_view text) {
+  constexpr std::size_t max_read_bytes = 16 << 10, min_random_bytes = 16;
+  text = text.substr(0, max_read_bytes);
+  if (text.size() <= min_random_bytes) return {};
+  for (const std::string_view mark :
+       {"PRIVATE KEY-----", "PRIVATE KEY BLOCK-----", "PRIVATE KEY ----",
+        "Private-key-format:", "PuTTY-User-Key-File-", "AGE-SECRET-KEY-1", "openssh-key-v1"})
+    if (text.find(mark) != text.npos) return "private keys";
+  const auto is_alphanumeric = [](unsigned char c) { return std::isalnum(c) != 0; };
+  const auto is_random = [&](char c) {
+    return is_alphanumeric(c) || std::string_view("$./+=_-:,").find(c) != text.npos;
+  };
+  // A word that begins with the prefix, and goes on for long.
+  const auto has_word = [&](std::string_view prefix) {
+    for (auto at = text.find(prefix); at != text.npos; at = text.find(prefix, at + 1))
+      if (const auto rest = text.substr(at + prefix.size(), min_random_bytes);
+          (at == 0 || !is_alphanumeric(text[at - 1])) && rest.size() == min_random_bytes
+          && std::ranges::all_of(rest, is_random))
+        return true;
+    return false;
+  };
+  const auto is_digest = [&](std::string_view prefix, std::size_t digits) {
+    return text.starts_with(prefix) && text.size() == prefix.size() + digits
+           && from_hex(to_lower(text.substr(prefix.size())));
+  };
+  static constexpr std::string_view hashes[] = {
+      "$1$",     "$2a$",     "$2b$",      "$2y$",       "$5$",     "$6$",
+      "$7$",     "$y$",      "$P$",       "$H$",        "$S$",     "$apr1$",
+      "$argon2", "$scrypt$", "$pbkdf2",   "pbkdf2_sha", "pbkdf2:", "scrypt:",
+      "scrypt$", "argon2$",  "bcrypt$",   "sha1$",      "md5$",    "SCRAM-SHA-256$",
+      "{SHA}",   "{SSHA}",   "{SSHA256}", "{SSHA512}",  "{MD5}",   "{SMD5}",
+      "{CRYPT}"};
+  if (std::ranges::any_of(hashes, has_word) || is_digest("md5", 32) || is_digest("*", 40))
+    return "passwords";
+  static constexpr std::string_view tokens[] = {
+      "ghp_",  "gho_",     "ghu_",     "ghs_",   "ghr_",     "github_pat_", "glpat-", "xoxb-",
+      "xoxp-", "sk_live_", "rk_live_", "whsec_", "sk-proj-", "sk-ant-",     "AKIA",   "AIza",
+      "ya29.", "LTAI",     "pypi-Ag",  "hvs.",   "eyJhbGci", "eyJ0eXAi"};
+  return std::ranges::any_of(tokens, has_word) ? "secrets" : "";
+}
+
 } // namespace tallymesh::tally::sync

@@ -83,5 +83,7 @@ std::string local_content_of(const local_table& table);
 
 /// What the name of a column suggests, such as "phone numbers". Empty for most.
 std::string private_content_of(const local_column& column);
+/// The same by the form of a value, such as "private keys". Only its beginning is read.
+std::string secret_in(std::string_view text);
 
 } // namespace tallymesh::tally::sync

@@ -332,6 +332,12 @@ rights_draft rights_of(const adopt_options& options, const std::string& node) {
   return rights;
 }
 
+/// The names of columns follow.
+std::string exposure_text(const std::string& content) {
+  return "every party could read these " + content
+         + ". No later version can encrypt them, so consider --encrypt or --except for";
+}
+
 /// What concerns many tables is said once.
 class table_notes {
 public:
@@ -412,9 +418,7 @@ private:
         || choices_.counters.has(name))
       return;
     if (const auto content = private_content_of(column); !content.empty())
-      lists_["every party could read these " + content
-             + ". No later version can encrypt them, so consider --encrypt or --except for"]
-          .push_back(name);
+      lists_[exposure_text(content)].push_back(name);
     const auto is_called = [&](std::string_view word) {
       return lower_name_for(column.name).find(word) != std::string::npos;
     };
@@ -433,6 +437,7 @@ private:
 /// Why the chain would refuse the row; empty if it would not.
 std::string misfit_of(const table_binding& binding, const row_image& row) {
   constexpr std::size_t operation_overhead_bytes = 512, ciphertext_bytes = 112;
+  if (!row.problem.empty() && row.unreadable.empty()) return row.problem; // of its key
   if (!row.problem.empty()) return row.problem + " (--as-text or --except can help)";
   if (!may_store(*binding.declared, binding.account.actor(), row.values))
     return "it belongs to no value that --writers gives this party";
@@ -446,31 +451,64 @@ std::string misfit_of(const table_binding& binding, const row_image& row) {
          + binding.column_of(largest->first)->column.name + " (--except can help)";
 }
 
-/// Reads all rows, to name those that the first load would refuse.
+/// The key and the cause can quote values, so neither is shown if one of those is a secret.
+std::string misfit_text(const table_binding& binding, const row_image& row,
+                        const std::string& row_json, const std::string& why) {
+  const auto key = row.key.empty() ? "" : key_text(*binding.declared, row.key);
+  const auto cells = parse_exactly(row_json);
+  const auto is_secret = [&](const std::string& field) {
+    const auto* shared = binding.column_of(field);
+    const auto* content = cells && shared ? member(*cells, shared->column.name) : nullptr;
+    return content != nullptr && !secret_in(shown(*content)).empty();
+  };
+  if (std::ranges::any_of(binding.rules.key, is_secret)
+      || std::ranges::any_of(row.unreadable, is_secret))
+    return "a row that is not shown, because it seems to have a secret";
+  return (key.empty() ? "a row" : "row " + key) + ": " + why;
+}
+
+/// `secrets`: by column, what its values look like. It lacks those whose names say enough.
+void note_secrets(const table_binding& binding, const row_image& row,
+                  std::map<std::string, std::string>& secrets) {
+  for (const auto& [name, content] : row.values) {
+    const auto* shared = binding.column_of(name);
+    const auto text = content.as<bytes>()         ? as_text(*content.as<bytes>())
+                      : content.as<std::string>() ? std::string_view(*content.as<std::string>())
+                                                  : std::string_view();
+    if (shared == nullptr || shared->field->is_encrypted) continue;
+    if (auto secret = secret_in(text);
+        !secret.empty() && private_content_of(shared->column).empty())
+      secrets.emplace(shared->column.name, std::move(secret));
+  }
+}
+
+/// Reads all rows, to name those that the first load would refuse, and the columns with
+/// secrets.
 result<void> check_rows(const table_binding& binding, local_database& local,
                         std::vector<std::string>& misfits, findings& found) {
-  constexpr std::uint64_t max_named = 3;
+  constexpr std::uint64_t max_named = 3, sampled_rows = 10'000;
   const auto& table = binding.settings.local;
   auto& rows = found.rows[table];
   std::uint64_t refused = 0, large = 0;
   std::set<std::string> keys; // R7.10
+  std::map<std::string, std::string> secrets;
   progress bar("reading " + table, 0);
   TALLYMESH_CHECK(local.each_row(
       "read_rows", binding.arguments(local.sql()), [&](database::session::row values) {
         bar.update(++rows);
-        const auto row = binding.read(local.sql().restored(values["row_json"].value_or("")));
+        const auto text = local.sql().restored(values["row_json"].value_or(""));
+        const auto row = binding.read(text);
+        if (rows <= sampled_rows) note_secrets(binding, row, secrets);
         auto why = misfit_of(binding, row);
         if (why.empty() && binding.rules.has_declared_key && !keys.insert(row.key.hex).second)
           why = "another row has the same key; both would be refused";
         if (why.empty() && !binding.declared->encrypted.empty())
           large += 2 * encode(row.values).size() > limits::max_operation_bytes ? 1 : 0;
         if (!why.empty() && ++refused <= max_named)
-          misfits.push_back(table
-                            + (row.key.empty()
-                                   ? ", a row: "
-                                   : ", row " + key_text(*binding.declared, row.key) + ": ")
-                            + why);
+          misfits.push_back(table + ", " + misfit_text(binding, row, text, why));
       }));
+  for (const auto& [column, content] : secrets)
+    found.notes.push_back(exposure_text(content) + ": " + table + "." + column);
   if (refused > max_named)
     misfits.push_back(table + ": " + counted(refused - max_named, "more row", "more rows"));
   if (large > 0)
