@@ -31,6 +31,7 @@ add_library(tallymesh_sync_planning STATIC
   model/state.cpp
   model/table_diff.cpp
   model/table_state.cpp
+  planning/column_fit.cpp
   planning/column_plans.cpp
   planning/created_tables.cpp
   planning/formats.cpp

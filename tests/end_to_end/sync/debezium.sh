@@ -42,7 +42,7 @@ share_topics() {
   adopt_topics 0 "$@"
   vote "$shared.lua"
   at hq once
-  join 0 --allow-triggers
+  join 0 --allow-triggers --allow-refused-rows
   at coop once
   are_equal
 }

@@ -7,6 +7,7 @@
 #include "tools/sync/adoption/generators.hpp"
 #include "tools/sync/adoption/next_version.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/planning/column_fit.hpp"
 #include "tools/sync/planning/created_tables.hpp"
 
 #include <iostream>
@@ -130,7 +131,7 @@ struct first_options : file_options {
   consents allowed;
   name_option tables;
   schema_choices choices;
-  bool allows_unlimited_log = false, goes_row_by_row = false;
+  bool allows_unlimited_log = false, allows_refused_rows = false, goes_row_by_row = false;
   std::string capture;        ///< empty: the log where it can be read
   std::string why_triggers{}; ///< what a first attempt with the log has found
 
@@ -293,7 +294,7 @@ bool needs_triggers(const first_options& tried, const plan& planned, first_optio
 struct adopt_options : first_options {
   std::string contract;
   name_option writers, readers;
-  bool allows_refused_rows = false, trusts_producer = false;
+  bool trusts_producer = false;
 };
 
 std::string contract_name_for(local_database& local) {
@@ -701,39 +702,60 @@ struct join_options : first_options {
   std::string contract, on_conflict = "wait", column_zone;
 };
 
-/// The fields for times have microseconds. Only PostgreSQL's types have them by default.
-bool rounds_times(const dialect& sql, const local_column& column) {
-  if (column.kind != column_kind::datetime && column.kind != column_kind::local_datetime)
-    return false;
-  const auto& type = column.base_type;
-  return type.find("(6)") == type.npos
-         && (sql.traits.commits_definitions || type.find('(') != type.npos);
+/// A field for times does not say which fractions of a second its writer has. The first rows on
+/// the chain do. Returns the fields whose columns would round one of them.
+result<field_names> finer_times(const dialect& sql, const table_binding& binding,
+                                chain_view& chain) {
+  constexpr std::size_t sampled_rows = 1000, seconds_end = sizeof "2026-11-05T16:30:00";
+  auto rounding = binding.columns();
+  std::erase_if(rounding,
+                [&](auto* shared) { return second_digits(sql, shared->column) == 6; });
+  field_names found;
+  if (rounding.empty()) return found;
+  std::size_t count = 0;
+  TALLYMESH_CHECK(chain.node.each_row(binding.settings.chain, {}, [&](const client::row& row) {
+    for (const auto* shared : rounding)
+      if (shared->field->has_canonical_text()
+          && row.text(shared->field->name)
+                     .find_first_of("123456789",
+                                    seconds_end + second_digits(sql, shared->column))
+                 != std::string::npos)
+        found.insert(shared->field->name);
+    return ++count < sampled_rows;
+  }));
+  return found;
 }
 
-/// Adds the statements that let the tables take all rows of the contract.
-void check_columns(const dialect& sql, const plan& planned, bool with_additions,
-                   findings& found) {
-  remedies needed{.additions = planned.missing_columns};
-  std::vector<std::string> rounding;
-  for (const auto& binding : planned.tables) {
-    needed.add(sql, binding);
-    if (!binding.receives || binding.settings.is_mirror() || !binding.settings.map.empty())
-      continue;
+/// Adds the statements that let the tables take all rows of the contract. Returns the columns
+/// whose types are too narrow, and has no note for these.
+result<name_list> check_columns(examined& both, bool with_additions, findings& found) {
+  const auto& sql = both.local.sql();
+  remedies needed{.additions = both.planned.missing_columns};
+  name_list like_writer;
+  for (const auto& binding : both.planned.tables) {
+    if (!binding.receives || binding.settings.is_mirror()) continue;
+    const bool is_mapped = !binding.settings.map.empty();
+    TALLYMESH_TRY(const auto finer,
+                  is_mapped ? field_names() : finer_times(sql, binding, both.chain));
+    needed.add(sql, binding, finer);
     for (const auto* shared : binding.columns())
-      if (rounds_times(sql, shared->column))
-        rounding.push_back(binding.settings.local + "." + shared->column.name);
+      if (!is_mapped && fit_of(sql, *shared) == column_fit::like_writer)
+        like_writer.push_back(binding.settings.local + "." + shared->column.name);
   }
-  append(found.notes, needed.obstacles);
+  const std::set narrow(needed.narrow_columns.begin(), needed.narrow_columns.end());
+  for (const auto& obstacle : needed.obstacles)
+    if (!narrow.contains(obstacle)) found.notes.push_back(obstacle);
   found.remedies = needed.script(sql, with_additions);
   if (with_additions && !needed.additions.empty())
     found.notes.emplace_back(
         "a migration of your application fails if it adds a column or a "
         "label that these statements have added, so run such a one instead");
-  if (!rounding.empty())
+  if (!like_writer.empty())
     found.notes.push_back(
-        "these columns keep no microseconds, so a partner's row that has them "
-        "would wait; give both sides the same precision: "
-        + joined(rounding));
+        "these columns have limits that their fields do not show, such as whole "
+        "seconds or a character set. Rows can wait unless the writers have the same types: "
+        + joined(like_writer));
+  return std::move(needed.narrow_columns);
 }
 
 /// R2.3: only the capture shows what the application's triggers do to shared tables.
@@ -848,7 +870,11 @@ outcome join_contract(join_options options, const invocation& args) {
   const auto& planned = both.planned;
   if (needs_triggers(options, planned, with_triggers))
     return join_contract(std::move(with_triggers), args);
-  check_columns(both.local.sql(), planned, true, found);
+  TALLYMESH_TRY(auto narrow, check_columns(both, true, found));
+  if (!narrow.empty() && !options.allows_refused_rows)
+    narrow.emplace_back(
+        "change these columns, keep them local with --except, or add --allow-refused-rows");
+  append(options.allows_refused_rows ? found.notes : found.decisions, narrow);
   TALLYMESH_CHECK(note_free_sequences(both.local, found));
   if (!file.reads_log() && std::ranges::any_of(file.tables, &table_settings::sends))
     found.effects = both.local.sql().visible_effects();
@@ -1046,7 +1072,8 @@ outcome accept(settings file, const accept_options& options, const invocation& a
   TALLYMESH_CHECK(found.decisions.empty() ? write() : result<void>());
   TALLYMESH_CHECK(found.decisions.empty() ? record(update.accepted) : result<void>());
   TALLYMESH_CHECK(both.make_plan(file));
-  check_columns(both.local.sql(), both.planned, options.choices.creates, found);
+  TALLYMESH_TRY(const auto narrow, check_columns(both, options.choices.creates, found));
+  append(found.notes, narrow);
   auto planned = both.planned;
   planned.tables.clear(); // only what is new
   planned.notes.clear();
@@ -1128,6 +1155,8 @@ void add_adoption(command& parent) {
                       "TABLE or TABLE.COLUMN: keep it local");
   join_command.option("--column-zone", joining->column_zone,
                       "Time zone of columns and fields that have none, such as Asia/Shanghai");
+  join_command.flag("--allow-refused-rows", joining->allows_refused_rows,
+                    "Go on although columns cannot hold all values; such rows will wait");
   join_command.option("--on-conflict", joining->on_conflict,
                       "wait for a person, or who wins: chain, local");
   join_command.on_run([joining](const invocation& args) {

@@ -41,6 +41,12 @@ database::cell dynamic_cell(const field_binding& binding, const json::value& inp
   if (kind == field_kind::int64 || kind == field_kind::decimal || kind == field_kind::boolean)
     if (auto number = database::decimal_cell(text); number.type == cell_type::number)
       return number;
+  // With a zone, `cell_for` writes the time on its clocks.
+  if (kind == field_kind::datetime && !binding.rule.zone.empty()
+      && binding.rule.as <= configs::reading_as::text && !binding.rule.values)
+    if (auto time = database::time_cell(cell_type::local_datetime, text);
+        time.type == cell_type::local_datetime)
+      return time;
   return database::text_cell(text);
 }
 

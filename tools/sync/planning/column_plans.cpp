@@ -1,4 +1,5 @@
 // Which column of an application's table gets which field, and how they have grown apart.
+#include "tools/sync/planning/column_fit.hpp"
 #include "tools/sync/planning/created_tables.hpp"
 #include "tools/sync/planning/plan_builder.hpp"
 
@@ -54,6 +55,7 @@ public:
     std::ranges::sort(*rules, {}, &configs::field_rule::field);
     for (const auto& rule : *rules)
       if (auto found = bind(rule)) return found;
+    if (auto found = check_types()) return found;
     if (auto found = check_key()) return found;
     record_catalog();
     list_inventory();
@@ -186,7 +188,6 @@ private:
         std::ranges::count(declared_.key, field - declared_.fields.data()) > 0;
     for (const auto& [former, meaning] : recorded_)
       if (meaning == field->name) shared.former_columns.push_back(former);
-    if (auto found = check_type(shared)) return found;
     if (auto found = choose_zone(shared)) return found;
     if (auto found = check_rights(shared)) return found;
     if (auto found = check_reversible(shared)) return found;
@@ -194,17 +195,26 @@ private:
     return {};
   }
 
-  /// A mapping, or a file that a person has written, can mean another reading.
-  first_problem check_type(const field_binding& shared) const {
+  /// A mapping can mean another reading, and so can a person's file for a table that only
+  /// sends.
+  first_problem check_types() const {
     if (!binding_.settings.map.empty()
-        || !is_listed(builder_.file.joined, binding_.contract->name)
-        || can_hold(shared.column.kind, shared.field->kind))
+        || !(binding_.receives || is_listed(builder_.file.joined, binding_.contract->name)))
       return {};
-    return problem{
-        problem::kind::type,
-        "the column " + shared.column.name + " (" + shared.column.type
-            + ") cannot hold the values of " + shared.field->type_text() + "; give it the type "
-            + builder_.sql.column_for(declared_, *shared.field).type + ", or do not share it"};
+    std::vector<std::string> causes;
+    for (const auto& shared : binding_.fields)
+      if (!can_hold(shared.column.kind, shared.field->kind))
+        causes.push_back(unsuitable_column_text(shared));
+      else if (binding_.receives && fit_of(builder_.sql, shared) == column_fit::narrow)
+        builder_.out.inventory.push_back(narrow_column_text(binding_, shared));
+    if (causes.empty()) return {};
+    return problem{problem::kind::type, join(causes, std::identity(), "; ")};
+  }
+
+  std::string unsuitable_column_text(const field_binding& shared) const {
+    return "the column " + shared.column.name + " (" + shared.column.type
+           + ") cannot hold the values of " + shared.field->type_text() + "; give it the type "
+           + builder_.sql.column_for(declared_, *shared.field).type + ", or do not share it";
   }
 
   first_problem choose_zone(field_binding& shared) const {

@@ -1,6 +1,7 @@
 #include "tools/sync/planning/created_tables.hpp"
 
 #include "messages/base/ascii.hpp"
+#include "tools/sync/planning/column_fit.hpp"
 
 #include <algorithm>
 
@@ -123,10 +124,11 @@ bool needs_value(const local_column& column) {
          && !column.is_generated;
 }
 
-/// `type`: empty if it stays. SQLite cannot change a column.
+/// `wider`: without a type if that stays. SQLite cannot change a column.
 static statements change_column(const dialect& sql, const local_table& table,
-                                const local_column& column, const std::string& type,
+                                const local_column& column, const local_column& wider,
                                 bool needs_null) {
+  const auto& type = wider.type;
   // R5.1: a person pastes these into a client.
   if (column.kind == column_kind::dynamic || sql.traits.product == database::product::sqlite
       || !sql.is_safe_in_script(column.name + table.name + type))
@@ -136,17 +138,26 @@ static statements change_column(const dialect& sql, const local_table& table,
   const bool is_sql = sql.traits.product == database::product::mariadb
                       && sql.is_safe_in_script(column.default_sql);
   const auto preset = constant ? sql.quoted(*constant) : is_sql ? column.default_sql : "";
+  const bool keeps_kind = type.empty() || wider.kind == column.kind;
   const sql_arguments arguments{
       {"table", table.sql_name},
       {"column", identifier(column.name)},
       {"type", type.empty() ? column.type : type},
-      {"attributes", (column.collation.empty() ? "" : " collate " + column.collation)
-                         + (column.is_nullable || needs_null ? "" : " not null")
-                         + (preset.empty() ? "" : " default " + preset)
-                         + (column.is_serial ? " auto_increment" : "")
-                         + (column.comment.empty() || !sql.is_safe_in_script(column.comment)
-                                ? ""
-                                : " comment " + sql.quoted(column.comment))}};
+      {"conversion",
+       (keeps_kind && column.kind != column_kind::text) || type == "text"
+           ? ""
+           : sql.fill("convert_column",
+                      {{"column", identifier(column.name)},
+                       {"type", type},
+                       {"through", column.kind == column_kind::boolean ? "integer" : "text"}})},
+      {"attributes",
+       (column.collation.empty() || !keeps_kind ? "" : " collate " + column.collation)
+           + (column.is_nullable || needs_null ? "" : " not null")
+           + (preset.empty() ? "" : " default " + preset)
+           + (column.is_serial ? " auto_increment" : "")
+           + (column.comment.empty() || !sql.is_safe_in_script(column.comment)
+                  ? ""
+                  : " comment " + sql.quoted(column.comment))}};
   if (sql.traits.product != database::product::postgresql)
     return sql.script("change_column", arguments);
   auto all = type.empty() ? statements() : sql.script("change_column", arguments);
@@ -154,44 +165,54 @@ static statements change_column(const dialect& sql, const local_table& table,
   return all;
 }
 
-static void widen_column(const dialect& sql, const table_binding& binding,
-                         const field_binding& shared, remedies& found) {
+/// It holds the values of the field, and the decimals and the zone of those that the table has.
+static local_column wider_column(const dialect& sql, const table_binding& binding,
+                                 const field_binding& shared) {
   const auto& [field, rule, column, former] = shared;
-  auto type = field_for(sql.traits.product, column, true);
-  type.optional = field->optional;
-  const bool lacks_fraction =
-      type.kind == contracts::field_kind::int64 && column.kind == column_kind::number
-      && (field->kind == contracts::field_kind::decimal
-          || field->kind == contracts::field_kind::long_decimal || field->is_float());
-  const auto needed = widened(type, *field);
-  const bool is_narrow =
-                 column.kind != column_kind::dynamic
-                 && (lacks_fraction
-                     || (type.kind == field->kind && needed.type_text() != type.type_text())),
+  const auto own = field_for(sql.traits.product, column);
+  if (own.is_exact_number() && field->is_exact_number() && own.scale > field->scale)
+    return sql.column_for(*binding.declared,
+                          contracts::decimal_field(contracts::max_long_digits, own.scale));
+  auto wider = sql.column_for(*binding.declared, *field);
+  if (fit_of(sql, shared) == column_fit::narrow || !column.base_type.starts_with("timestamp"))
+    return wider;
+  const bool is_zoned = column.kind == column_kind::datetime
+                        && sql.traits.product == database::product::postgresql;
+  return {{}, is_zoned ? "timestamptz" : "timestamp(6)", column.kind};
+}
+
+static void widen_column(const dialect& sql, const table_binding& binding,
+                         const field_binding& shared, bool is_rounded, remedies& found) {
+  const auto& [field, rule, column, former] = shared;
+  const bool is_narrow = is_rounded || fit_of(sql, shared) == column_fit::narrow,
              needs_null = field->optional && !column.is_nullable && !column.is_key;
   if (!is_narrow && !needs_null) return;
-  found.obstacles.push_back(binding.settings.local + ": the column " + column.name + " ("
-                            + column.type + (needs_null ? " not null" : "")
-                            + ") may reject or alter values of " + field->type_text()
-                            + "; such rows would wait");
-  const auto quoted = [&](const std::string& text) { return sql.quoted(text); };
-  std::string wider;
-  if (is_narrow && column.choices.empty())
-    wider = sql.column_for(*binding.declared, *field).type;
-  else if (is_narrow && sql.traits.product != database::product::postgresql)
-    wider = "enum(" + join(needed.choices, quoted) + ")";
-  else if (is_narrow && sql.is_safe_in_script(joined(needed.choices)))
-    for (const auto& choice : std::span(needed.choices).subspan(type.choices.size()))
-      found.additions.push_back(
-          sql.fill("add_choice", {{"type", column.base_type}, {"choice", quoted(choice)}}));
+  auto wider = is_narrow ? wider_column(sql, binding, shared) : local_column();
+  found.obstacles.push_back(narrow_column_text(binding, shared)
+                            + (is_narrow && column.kind == column_kind::dynamic
+                                   ? ", unless it gets the type " + wider.type
+                                   : ""));
+  if (is_narrow) found.narrow_columns.push_back(found.obstacles.back());
+  if (is_narrow && !column.choices.empty() && field->kind == contracts::field_kind::one_of) {
+    const auto quoted = [&](const std::string& text) { return sql.quoted(text); };
+    const auto choices =
+        widened({.kind = field->kind, .choices = column.choices}, *field).choices;
+    const bool is_postgresql = sql.traits.product == database::product::postgresql;
+    wider.type = is_postgresql ? "" : "enum(" + join(choices, quoted) + ")";
+    if (is_postgresql && sql.is_safe_in_script(joined(choices)))
+      for (const auto& choice : std::span(choices).subspan(column.choices.size()))
+        found.additions.push_back(
+            sql.fill("add_choice", {{"type", column.base_type}, {"choice", quoted(choice)}}));
+  }
   append(found.changes, change_column(sql, binding.table, column, wider, needs_null));
 }
 
-void remedies::add(const dialect& sql, const table_binding& binding) {
+void remedies::add(const dialect& sql, const table_binding& binding,
+                   const field_names& finer_times) {
   if (!binding.receives || binding.settings.is_mirror()) return;
   if (binding.settings.map.empty())
     for (const auto* shared : binding.columns())
-      widen_column(sql, binding, *shared, *this);
+      widen_column(sql, binding, *shared, finer_times.contains(shared->field->name), *this);
   const auto shared = binding.capture().columns;
   for (const auto& column : binding.table.columns) {
     if (!needs_value(column)
@@ -200,7 +221,7 @@ void remedies::add(const dialect& sql, const table_binding& binding) {
     obstacles.push_back(binding.settings.local
                         + ": new rows would be rejected, because the column " + column.name
                         + " is not shared and needs a value; give it a default, or allow NULL");
-    if (!column.is_key) append(changes, change_column(sql, binding.table, column, "", true));
+    if (!column.is_key) append(changes, change_column(sql, binding.table, column, {}, true));
   }
 }
 

@@ -27,7 +27,12 @@ struct remedies {
   statements changes{};   ///< a migration that makes the same change still works after them
   statements additions{}; ///< it would fail (R3.4)
 
-  void add(const dialect& sql, const table_binding& binding);
+  /// Those of `obstacles` that concern the type of a column.
+  std::vector<std::string> narrow_columns{};
+
+  /// `finer_times`: fields with fractions of a second that their columns would round.
+  void add(const dialect& sql, const table_binding& binding,
+           const field_names& finer_times = {});
   /// For the client of the database.
   statements script(const dialect& sql, bool with_additions) const;
 };

@@ -110,6 +110,7 @@ create table if not exists
 -- name: clean_up_database
 -- name: create_schema
 -- name: take_table
+-- name: convert_column
 -- name: comment_on_table
 -- name: comment_on_column
 -- name: grant_for_new_table

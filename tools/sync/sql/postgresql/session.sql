@@ -150,7 +150,9 @@ create schema if not exists {schema} authorization {user}
 alter table {table} owner to {user}
 
 -- name: change_column
-alter table {table} alter column {column} type {type}
+alter table {table} alter column {column} type {type}{conversion}
+-- name: convert_column
+ using {column}::{through}::{type}
 -- name: allow_null
 alter table {table} alter column {column} drop not null
 -- name: add_choice
