@@ -165,6 +165,17 @@ local_database::attempt(const std::function<result<void>()>& work) {
   return done ? std::nullopt : std::optional(done.error().context);
 }
 
+result<bool> local_database::can_evaluate(const std::string& table,
+                                          const std::string& condition) {
+  result<bool> found = false;
+  TALLYMESH_CHECK(attempt([&]() -> result<void> {
+    found = exists("has_matching_rows", {{"table", table}, {"condition", condition}});
+    return found ? result<void>() : found.error();
+  }));
+  if (!found && found.error().code != errc::refused) return found.error();
+  return found.has_value();
+}
+
 result<sync_state> local_database::state() {
   if (state_file_) return state_file_->state();
   if (!has_state_) {
@@ -208,7 +219,7 @@ result<void> local_database::append_to_inbox(std::span<const row_change> changes
                    text_or_null(change.transaction),
                    text_or_null(name_of(change.status)),
                    text_or_null(name_of(change.confirmed)),
-                   text_or_null(valid_utf8(change.problem)),
+                   text_or_null(sql().portable(change.problem)),
                    number_cell(change.replaced),
                    number_cell(change.weight),
                    number_cell(change.time_ms),

@@ -78,6 +78,9 @@ public:
   /// Within a transaction: undoes only `work` if it fails, and returns the reason. Errors:
   /// overloaded, or the transaction is lost. It cannot be nested.
   result<std::optional<std::string>> attempt(const std::function<result<void>()>& work);
+  /// Within a transaction. False if the condition has a value that its column cannot hold, such
+  /// as a partner's key with a character that the encoding lacks. No row satisfies it then.
+  result<bool> can_evaluate(const std::string& table, const std::string& condition);
 
   // --- Our tables
 

@@ -1,6 +1,7 @@
 #include "tools/sync/dialects/dialect.hpp"
 
 #include <algorithm>
+#include <bit>
 
 namespace tallymesh::tally::sync {
 
@@ -94,6 +95,30 @@ statements dialect::atomically(const statements& work) const {
 std::string dialect::table(std::string_view name) const { return identifier(name); }
 std::string dialect::quoted(std::string_view content) const {
   return in_doubled('\'', content);
+}
+
+std::string dialect::portable(std::string_view content) const {
+  if (!has_narrow_encoding) return valid_utf8(content);
+  std::string ascii;
+  const auto escape = [&](std::uint32_t code_unit) {
+    ascii += "\\u"
+             + to_hex(bytes{static_cast<std::uint8_t>(code_unit >> 8),
+                            static_cast<std::uint8_t>(code_unit)});
+  };
+  std::uint32_t code = 0;
+  int missing_bytes = 0;
+  for (const unsigned char byte : valid_utf8(content)) {
+    if (byte < 0x80) {
+      ascii += static_cast<char>(byte);
+    } else if (missing_bytes == 0) {
+      missing_bytes = std::countl_one(byte) - 1;
+      code = byte & (0x3fu >> missing_bytes);
+    } else if (code = code << 6 | (byte & 0x3fu); --missing_bytes == 0) {
+      if (code > 0xffff) escape(0xd800 + ((code - 0x10000) >> 10));
+      escape(code > 0xffff ? 0xdc00 + (code & 0x3ff) : code);
+    }
+  }
+  return ascii;
 }
 
 std::string dialect::index_part(const local_column& column) const {

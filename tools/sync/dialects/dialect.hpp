@@ -79,6 +79,7 @@ public:
   static result<std::unique_ptr<dialect>> open(database::session& session);
 
   const database_traits traits;
+  bool has_narrow_encoding = false; ///< our tables cannot hold every character
 
   // --- Values
 
@@ -88,6 +89,9 @@ public:
   virtual std::string quoted(std::string_view content) const;
   /// Escapes the characters that the database cannot hold.
   virtual std::string storable(std::string_view content) const { return std::string(content); }
+  /// For JSON or a message in our tables, which can have values of a partner. Writes as \u
+  /// escapes what the encoding of the database may lack.
+  std::string portable(std::string_view content) const;
   /// A parameter (database::bound_text) with the storable form of this text.
   std::string text(std::string_view content) const {
     return database::bound_text(storable(content));

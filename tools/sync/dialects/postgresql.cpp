@@ -700,9 +700,9 @@ result<std::unique_ptr<dialect>> postgresql_dialect(database::session& session) 
   const auto cluster = first_column_of(session, sql.fill("cluster_identifier"));
   if (!cluster && cluster.error().code != errc::forbidden) return cluster.error();
   if (cluster) opened->define("cluster", opened->quoted(cluster->at(0)));
-  if (const auto& encoding = schemas.front()["encoding"];
-      encoding == "UTF8" || encoding == "LATIN1")
-    return opened;
+  const auto& encoding = schemas.front()["encoding"];
+  opened->has_narrow_encoding = encoding != "UTF8";
+  if (encoding == "UTF8" || encoding == "LATIN1") return opened;
   if (const auto created = session.execute(sql.fill("create_readable_function")); !created)
     return make_error(errc::bad_config,
                       created.error().context

@@ -57,9 +57,9 @@ struct member_remover {
     return has_stored;
   }
 
-  bool is_quoted_in(const std::string& text) const {
+  bool is_quoted_in(const dialect& sql, const std::string& text) const {
     return std::ranges::any_of(values, [&](const std::string& removed) {
-      return !removed.empty() && text.find(removed) != text.npos;
+      return !removed.empty() && text.find(sql.portable(removed)) != text.npos;
     });
   }
 };
@@ -159,9 +159,9 @@ result<removed_fields> remove_fields(local_database& local, const plan& planned,
       });
   const bool hides_detail =
       has_failed_by_itself(row)
-      && (of_entry.is_quoted_in(row.detail) || of_chain.is_quoted_in(row.detail));
+      && (of_entry.is_quoted_in(sql, row.detail) || of_chain.is_quoted_in(sql, row.detail));
   const auto text = [&](const std::string& content) {
-    return sql.parameter(text_or_null(content));
+    return sql.parameter(text_or_null(sql.portable(content)));
   };
   // The links are digests of values.
   const auto links =

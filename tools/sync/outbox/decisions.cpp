@@ -293,8 +293,8 @@ result<bool> replace_version(local_database& local, std::uint64_t number,
                 decide_if_failed(local, nullptr, {.numbers = {number}}, decision::retry));
   if (!was_failed) return false;
   for (const auto& [replacing, text] : seen_rows) {
-    TALLYMESH_CHECK(
-        local.execute("replace_seen_row", {{"number", replacing}, {"seen", sql.text(text)}}));
+    TALLYMESH_CHECK(local.execute(
+        "replace_seen_row", {{"number", replacing}, {"seen", sql.text(sql.portable(text))}}));
   }
   return true;
 }

@@ -28,6 +28,9 @@ select count(*) from {table}
 -- name: count_rows_up_to
 select count(*) from (select 1 as one from {table} limit {count}) first_rows
 
+-- name: greatest_key
+select max({column}) from {table}
+
 -- name: insert_row
 insert{conflict_clause} into {table} ({columns}) {overriding} values ({values})
 

@@ -71,8 +71,9 @@ result<void> add_from_local(repair& out, const table_binding& binding, const dif
   out.outbox.push_back(
       {text_or_null(binding.settings.chain),
        text_or_null(name_of(is_delete ? entry_action::remove : entry_action::store)),
-       text_or_null(json_text(values)),
-       text_or_null(found.on_chain ? json_text(*found.on_chain) : "absent"),
+       text_or_null(local.sql().portable(json_text(values))),
+       text_or_null(found.on_chain ? local.sql().portable(json_text(*found.on_chain))
+                                   : "absent"),
        text_or_null(found.key.to_text())});
   out.deletes += is_delete ? 1 : 0;
   return {};

@@ -429,6 +429,15 @@ result<std::unique_ptr<session>> open_mariadb(std::string_view settings,
       "set time_zone = '+00:00', sql_select_limit = 18446744073709551615, autocommit = 1,"
       " sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES,STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,"
       "NO_ENGINE_SUBSTITUTION', innodb_lock_wait_timeout = 2, lock_wait_timeout = 2"));
+  // Limits that are meant for applications would end each attempt of a load at the same row.
+  TALLYMESH_CHECK(opened->execute(
+      std::string(
+          "set wait_timeout = 2147483, net_read_timeout = 3600, net_write_timeout = 3600,"
+          " sql_safe_updates = 0, sql_big_selects = 1, ")
+      + (opened->kind() == product::mariadb
+             ? "max_statement_time = 0, idle_transaction_timeout = 0,"
+               " idle_readonly_transaction_timeout = 0, idle_write_transaction_timeout = 0"
+             : "max_execution_time = 0")));
   TALLYMESH_CHECK(opened->execute("set session transaction isolation level read committed"));
   // It would refuse tables with 200 texts. MySQL needs a privilege for this setting.
   std::ignore = opened->execute("set innodb_strict_mode = off");

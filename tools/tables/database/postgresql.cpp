@@ -192,8 +192,15 @@ error pg_failure(const PGconn* link, const PGresult* answer) {
 const std::string pg_output_settings =
     "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD'; set extra_float_digits = 3;"
     "set bytea_output = 'hex'; set IntervalStyle = 'postgres'; set lc_monetary = 'C';"
-    "set standard_conforming_strings = on; set statement_timeout = 0; set tcp_keepalives_idle "
-    "= 30;";
+    "set standard_conforming_strings = on; set tcp_keepalives_idle = 30;";
+
+/// Limits that are meant for applications would end each attempt of a load at the same row.
+std::string without_timeouts(const PGconn* link) {
+  const auto version = PQserverVersion(link) / 10'000;
+  return std::string("set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;")
+         + (version >= 14 ? "set idle_session_timeout = 0;" : "")
+         + (version >= 17 ? "set transaction_timeout = 0;" : "");
+}
 
 class postgresql_session final : public session {
 public:
@@ -417,6 +424,7 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
                                                  const std::string& password) {
   TALLYMESH_TRY(auto link, pg_link(settings, password));
   const auto announced = std::to_string(PQbackendPID(link.get()));
+  const auto no_timeouts = without_timeouts(link.get());
   std::unique_ptr<session> opened = std::make_unique<postgresql_session>(std::move(link));
   bool is_direct = false; // a pooler announces a process id of its own
   TALLYMESH_CHECK(opened->execute("select pg_catalog.pg_backend_pid()", [&](session::row row) {
@@ -426,7 +434,7 @@ result<std::unique_ptr<session>> open_postgresql(std::string_view settings,
   // Statistics of a queue are always out of date, so plans must prefer the order of an index.
   // It waits for locks less than deadlock_timeout, so an application is rarely the victim.
   TALLYMESH_CHECK(opened->execute(
-      pg_output_settings
+      no_timeouts + pg_output_settings
       + "set jit = off;"
         "set default_transaction_isolation = 'read committed'; set synchronous_commit = on;"
         "set row_security = off;" // an error instead of a part of the rows
@@ -441,8 +449,8 @@ open_postgresql_replication(std::string_view settings, const std::string& passwo
   PQsetNoticeProcessor(
       link.get(), [](void*, const char*) {}, nullptr);
   // A new slot waits for open transactions. The texts of some types depend on the search path.
-  const auto script =
-      pg_output_settings + "set lock_timeout = 0; set search_path = pg_catalog, pg_temp";
+  const auto script = without_timeouts(link.get()) + pg_output_settings
+                      + "set lock_timeout = 0; set search_path = pg_catalog, pg_temp";
   if (const pg_result answer(PQexec(link.get(), script.c_str()));
       PQresultStatus(answer.get()) != PGRES_COMMAND_OK)
     return pg_failure(link.get(), answer.get());

@@ -85,7 +85,17 @@ log_snapshot::read_held(const table_binding& binding, const streaming::held_rows
     TALLYMESH_CHECK(reader_.session().execute(query, note_row));
     return {};
   };
-  TALLYMESH_CHECK(in_parts(conditions, read_part, keys_at_once));
+  // The chain can have a key that does not fit the columns.
+  const auto read_fitting = [&](const auto& part) -> result<void> {
+    TALLYMESH_TRY(const auto failure, reader_.attempt([&] { return read_part(part); }));
+    if (!failure) return {};
+    for (const auto& condition : part) {
+      TALLYMESH_TRY(const bool fits, reader_.can_evaluate(binding.table.sql_name, condition));
+      if (fits) TALLYMESH_CHECK(read_part(std::array{condition}));
+    }
+    return {};
+  };
+  TALLYMESH_CHECK(in_parts(conditions, read_fitting, keys_at_once));
   return found;
 }
 

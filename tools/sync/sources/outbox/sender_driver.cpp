@@ -28,7 +28,7 @@ sending::store_effect effect_named(std::string_view name) {
                                : unknown;
 }
 
-cell_row outbox_cells(const sending::entry_update& update) {
+cell_row outbox_cells(const dialect& sql, const sending::entry_update& update) {
   const auto& change = *update.changed;
   const bool holds_others =
       change.is_split
@@ -39,12 +39,12 @@ cell_row outbox_cells(const sending::entry_update& update) {
   return {number_cell(change.number),
           text_or_null(name_of(update.status)),
           text_or_null(update.reason),
-          text_or_null(valid_utf8(update.detail)),
+          text_or_null(sql.portable(update.detail)),
           update.height > 0 ? number_cell(update.height) : database::cell(),
-          text_or_null(on_chain ? json_text(*on_chain) : ""),
+          text_or_null(on_chain ? sql.portable(json_text(*on_chain)) : ""),
           text_or_null(change.transaction),
           text_or_null(change.operation),
-          text_or_null(steps_text(change.steps)),
+          text_or_null(sql.portable(steps_text(change.steps))),
           text_or_null(stored_key(change)),
           text_or_null(change.old_key.to_text()),
           number_cell(change.attempts),
@@ -613,7 +613,7 @@ result<void> sender_driver::store(const sending::persist& request) {
     if (update.status == entry_status::done && update.reason == name_of(entry_status::done))
       executed_at[update.height].push_back(change.number);
     else
-      rows.push_back(outbox_cells(update));
+      rows.push_back(outbox_cells(sql, update));
   }
   TALLYMESH_CHECK(sql.update_entries(local_.session(), columns, rows));
   for (const auto& [height, numbers] : executed_at) {

@@ -75,7 +75,8 @@ set innodb_lock_wait_timeout = @tally_wait
 -- name: limit_idleness
 set wait_timeout = 60
 -- name: allow_idleness
-set wait_timeout = default
+-- The server's default can be short. This is the most that it takes on every system.
+set wait_timeout = 2147483
 
 -- The lock of the process (R5.5). No user can list the locks of others here. So the row 'lock' of tally_state has the
 -- session and the random name of the one that counts. Until that table exists, a lock with a fixed name must do.
@@ -110,6 +111,11 @@ select 1 from tally_state where name = 'lock' and {is_row_held} and {holder_in_r
 
 -- name: is_captured_here
 transaction_id like concat(connection_id(), ' %')
+
+-- name: greatest_key
+-- The counter remembers deleted rows, but MySQL can show an old value of it.
+select greatest(coalesce(max({column}), 0), coalesce((select auto_increment - 1 from information_schema.tables where {is_this_table}), 0))
+from {table}
 
 -- name: count_deleted_rows
 show session status like 'Handler_delete'

@@ -182,7 +182,7 @@ select case when steps > 10000 then setval({sequence_literal}::regclass, {key})
 from (
   select ({key} - last_value + seqincrement - 1) / seqincrement + (not is_called)::int as steps
   from {sequence}, pg_sequence
-  where seqrelid = {sequence_literal}::regclass and seqincrement > 0 and {key} >= last_value and {key} <= seqmax - seqmax / 16
+  where seqrelid = {sequence_literal}::regclass and seqincrement > 0 and {key} >= last_value and {key} <= seqmax - seqmax / 8
 ) gap where steps > 0
 
 -- Reading a snapshot

@@ -68,6 +68,32 @@ result<void> store_mirrored(replica& transaction, const table_binding& binding,
   return {};
 }
 
+/// A key that does not fit its columns fails a whole statement in some databases. It has no
+/// row, so the keys are halved until the others are deleted.
+result<void> remove_mirrored(replica& transaction, const table_binding& binding,
+                             std::span<const mirrored_row* const> rows,
+                             rejected_rows& rejected) {
+  if (rows.empty()) return {};
+  auto& local = transaction.local;
+  TALLYMESH_TRY(const auto problem,
+                transaction.attempt([&] { return delete_mirrored(local, binding, rows); }));
+  if (!problem) return {};
+  if (problem == locked_problem) {
+    for (const auto* row : rows) {
+      TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *problem));
+    }
+    return {};
+  }
+  if (const auto half = rows.size() / 2; half > 0) {
+    TALLYMESH_CHECK(remove_mirrored(transaction, binding, rows.first(half), rejected));
+    return remove_mirrored(transaction, binding, rows.subspan(half), rejected);
+  }
+  TALLYMESH_TRY(const bool fits,
+                local.can_evaluate(binding.table.sql_name,
+                                   binding.key_condition(local.sql(), rows.front()->values)));
+  return fits ? make_error(errc::refused, *problem) : result<void>();
+}
+
 /// The rows have different keys.
 result<rejected_rows> write_mirror(replica& transaction, const table_binding& binding,
                                    std::span<const mirrored_row> rows) {
@@ -90,13 +116,7 @@ result<rejected_rows> write_mirror(replica& transaction, const table_binding& bi
     for (const auto* shared : columns)
       line.push_back(cell_for(*shared, row.values));
   }
-  TALLYMESH_TRY(const auto problem,
-                deleted.empty() ? std::optional<std::string>() : transaction.attempt([&] {
-                  return delete_mirrored(transaction.local, binding, deleted);
-                }));
-  if (problem && problem != locked_problem) return make_error(errc::refused, *problem);
-  for (const auto* row : deleted)
-    if (problem) TALLYMESH_CHECK(note_rejected(rejected, binding, *row, *problem));
+  TALLYMESH_CHECK(remove_mirrored(transaction, binding, deleted, rejected));
   // If the table has one of them after all, both halves are written as upserts.
   constexpr std::size_t min_copied_rows = 20;
   const bool are_new =
@@ -178,15 +198,15 @@ result<void> write_history(local_database& local, const plan& planned,
     }
     if (planned.keeps_lost_rows) continue; // R4.5: lost changes can have this place
     rows.push_back({number_cell(event.height()), number_cell(event.place().number),
-                    text_or_null(binding->settings.chain), text_or_null(key),
+                    text_or_null(binding->settings.chain), text_or_null(sql.portable(key)),
                     text_or_null(row_id),
                     number_cell(static_cast<std::uint64_t>(event.time_ms)),
                     text_or_null(event.author), text_or_null(event.operation),
                     text_or_null(event.kind == "erase" ? event.kind
                                  : event.migration     ? std::string("migration")
                                                        : std::string(event.action)),
-                    text_or_null(json_or_empty(event.before.json)),
-                    text_or_null(json_or_empty(event.after.json))});
+                    text_or_null(sql.portable(json_or_empty(event.before.json))),
+                    text_or_null(sql.portable(json_or_empty(event.after.json)))});
   }
   return flush();
 }

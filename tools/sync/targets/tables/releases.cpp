@@ -299,7 +299,7 @@ result<std::size_t> applier_driver::release_in_pages(const std::string& group) {
                                      {{"group", name},
                                       {"key", sql.text(cause.key.to_text())},
                                       {"status", constant(cause.status)},
-                                      {"problem", sql.text(valid_utf8(cause.problem))},
+                                      {"problem", sql.text(sql.portable(cause.problem))},
                                       {"confirmed", constant(cause.confirmed)},
                                       {"is_beyond_retry", cause.is_beyond_retry ? "1" : "0"}}));
     }

@@ -261,12 +261,14 @@ private:
     if (write.action != remove && write.action != erase) row->values = write.values;
     for (const auto& [name, content] : write.values)
       row->outdated.insert(name);
-    if (!row->exists && local_.sql().traits.passes_keys && row->binding->rules.may_store)
-      for (const auto& [shared, key] : serial_keys(*row))
-        if (is_reserved(shared->column, key))
-          blame(*row, "its key " + std::to_string(key) + " would use up the keys that "
-                          + row->binding->settings.local
-                          + " generates; delete it on the chain, or widen the column");
+    if (!local_.sql().traits.passes_keys || !row->binding->rules.may_store) return {};
+    for (const auto& [shared, key] : serial_keys(*row)) {
+      TALLYMESH_TRY(const bool is_harmful, would_use_up_keys(*row, *shared, key));
+      if (is_harmful)
+        blame(*row, "its key " + std::to_string(key) + " would use up the keys that "
+                        + row->binding->settings.local
+                        + " generates; delete it on the chain, or widen the column");
+    }
     return {};
   }
 
@@ -291,11 +293,42 @@ private:
     return number >= 0x1p63L ? INT64_MAX : number > 0 ? static_cast<std::int64_t>(number) : 0;
   }
 
-  /// The last sixteenth stays for the application. A narrow column can be full in ordinary use.
-  bool is_reserved(const local_column& column, std::int64_t key) const {
+  std::int64_t max_key(const local_column& column) const {
     const auto type = field_for(local_.session().kind(), column);
-    const auto max = type.kind == contracts::field_kind::int64 ? type.max : INT64_MAX;
-    return key > (max < INT32_MAX ? max : max - max / 16);
+    return type.kind == contracts::field_kind::int64 ? type.max : INT64_MAX;
+  }
+
+  /// This database goes on after the greatest key that it gets, so one huge key would leave
+  /// none for the application. But a plain limit would not do: after a key just below it, the
+  /// next keys of all writers are above it. So the last sixteenth can be entered in small
+  /// steps, and only its upper half stays free. A narrow column can be full in ordinary use.
+  result<bool> would_use_up_keys(const goal& row, const field_binding& shared,
+                                 std::int64_t key) {
+    const auto max = max_key(shared.column);
+    if (key <= max - max / 16) return false;
+    if (!greatest_keys_.contains(&shared)) {
+      TALLYMESH_TRY(
+          greatest_keys_[&shared],
+          local_.number("greatest_key",
+                        row.binding->arguments(local_.sql(),
+                                               {{"column", identifier(shared.column.name)}})));
+    }
+    auto& greatest = greatest_keys_.at(&shared);
+    const auto ahead = static_cast<std::uint64_t>(key) - std::min<std::uint64_t>(greatest, key);
+    const auto max_gap =
+        std::max(max >> 16, 10 * row.binding->range.value_or(serial_range()).step);
+    if (ahead > static_cast<std::uint64_t>(max_gap)
+        || (ahead > 0 && max >= INT32_MAX && key > max - max / 32))
+      return true;
+    greatest += ahead;
+    return false;
+  }
+
+  /// A sequence stays out of the last eighth. So the keys that it generates afterwards are not
+  /// among those that other databases refuse.
+  bool may_pass(const local_column& column, std::int64_t key) const {
+    const auto max = max_key(column);
+    return key <= max - max / 8;
   }
 
   result<void> pass_keys() {
@@ -303,7 +336,7 @@ private:
     for (const auto& row : goals_)
       for (const auto& [shared, key] : serial_keys(row))
         if (row.binding->range && row.binding->range->contains(key) && key > greatest[shared]
-            && !is_reserved(shared->column, key))
+            && may_pass(shared->column, key))
           greatest[shared] = key;
     for (const auto& [shared, key] : greatest)
       if (key > 0) {
@@ -1029,7 +1062,8 @@ private:
   std::map<std::pair<const captured_table*, row_key>, std::size_t> places_; ///< in `goals_`
   std::set<row_key> deleted_, cleared_;
   std::map<row_key, local_row> written_rows_;
-  std::map<std::string, followed_table> followed_; ///< by name
+  std::map<std::string, followed_table> followed_;              ///< by name
+  std::map<const field_binding*, std::uint64_t> greatest_keys_; ///< of serial columns
   std::size_t placeholder_serial_ = 0, cascaded_ = 0;
   std::map<row_key, std::string> not_cleared_;
   std::map<const captured_table*, std::vector<value_map>>
