@@ -296,6 +296,8 @@ draft_changes(const settings& file, const contracts::contract& contract,
           errc::bad_config,
           "with the log, each row needs one writer, so it needs a key and the column "
               + owners.back() + ", or another one with --owner");
+    if (table && file.reads_log() && !choices.key_of(name).empty()) // R7.10
+      table = make_error(errc::bad_config, "with the log, its key needs a unique index");
     if (!table)
       return make_error(errc::bad_config, name + " cannot be shared: " + table.error().context
                                               + ". To keep it local, add --except " + name);
