@@ -17,7 +17,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto line = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(line.size() + 1, text.size()));
     const auto key = line.substr(0, line.find('\t'));
-    record received{.written_ms = now_ms, .key = key, .changes_key = line.size() % 3 == 0};
+    record received{.written_ms = now_ms, .key = key};
+    if (line.size() % 3 == 0) received.other_key = key;
     if (key.size() < line.size()) received.value = line.substr(key.size() + 1);
     auto decoded = reader.decode(received);
     const auto partition =

@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # shares variables with `run`
-# K1 to K10, against the mock cluster of librdkafka. The events look like those of Debezium's connector for MySQL. The
+# K1 to K11, against the mock cluster of librdkafka. The events look like those of Debezium's connector for MySQL. The
 # database is only there to be read by `verify`. debezium.sh has the real programs.
 
 [ "$parts" -eq 1 ] || return 0 # parts also run under the thread sanitizer, which does not know the library's threads
@@ -25,7 +25,8 @@ item_columns="$id_column,$(text_column name 8),$(text_column note 40)"
 # produce TOPIC PARTITION [OPTION...]: lines of a key, a tab and a value. An empty one is null.
 produce() { kcat -b "$brokers" -P -t "$1" -p "$2" -K $'\t' -Z "${@:3}"; }
 key_of() { [ "$table" = notes ] || printf '{"schema":{"type":"struct","fields":[%s]},"payload":{"id":%s}}' "$id_column" "$1"; }
-# event OPERATION ID [MEMBERS]: prints its line. With `snapshot`, that is its mark. `before` is its old row.
+# event OPERATION ID [MEMBERS]: prints its line. With `snapshot`, that is its mark. `before` is its old row, and `shard`
+# its table if a router has chosen the topic.
 table=items snapshot=false snapshot_ms=1 connector=mysql before=null
 event() {
   local row="{\"id\":$2${3:+,$3}}" time_ms=${commit_ms:-$binlog_position}
@@ -36,7 +37,7 @@ event() {
   local place="\"file\":\"binlog.000001\",\"pos\":$binlog_position,\"row\":0"
   [ "$connector" = mysql ] || place="\"schema\":\"main\",\"lsn\":$binlog_position,\"sequence\":\"[\\\"1\\\",\\\"$binlog_position\\\"]\""
   printf '"before":%s,"source":{"connector":"%s","name":"erp","db":"main","table":"%s","snapshot":"%s","ts_ms":%d,%s},' \
-    "$before" "$connector" "$table" "$snapshot" "$time_ms" "$place"
+    "$before" "$connector" "${shard:-$table}" "$snapshot" "$time_ms" "$place"
   printf '"transaction":%s,"op":"%s"}}\n' "$transaction" "$1"
 }
 named() { echo "\"name\":\"$1\",\"note\":\"${2:-n}\""; }
@@ -92,11 +93,139 @@ repeats_of_a_producer_change_nothing() {
   on 0 status -o json
   out_satisfies '.pending == 3'
   once
+  out_satisfies '.skipped == 2'
+  on 0 status
+  out_has '2 events that the producer has repeated'
   items_are '1|second' '2|again' '3|row3'
   chain_gives 'select count(*) from history(shop.items)' 7
   tombstone 3 | produce erp.main.items 1 # as after a compaction
   once
   items_are '1|second' '2|again'
+}
+
+scenario the_threads_of_a_snapshot_have_their_own_times sqlite
+the_threads_of_a_snapshot_have_their_own_times() {
+  start_mock erp.main.items:1
+  # threads TIME ID...
+  threads() {
+    local id
+    for id in "${@:2}"; do
+      snapshot_ms=$(($1 + id % 3)) snapshot=$([ "$id" = "${*: -1}" ] && echo last || echo true) event r "$id" "$(named "at$1")"
+    done | produce erp.main.items 0
+  }
+  threads 10 1 2 3 4 5 6
+  adopt_topics 0
+  change_contract propose shop.lua
+  once
+  chain_gives 'select count(*) from shop.items' 6
+  threads 20 1 2 3 4 6
+  once 1
+  out_satisfies '.paused == 1 and .unverified == {} and .skipped == 0'
+  chain_gives "select id from shop.items where name = 'at10'" 5
+}
+
+scenario the_statements_of_a_compressed_transaction_share_a_position sqlite
+the_statements_of_a_compressed_transaction_share_a_position() {
+  share_topic 3
+  binlog_position=200
+  { event u 1 "$(named a)" && event u 1 "$(named b)"; } | produce erp.main.items 1
+  once
+  event u 3 "$(named c)" | produce erp.main.items 1
+  once
+  event u 3 "$(named c)" | produce erp.main.items 1
+  once
+  out_satisfies '.skipped == 1'
+  items_are '1|b' '2|row2' '3|c'
+  # A repeat, or a statement that sets the row back.
+  event u 1 "$(named a)" | produce erp.main.items 1
+  once 1
+  out_satisfies '.unverified.items | contains("could be repeats")'
+  items_are '1|a' '2|row2' '3|c'
+}
+
+scenario an_event_out_of_order_is_no_repeat sqlite
+an_event_out_of_order_is_no_repeat() {
+  share_topic 3
+  binlog_position=300
+  emit u 1 "$(named newer)"
+  once
+  expect 0 "$tally" erase shop.items 3 --reason asked
+  binlog_position=200
+  emit c 5 "$(named older)"
+  emit c 3 "$(named erased)"
+  once 1
+  out_satisfies '.skipped == 0 and (.unverified | has("items")) and (.entries | map(.reason) == ["erased"])'
+  items_are '1|newer' '2|row2' '5|older'
+}
+
+scenario an_untested_producer_needs_trust_and_comparisons sqlite
+an_untested_producer_needs_trust_and_comparisons() {
+  db "create table items (id int primary key, name text, note text); insert into items values (1, 'row1', 'n')"
+  start_mock erp.main.items:1
+  partitions=1 connector=unknown
+  emit_snapshot 1
+  adopt_topics 1
+  out_has 'its producer is unknown' --trust-producer
+  adopt_topics 0 --trust-producer
+  change_contract propose shop.lua
+  expect 2 "$tally" sync init other.toml --kafka "$brokers" --topics 'erp.main.*' --capture items=shop.items
+  err_has --trust-producer
+  once 1
+  out_satisfies '.unverified.items | contains("untested producer")'
+  sed -i "/^\[database\]/a connection = \"$(sqlite_target)\"" sync.toml
+  once
+  # Its position goes back, and it loses a value.
+  db "update items set name = 'new'"
+  binlog_position=10
+  emit u 1 '"name":"new","note":null'
+  once 1
+  out_satisfies '.unverified.items | contains("1 of its rows")'
+  items_are '1|new'
+}
+
+scenario another_producer_or_shard_concerns_only_its_table sqlite
+another_producer_or_shard_concerns_only_its_table() {
+  start_mock erp.main.{items,orders,parts,mixed}:1
+  partitions=1
+  for table in items orders parts mixed; do emit_snapshot 1; done
+  shard=mixed_2 emit c 2 "$(named two)"
+  adopt_topics 1 --trust-producer
+  out_has 'mixed: its topic has events of several tables'
+  adopt_topics 0 --except mixed
+  change_contract propose shop.lua
+  once
+  table=parts connector=unknown emit c 2 "$(named two)"
+  table=orders shard=orders_2 emit c 2 "$(named two)"
+  table=orders shard=orders_2 emit t 0
+  table=items emit c 2 "$(named two)"
+  once 1
+  on 1 status -o json
+  out_satisfies '.unverified | keys == ["orders", "parts"]' '.paused == 0'
+  for table in items orders parts; do chain_gives "select id from shop.$table order by id" 1 2; done
+  # A repair from one shard would delete the rows of the others.
+  db 'create table items (id int primary key, name text, note text); create table parts as select * from items'
+  sed -i "/^\[database\]/a connection = \"$(sqlite_target)\"" sync.toml
+  on 1 verify
+  err_has 'orders is not compared'
+}
+
+scenario changes_in_the_topic_of_a_partition_are_reported sqlite
+changes_in_the_topic_of_a_partition_are_reported() {
+  start_mock erp.main.{items,north}:1
+  partitions=1 connector=postgresql
+  emit_snapshot 1 2
+  table=north emit_snapshot 1
+  adopt_topics 1 --tables items
+  out_has erp.main.north publish.via.partition.root=true
+  adopt_topics 0 --tables items --trust-producer
+  change_contract propose shop.lua
+  once
+  table=north emit u 1 "$(named missed)"
+  once 1
+  on 1 status
+  out_has publish.via.partition.root=true
+  take_advice 0 'stops this report'
+  once
 }
 
 scenario the_advice_of_the_notes_ends_them sqlite
@@ -449,12 +578,19 @@ rows_without_a_key_arrive_once() {
   adopt_topics 0
   change_contract propose shop.lua
   emit c 2 "$(named two)"
+  emit c 4 "$(named four)"
   binlog_position=100
   emit c 2 "$(named two)"
   once
+  # At the last position, it could also be a second statement of a compressed transaction.
+  emit c 4 "$(named four)"
+  once 1
+  out_satisfies '.skipped == 1 and (.entries | map(.reason) == ["possible_repeat"])'
+  on 0 retry --all
+  once
   emit_snapshot 1 1 3
-  once 1 # the snapshot lacks the row 2
-  chain_gives 'select id from shop.notes order by id' 1 1 2 3
+  once 1 # the snapshot lacks the other rows
+  chain_gives 'select id from shop.notes order by id' 1 1 2 3 4 4
 }
 
 scenario other_encodings_are_refused_by_name sqlite

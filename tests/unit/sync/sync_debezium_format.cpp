@@ -93,8 +93,27 @@ BOOST_AUTO_TEST_CASE(each_form_of_the_placeholder_is_unavailable) {
            {R"("type":"string")", '"' + placeholder + '"'},
            {R"("type":"bytes")", '"' + to_base64(as_bytes(placeholder)) + '"'},
            {R"("type":"array","items":{"type":"string"})", "[\"" + placeholder + "\"]"},
+           {source_type("string", "HSTORE"), json::serialize(json::value(json::serialize(
+                                                 json::object{{placeholder, placeholder}})))},
+           {R"("type":"map")", json::serialize(json::object{{placeholder, placeholder}})},
+           {source_type("string", "A_DOMAIN"), '"' + to_hex(as_bytes(placeholder)) + '"'},
+           {source_type("array", "_UUID"), R"(["b68a35a7-17ad-35b3-af2a-ae46edb4545a"])"},
            {R"("type":"array","items":{"type":"int32"})", numbers + "]"}})
     BOOST_TEST(text_of(schema, content) == "(unavailable)", schema);
+}
+
+BOOST_AUTO_TEST_CASE(a_text_that_mentions_the_placeholder_is_a_value) {
+  BOOST_TEST(text_of(R"("type":"string")", R"("see __debezium_unavailable_value")")
+             == "see __debezium_unavailable_value");
+}
+
+BOOST_AUTO_TEST_CASE(arrays_that_have_no_placeholder_are_refused) {
+  const auto array_of = [](const std::string& type) {
+    return source_type("array", type) + R"(,"items":{"type":"string"})";
+  };
+  BOOST_TEST(text_of(array_of("_TEXT"), R"(["a"])") == "{a}");
+  BOOST_TEST(text_of(array_of("_INET"), R"(["10.0.0.1"])") == "!");
+  BOOST_TEST(text_of(array_of("_TEXT"), "[null,null]") == "!");
 }
 
 BOOST_AUTO_TEST_CASE(a_schema_cannot_make_one_value_count_many_times) {
@@ -102,21 +121,13 @@ BOOST_AUTO_TEST_CASE(a_schema_cannot_make_one_value_count_many_times) {
               == event::kind::unreadable));
 }
 
-BOOST_AUTO_TEST_CASE(events_of_other_databases_need_the_position_of_their_commit) {
-  const auto update_from = [](const std::string& source) {
-    const auto text =
-        R"({"schema":{"fields":[{"field":"after","fields":[{"field":"v","type":"int32"}]}]},)"
-        R"("payload":{"op":"u","after":{"v":1},"source":{)"
-        + source + "}}}";
-    return decoder().decode({.value = text});
-  };
-  BOOST_TEST(
-      update_from(R"("connector":"oracle","commit_scn":"9007199254740993")").position.major
-      == 9007199254740993u);
-  BOOST_TEST(update_from(R"("connector":"TiCDC","commit_ts":447507027004751877)").position.major
-             == 447507027004751877u);
-  BOOST_TEST(update_from(R"("connector":"oracle")").problem.find("no position")
-             != std::string::npos);
+BOOST_AUTO_TEST_CASE(an_untested_producer_has_neither_positions_nor_types_of_its_database) {
+  const auto padded = source_type("string", "CHAR");
+  BOOST_TEST(text_of(padded, R"("a ")") == "a");
+  for (const auto* connector : {"mariadb", R"(postgresql","version":"fork.1)"}) {
+    BOOST_TEST(text_of(padded, R"("a ")", connector) == "a ");
+    BOOST_TEST((insert_with(padded, "null", connector).position == source_position()));
+  }
 }
 
 BOOST_AUTO_TEST_CASE(our_events_have_the_values_of_the_chain_and_are_not_read_back) {

@@ -249,7 +249,8 @@ private:
 
 BOOST_AUTO_TEST_CASE(a_transaction_that_is_fetched_late_is_not_merged_with_the_next) {
   merger reader({"db.0"}, std::vector<merger::partition_start>{{0}, {0}, {merger::markers}});
-  const auto table = std::make_shared<table_description>();
+  const auto table = std::make_shared<table_description>(
+      table_description{database_family::postgresql, {}, {}, {}});
   std::array<std::int64_t, 3> offsets{};
   std::string merged;
   const auto fetch = [&](std::size_t partition, event content) {
@@ -411,13 +412,84 @@ BOOST_FIXTURE_TEST_CASE(repeated_rows_of_a_copy_do_not_stand_in_for_its_rest, tw
   wait_until(60'000);
   copy(3, 5000);
   wait_until(60'000);
-  BOOST_TEST(merged == "cccc;");
+  BOOST_TEST(merged == "ccc;");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_transaction_that_overlaps_the_first_is_no_repeat, two_partitions) {
   add(0, 1000, {.type = kind::update, .position = {0, 12, 0, 0, 1000}});
   add(0, 1000, {.type = kind::update, .position = {13, 11, 0, 0, 1000}});
   BOOST_TEST(merged == "c;c;");
+}
+
+/// As in a compressed transaction of MySQL without metadata.
+BOOST_AUTO_TEST_CASE(changed_keys_at_one_position_are_paired_by_their_headers) {
+  merger reader({"db.t"}, std::vector<merger::partition_start>{{0}, {0}, {0}});
+  const auto half = [](kind type, std::int64_t key, std::int64_t other) {
+    return event{.type = type,
+                 .key = {{"id", key}},
+                 .changes_key = true,
+                 .own_key = boost::json::object{{"id", key}},
+                 .other_key = boost::json::object{{"id", other}},
+                 .position = {1, 4, type == kind::create},
+                 .can_share_position = true};
+  };
+  const event update{.type = kind::update, .position = {1, 4}, .can_share_position = true};
+  const std::array<std::vector<event>, 3> topic{
+      {{half(kind::remove, 1, 11)},
+       {update, half(kind::create, 11, 1), half(kind::remove, 2, 12)},
+       {half(kind::create, 12, 2)}}};
+  std::array<std::int64_t, 3> offsets{};
+  std::string moves;
+  for (int round = 0; round < 10; ++round) {
+    for (std::size_t i = 0; i < topic.size(); ++i) {
+      for (auto& next = offsets[i]; reader.wants(i) && next < std::ssize(topic[i]); ++next)
+        reader.add(i, {.offset = next, .written_ms = 1}, topic[i][next]);
+      if (reader.wants(i)) reader.reach_end(i, offsets[i]);
+    }
+    if (const auto next = reader.next(); next && !next->content.old_key.empty())
+      moves += next->content.old_key.front().second.to_text() + ">"
+               + next->content.key.front().second.to_text() + " ";
+  }
+  BOOST_TEST(moves == "1>11 2>12 ");
+}
+
+/// The records of one partition, all with the same time of commit.
+struct one_partition {
+  partition_progress read;
+  repeat_filter filter{100, {}};
+
+  novelty add(std::uint64_t written_ms, const event& content) {
+    return filter.judge(read, {read.next_offset, written_ms}, content);
+  }
+  static event change(kind type, std::int64_t key, std::uint64_t place, std::uint64_t log = 1) {
+    return {.type = type, .key = {{"id", key}}, .position = {1, place, 0, 0, 1000, log}};
+  }
+};
+
+BOOST_FIXTURE_TEST_CASE(a_position_in_another_log_proves_no_repeat, one_partition) {
+  add(1, change(kind::update, 1, 50));
+  filter = {100, read.last_change};
+  BOOST_TEST((add(2, change(kind::update, 2, 40)) == novelty::repeat));
+  BOOST_TEST((add(2, change(kind::update, 2, 40, 2)) == novelty::doubtful));
+}
+
+BOOST_FIXTURE_TEST_CASE(repeats_are_known_beyond_what_is_remembered, one_partition) {
+  for (const auto expected : {novelty::fresh, novelty::repeat})
+    for (std::int64_t key = 1; key <= 1000; ++key)
+      BOOST_TEST_REQUIRE((add(1, change(kind::update, key, key)) == expected));
+  BOOST_TEST(read.skipped == 1000u);
+}
+
+BOOST_FIXTURE_TEST_CASE(a_tombstone_is_dropped_only_after_its_own_delete, one_partition) {
+  const auto tombstone = [](std::int64_t key) {
+    return event{.type = kind::tombstone, .key = {{"id", key}}};
+  };
+  add(1, change(kind::remove, 1, 10));
+  BOOST_TEST((add(1, tombstone(1)) == novelty::no_change));
+  add(1, change(kind::create, 1, 20));
+  BOOST_TEST((add(1, tombstone(1)) == novelty::repeat)); // its batch is written twice
+  add(2, change(kind::remove, 2, 30));
+  BOOST_TEST((add(2, tombstone(3)) == novelty::fresh));
 }
 
 } // namespace sync_debezium_merger_tests

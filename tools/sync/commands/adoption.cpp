@@ -7,6 +7,7 @@
 #include "tools/sync/adoption/generators.hpp"
 #include "tools/sync/adoption/next_version.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/kafka/topic_samples.hpp"
 #include "tools/sync/planning/column_fit.hpp"
 #include "tools/sync/planning/created_tables.hpp"
 
@@ -294,7 +295,6 @@ bool needs_triggers(const first_options& tried, const plan& planned, first_optio
 struct adopt_options : first_options {
   std::string contract;
   name_option writers, readers;
-  bool trusts_producer = false;
 };
 
 std::string contract_name_for(local_database& local) {
@@ -648,6 +648,7 @@ outcome adopt(adopt_options options, const invocation& args) {
       file.kafka ? check_kafka_options(options)
                  : choose_capture(options, why_writers_need_triggers(options, rights),
                                   file.tables.empty(), rights.writers.size() > 1, both, found));
+  const auto earlier_tables = file.tables.size();
   TALLYMESH_TRY(const auto source, draft_adoption(options, both, found));
   if (source.empty()) {
     print_findings({}, found, args);
@@ -671,7 +672,14 @@ outcome adopt(adopt_options options, const invocation& args) {
         && binding.table.read_grant.empty()) {
       TALLYMESH_CHECK(check_rows(binding, both.local, misfits, found));
     }
-  if (file.kafka) append(found.notes, both.local.topics().notes());
+  if (file.kafka) {
+    append(found.notes, both.local.topics().notes());
+    TALLYMESH_TRY(const auto objections,
+                  kafka::objections_to(both.local.topics(),
+                                       std::span(file.tables).subspan(earlier_tables),
+                                       options.trusts_producer));
+    append(found.decisions, objections);
+  }
   TALLYMESH_CHECK(note_free_sequences(both.local, found));
   if (!options.trusts_producer && !both.planned.inexact_columns.empty()) {
     append(found.decisions, std::exchange(both.planned.inexact_columns, {}));
@@ -1136,8 +1144,6 @@ void add_adoption(command& parent) {
   declare_columns(adopt_command, adopting->choices);
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");
-  adopt_command.flag("--trust-producer", adopting->trusts_producer,
-                     "With --kafka: go on although the events may not have the exact values");
   adopt_command.on_run(
       [adopting](const invocation& args) { return exit_code_of(adopt(*adopting, args)); });
 

@@ -12,6 +12,7 @@
 #include "tools/sync/commands/topic_target.hpp"
 #include "tools/sync/commands/trial.hpp"
 #include "tools/sync/feed.hpp"
+#include "tools/sync/kafka/topic_samples.hpp"
 #include "tools/sync/outbox/decisions.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
@@ -168,6 +169,12 @@ outcome init(init_options options, const invocation& args) {
   if (file.writes_kafka()) return init_topics(options, args);
   TALLYMESH_TRY(auto both,
                 examined::connect(file)); // before a password could get into the file
+  if (file.kafka) {
+    TALLYMESH_TRY(const auto objections, kafka::objections_to(both.local.topics(), file.tables,
+                                                              options.trusts_producer));
+    if (!objections.empty())
+      return make_error(errc::bad_config, join(objections, std::identity(), "\n"));
+  }
   TALLYMESH_CHECK(both.chain.refresh());
   TALLYMESH_CHECK(options.prepare_account(file.name, both.chain));
   for (auto& table : file.tables) {
@@ -704,14 +711,15 @@ result<void> end_suspicion(local_database& local, const std::string& table) {
   return local.change_table(table, table_events::comparison_ended{});
 }
 
-/// For a table that the account may only write. Returns whether `status` still reports it.
+/// For a table that cannot be compared. Returns whether `status` still reports it.
 result<bool> skip_comparison(const settings& file, local_database& local,
-                             const std::string& table, bool accepts) {
+                             const table_binding& binding, bool accepts) {
+  const auto& table = binding.settings.local;
   if (accepts) TALLYMESH_CHECK(end_suspicion(local, table));
   TALLYMESH_TRY(const auto state, local.state());
   const auto& verified = state.table(table).verified;
   const bool is_suspected = !verified.suspicion.empty() || !verified.comparing.empty();
-  std::cerr << printable(table) << " is not compared, because this account may not read it"
+  std::cerr << printable(table) << " is not compared, because " << why_incomparable(binding)
             << (is_suspected
                     ? "; `tally sync verify " + file.path + " --accept` stops its report"
                     : "")
@@ -764,9 +772,9 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   for (const auto& found : planned.problems)
     std::cerr << "not compared: " << printable(found.text()) << '\n';
   for (const auto& binding : planned.tables) {
-    if (!may_read_some(*binding.declared, binding.account)) {
+    if (!why_incomparable(binding).empty()) {
       TALLYMESH_TRY(const bool is_suspected,
-                    skip_comparison(file, local, binding.settings.local, options.accepts));
+                    skip_comparison(file, local, binding, options.accepts));
       has_doubts |= is_suspected;
       continue;
     }

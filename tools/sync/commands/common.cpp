@@ -101,6 +101,9 @@ void file_options::declare_with_kafka(command& to) {
             "With --kafka: such as 'erp.shop.*'; the star is a table");
   to.option("--kafka-properties", kafka_properties,
             "File with properties of librdkafka, for TLS and SASL");
+  to.flag("--trust-producer", trusts_producer,
+          "With --kafka: go on although the producer is untested, or its events may not have "
+          "the exact rows");
   declare_acknowledging(to);
   declare_mesh(to);
 }

@@ -34,7 +34,7 @@ struct file_options {
   std::string password_file;
   kafka_settings kafka;
   std::string kafka_properties;
-  bool keeps_account = false;
+  bool keeps_account = false, trusts_producer = false;
   own_account account{};
 
   void declare(command& to);

@@ -147,6 +147,7 @@ public:
     TALLYMESH_TRY(auto now, read_status(local_, &newest_plan_, true));
     TALLYMESH_TRY(now.idle_writers, idle_writers(plan_, chain_));
     TALLYMESH_TRY(now.expired, expired_transactions(plan_, chain_));
+    if (source_) now.skipped = source_->unsent().skipped;
     return now;
   }
 

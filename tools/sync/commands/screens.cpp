@@ -113,6 +113,7 @@ json::object status_json(const settings& file, const status& now,
     out[name_of(state)] = now.count(state);
   out["pending"] = now.pending();
   if (!evidence.sending_lag_ms) out["pending"] = out["oldest_pending_ms"] = nullptr;
+  out["skipped"] = now.skipped;
   out["in_parts"] = now.split;
   out["held"] = now.count(inbox_status::waiting);
   out["paused_from_chain"] = now.count(inbox_status::paused);
@@ -194,6 +195,9 @@ void print_summary(const settings& file, const status& now, const health_evidenc
   if (now.retained_log_bytes)
     std::cout << "the log:        the server keeps " << bytes_text(*now.retained_log_bytes)
               << " of it for the slot\n";
+  if (now.skipped > 0)
+    std::cout << "skipped:        " << counted(now.skipped, "event", "events")
+              << " that the producer has repeated\n";
   if (now.split > 0)
     std::cout << "sent in parts:  " << grouped(now.split)
               << " changes of large transactions; partners apply each as a whole\n";

@@ -34,6 +34,7 @@ struct status {
   std::map<entry_status, std::uint64_t> outbox;
   std::map<inbox_status, std::uint64_t> inbox;
   std::uint64_t oldest_pending_ms = 0, split = 0, copies = 0;
+  std::uint64_t skipped = 0; ///< see source::backlog
   /// Among the referenced rows of the inbox; see count_referenced_rows in inbox.sql.
   struct {
     std::uint64_t erased = 0, emptied = 0, beyond_retry = 0;
@@ -57,6 +58,7 @@ struct status {
   void add(const source::backlog& unsent) {
     outbox[entry_status::pending] += unsent.changes;
     oldest_pending_ms = std::max(oldest_pending_ms, unsent.oldest_ms);
+    skipped += unsent.skipped;
   }
 
   std::uint64_t count(entry_status state) const {

@@ -37,17 +37,27 @@ public:
       read_plain_type();
     else
       read_semantic_type();
+    if (out_.format != encoding::unsupported && lacks_placeholder())
+      refuse("has arrays that Debezium writes as NULL if they are large, and an update leaves "
+             "them as they are");
     if (out_.format == encoding::unsupported && described.failed_precondition.empty())
       refuse("has the type " + (semantic_type_.empty() ? type_ : semantic_type_)
              + ", which cannot be shared exactly");
     if (family_ == database_family::mysql && described.kind >= column_kind::date
         && described.kind <= column_kind::datetime)
       described.inexactness = "Debezium writes MySQL's 0000-00-00 as NULL, or as 1970-01-01";
+    if (family_ == database_family::postgresql
+        && (out_.format == encoding::variable_decimal
+            || (source_type_ == "numeric" && length_ > 1000)))
+      described.inexactness =
+          "Debezium writes a NUMERIC as NULL if it is NaN, or if it is very "
+          "long and an update leaves it as it is";
     if (source_type_.empty()
-        && (type_ == "double"
+        && (type_ == "double" || (type_ == "array" && family_ == database_family::postgresql)
             || semantic_type_.starts_with("org.apache.kafka.connect.data.Time")))
-      described.inexactness = "the connector may have rounded decimals or times; with "
-                              "column.propagate.source.type=.* the events show that";
+      described.inexactness =
+          "the connector may have rounded decimals or times, or lost large arrays; with "
+          "column.propagate.source.type=.* the events show that";
     if (described.is_nullable && member(field_, "default") != nullptr)
       described.inexactness =
           "Kafka Connect writes the default instead of NULL, unless the connector "
@@ -60,11 +70,24 @@ public:
 private:
   std::string parameter(std::string_view name) const {
     const auto* all = member(field_, "parameters");
-    return all ? text_at(*all, name) : "";
+    // K11: the name of a type can mean something else in another database.
+    const bool is_unknown =
+        family_ == database_family::untested && name.starts_with("__debezium.source.");
+    return all && !is_unknown ? text_at(*all, name) : "";
   }
   bool source_is(std::initializer_list<std::string_view> words) const {
     return std::ranges::any_of(
         words, [&](auto word) { return source_type_.find(word) != std::string::npos; });
+  }
+  /// K7. Without the type of the column, only the size of the elements is known.
+  bool lacks_placeholder() const {
+    static constexpr std::string_view tested[] = {"_text", "_varchar", "_bpchar", "_int4",
+                                                  "_int8"};
+    if (family_ != database_family::postgresql) return false;
+    if (out_.format != encoding::array)
+      return source_type_.starts_with('_'); // include.unknown.datatypes
+    return source_type_.empty() ? text_at(field_.at("items"), "type") == "int16"
+                                : std::ranges::count(tested, source_type_) == 0;
   }
   void take(encoding format, column_kind kind, const std::string& type, int digits = 0) {
     out_.format = format;
@@ -90,7 +113,7 @@ private:
                   column_kind::text, "json");
     if (is(".Interval")) return take(encoding::interval, column_kind::other, "interval");
     if (semantic_type_.empty()
-        && (source_type_ == "bytea" || source_type_ == "raw" || source_is({"blob", "varbinary"})
+        && (source_type_ == "bytea" || source_is({"blob", "varbinary"})
             || source_type_ == "binary"))
       return refuse("has bytes as a text; set binary.handling.mode=bytes in the connector");
     if (source_type_ == "numeric" || source_type_.starts_with("decimal"))
@@ -119,14 +142,15 @@ private:
                     column_kind::number, sql_type);
     if (type_ == "boolean") return take(encoding::boolean, column_kind::boolean, "boolean");
     if (type_ == "bytes") return take(encoding::bytes, column_kind::bytes, "longblob");
-    if (type_ == "double" && source_is({"numeric", "decimal", "number", "money"}))
+    if (type_ == "double" && source_is({"numeric", "decimal", "money"}))
       return refuse("has rounded decimals; set decimal.handling.mode=precise in the connector");
     if (type_ == "float") return take(encoding::floating, column_kind::float4, "real");
     if (type_ == "double") return take(encoding::floating, column_kind::float8, "double");
     const auto* items = member(field_, "items");
     if (type_ != "array" || items == nullptr || member(*items, "name") != nullptr) return;
-    if (const auto item = text_at(*items, "type"); item == "string" || item.starts_with("int"))
-      take(encoding::array, column_kind::other, item == "string" ? "text[]" : "bigint[]");
+    const auto item = text_at(*items, "type");
+    if (item != "string" && !item.starts_with("int")) return;
+    take(encoding::array, column_kind::other, item == "string" ? "text[]" : "bigint[]");
   }
 
   void read_semantic_type() {
@@ -329,15 +353,28 @@ std::string array_element(const json::value& element) {
   return quoted + '"';
 }
 
-bool is_placeholder(const event_column& column, const json::value& content) {
-  static const auto as_base64 = to_base64(as_bytes(placeholder));
-  static const json::array as_numbers(as_bytes(placeholder).begin(),
-                                      as_bytes(placeholder).end()),
-      as_texts(1, json::value(placeholder));
-  if (const auto* text = content.if_string())
-    return *text == (column.format == encoding::bytes ? as_base64 : placeholder);
-  const auto* elements = content.if_array();
-  return elements != nullptr && (*elements == as_numbers || *elements == as_texts);
+/// Whatever the type of the column, because a setting of the connector can change its encoding.
+bool is_placeholder(const json::value& content) {
+  static const auto forms = [] {
+    const auto raw = as_bytes(placeholder);
+    const json::value text(placeholder), base64(to_base64(raw));
+    const json::object hstore{{placeholder, placeholder}};
+    json::array all{text, base64, json::value(to_hex(raw))};
+    all.push_back(hstore);
+    all.push_back(json::array(raw.begin(), raw.end()));
+    // For an array of UUIDs, it derives one from the text.
+    for (const auto& element :
+         {text, base64, json::value("b68a35a7-17ad-35b3-af2a-ae46edb4545a")})
+      all.push_back(json::array(1, element));
+    return all;
+  }();
+  if (std::ranges::find(forms, content) != forms.end()) return true;
+  const auto* text = content.if_string(); // JSON with other spaces
+  if (text == nullptr || !text->starts_with('{') || text->size() > 4 * placeholder.size()
+      || text->find(placeholder) == text->npos)
+    return false;
+  const auto parsed = parse_json(*text);
+  return parsed && is_placeholder(*parsed);
 }
 
 } // namespace
@@ -349,7 +386,7 @@ event_column column_of(const json::value& field, database_family family) {
 std::optional<cell> cell_of(const event_column& column, const json::value& content,
                             std::string_view digits) {
   if (content.is_null()) return cell();
-  if (is_placeholder(column, content)) return std::nullopt;
+  if (is_placeholder(content)) return std::nullopt;
   const auto format = column.format;
   if (format == encoding::unsupported)
     return unreadable("it " + column.described.failed_precondition);
@@ -366,7 +403,10 @@ std::optional<cell> cell_of(const event_column& column, const json::value& conte
              && (format == encoding::decimal || format == encoding::unsigned_integer)) {
     found = database::decimal_cell(digits);
   } else if (content.is_array() && format == encoding::array) {
-    found = database::text_cell("{" + join(content.get_array(), array_element, ",") + "}");
+    const auto& elements = content.get_array();
+    if (!elements.empty() && std::ranges::all_of(elements, &json::value::is_null))
+      return unreadable("it has only NULLs, which Debezium also writes for an array of arrays");
+    found = database::text_cell("{" + join(elements, array_element, ",") + "}");
   } else if (format == encoding::variable_decimal) {
     found = decimal_in(from_base64(text_at(content, "value")).value_or(bytes()),
                        number_at(content, "scale", INT64_MAX));

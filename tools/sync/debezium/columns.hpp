@@ -8,8 +8,9 @@
 
 namespace tallymesh::tally::sync::debezium {
 
-/// The connectors differ in their positions, and in some values.
-enum class database_family { postgresql, mysql, other };
+/// K11: the connectors of Debezium that we have run. They differ in their positions, and in
+/// some values.
+enum class database_family { postgresql, mysql, untested };
 
 struct event_column {
   enum class encoding {

@@ -35,11 +35,28 @@ std::uint64_t count_at(const json::value& object, std::string_view key) {
   return static_cast<std::uint64_t>(std::max<std::int64_t>(number_at(object, key), 0));
 }
 
+/// K11. Other products use the names of Debezium's connectors too, with versions of their own.
 database_family family_of(const json::value& source) {
   const auto connector = text_at(source, "connector");
-  if (connector == "mysql" || connector == "mariadb") return database_family::mysql;
-  return member(source, "lsn") != nullptr ? database_family::postgresql
-                                          : database_family::other;
+  if (text_at(source, "version", ".Final").find(".Final") == std::string::npos)
+    return database_family::untested;
+  return connector == "mysql"        ? database_family::mysql
+         : connector == "postgresql" ? database_family::postgresql
+                                     : database_family::untested;
+}
+
+std::string producer_in(const json::value& source) {
+  constexpr std::size_t max_bytes = 60;
+  const auto version = text_at(source, "version");
+  return valid_utf8(
+      (text_at(source, "connector", "unnamed") + (version.empty() ? "" : " " + version))
+          .substr(0, max_bytes));
+}
+
+std::string origin_in(const json::value& source) {
+  const auto schema = text_at(source, "schema");
+  return text_at(source, "name") + ":" + text_at(source, "db") + "."
+         + (schema.empty() ? "" : schema + ".") + text_at(source, "table");
 }
 
 /// In PostgreSQL, each event of a transaction has another LSN behind its number.
@@ -53,6 +70,7 @@ std::string transaction_in(const json::value& block) {
 result<void> read_position(const json::value& source, event& out) {
   auto& position = out.position;
   const auto sequence = text_at(source, "sequence"), file = text_at(source, "file");
+  auto log = text_at(source, "connector") + " " + text_at(source, "name") + " ";
   position.row =
       out.type == event_kind::create ? 1 : 0; // a new key follows the delete of the old
   if (out.table->family == database_family::postgresql && sequence.starts_with('[')) {
@@ -61,27 +79,27 @@ result<void> read_position(const json::value& source, event& out) {
         number_in(std::string_view(sequence).substr(std::min(sequence.size(), 2ul)));
     position.minor = count_at(source, "lsn");
     out.can_share_position = out.type == event_kind::create && !out.changes_key;
+    log += text_at(source, "db");
   } else if (out.table->family == database_family::mysql && !file.empty()) {
+    // The statements of a compressed transaction share all three, and no event shows that.
     position.major = number_in(file.substr(file.rfind('.') + 1));
     position.minor = count_at(source, "pos");
     position.row += 2 * count_at(source, "row");
-  } else {
-    position.major = std::max(count_at(source, "commit_scn"), count_at(source, "commit_ts"));
     out.can_share_position = true;
-    out.changes_key = out.changes_key && position.order > 0; // nothing else pairs its halves
+    log +=
+        file.substr(0, file.rfind('.')) + " " + std::to_string(count_at(source, "server_id"));
   }
+  position.log = short_digest(log);
   if (position.major != 0 || position.minor != 0 || out.type == event_kind::read) return {};
-  return make_error(
-      errc::unsupported,
-      "its events have no position that would reveal a repeat. Their source needs "
-      "sequence and lsn, file and pos, commit_scn, or commit_ts");
+  return make_error(errc::unsupported,
+                    "its events have no position that would reveal a repeat. "
+                    "Their source needs sequence and lsn, or file and pos");
 }
 
-event::snapshot_part snapshot_part_in(const json::value& source, database_family family) {
+event::snapshot_part snapshot_part_in(const json::value& source) {
   using enum event::snapshot_part;
   const auto mark = text_at(source, "snapshot");
   if (mark == "incremental") return incremental;
-  if (family == database_family::other) return other; // its rows may lack a common time
   return mark.starts_with("last") ? last : full;
 }
 
@@ -89,6 +107,8 @@ table_description table_in(const json::value& schema, const json::value& source)
   const auto name = text_at(source, "table"),
              parent = text_at(source, "schema", text_at(source, "db"));
   table_description table{family_of(source), text_at(source, "name"), parent + "." + name, {}};
+  table.name = name;
+  table.producer = producer_in(source);
   const char quote = text_at(source, "schema").empty() ? '`' : '"';
   table.sql_name = quoted_name(parent, quote) + "." + quoted_name(name, quote);
   for (const auto& part : list_at(schema, "fields"))
@@ -113,6 +133,23 @@ std::string quoted_name(std::string_view name, char quote) {
   for (const char c : name)
     quoted.append(c == quote ? 2 : 1, c);
   return quoted + quote;
+}
+
+std::uint64_t short_digest(std::string_view text) {
+  std::uint64_t state = 0xCBF29CE484222325; // FNV-1a
+  for (const unsigned char byte : text)
+    state = (state ^ byte) * 0x100000001B3;
+  return std::max<std::uint64_t>(state, 1);
+}
+
+std::uint64_t short_digest(const value_map& columns) {
+  std::string digests;
+  for (const auto& [name, content] : columns) {
+    const auto* text = content.as<std::string>();
+    digests +=
+        name + '=' + std::to_string(short_digest(text ? *text : content.to_text())) + ' ';
+  }
+  return short_digest(digests);
 }
 
 /// The schema is most of a record, and the same in nearly all.
@@ -179,9 +216,15 @@ result<void> decoder::read_key(const record& received, event& out) {
     key_columns_.clear();
     for (const auto& field : list_at(key_.schema, "fields"))
       key_columns_.push_back(
-          column_of(field, table_ ? table_->family : database_family::other));
+          column_of(field, table_ ? table_->family : database_family::postgresql));
   }
   out.key = key_.row_at("", key_columns_);
+  if (out.changes_key) {
+    constexpr std::size_t max_header_bytes = 1 << 16;
+    out.own_key = key_.payload;
+    if (auto other = parse_json(received.other_key->substr(0, max_header_bytes)))
+      out.other_key = std::move(*other);
+  }
   for (const auto& column : key_columns_)
     out.key_order.push_back(column.described.name);
   return {};
@@ -208,20 +251,25 @@ result<void> decoder::read_value(std::string_view text, event& out) {
   out.is_ours = text_at(*source, "connector") == own_connector;
   out.type = out.is_ours ? event_kind::ignored : operation->second;
   if (out.type == event_kind::ignored) return {};
-  if (std::exchange(value_.has_new_schema, false)) {
+  if (std::exchange(value_.has_new_schema, false) || !table_
+      || table_->producer != producer_in(*source) || table_->family != family_of(*source)) {
     table_ = std::make_shared<const table_description>(table_in(value_.schema, *source));
     key_ = {}; // its columns depend on the database
   }
   out.table = table_;
   out.position.time_ms = count_at(*source, "ts_ms");
+  out.origin = origin_in(*source);
+  out.after = value_.row_at("/after", table_->columns);
+  if (table_->is_untested()) {
+    out.can_share_position = true;
+    return {};
+  }
   if (const auto* block = member(payload, "transaction"); block && out.is_in_log()) {
     out.transaction = transaction_in(*block);
     out.position.order = count_at(*block, "total_order");
   }
-  if (out.type == event_kind::read) out.snapshot = snapshot_part_in(*source, table_->family);
-  TALLYMESH_CHECK(read_position(*source, out));
-  out.after = value_.row_at("/after", table_->columns);
-  return {};
+  if (out.type == event_kind::read) out.snapshot = snapshot_part_in(*source);
+  return read_position(*source, out);
 }
 
 /// Debezium sends a delete and a create instead, but other producers may not.
@@ -261,7 +309,7 @@ void decoder::read_old_row(event& out) const {
 
 event decoder::decode(const record& received) {
   event out{event_kind::tombstone, received.offset};
-  out.changes_key = received.changes_key;
+  out.changes_key = received.other_key.has_value();
   if (!received.owner.empty()) return {.is_ours = true};
   auto done = received.value ? read_value(*received.value, out) : result<void>();
   if (out.type > event_kind::unreadable) return out;

@@ -4,29 +4,22 @@
 #pragma once
 
 #include "tools/sync/debezium/columns.hpp"
+#include "tools/sync/debezium/record.hpp"
 
 namespace tallymesh::tally::sync::debezium {
 
-/// The connector in the `source` of our own events, and a header of all our records.
-inline const std::string own_connector = "tallymesh";
-
-/// Its texts are valid until the next one is read.
-struct record {
-  std::int64_t offset = 0;
-  std::uint64_t written_ms = 0; ///< by the producer's clock
-  std::string_view key{};
-  std::optional<std::string_view> value{}; ///< none: a tombstone
-  bool changes_key = false;                ///< it has the header of an old or a new key
-  std::string_view owner{};                ///< the header `own_connector`
-};
-
 /// What the events with one schema say about their table.
 struct table_description {
-  database_family family = database_family::other;
+  database_family family = database_family::untested;
   std::string server;     ///< the connector's topic.prefix
   std::string collection; ///< as transaction markers name it: "public.orders"
   std::string sql_name;   ///< quoted for its database
   std::vector<event_column> columns{};
+  std::string name{};     ///< without its schema
+  std::string producer{}; ///< for people
+
+  /// K11: then nothing is assumed about positions, transactions and the types of its database.
+  bool is_untested() const { return family == database_family::untested; }
 };
 
 std::string quoted_name(std::string_view name, char quote);
@@ -37,6 +30,7 @@ struct source_position {
   /// Of changes that share these, later ones have a higher row, or a higher order.
   std::uint64_t row = 0, order = 0;
   std::uint64_t time_ms = 0; ///< of its commit, or of its snapshot
+  std::uint64_t log = 0;     ///< a digest of its name; positions in two logs have no order
 
   bool operator==(const source_position&) const = default;
 };
@@ -65,6 +59,9 @@ struct event {
   bool is_before_whole = false; ///< else the producer may have made up all but its key
   std::vector<std::string> key_order{};
   bool changes_key = false; ///< the delete of the old key, or the create of the new one
+  /// Then: the payload of its key, and that of the other half if its header can be read.
+  json::value own_key{}, other_key{};
+  std::string origin{}; ///< the table of the database. A router can mix several in one topic
   source_position position{};
   bool can_share_position = false; ///< even with row and order
   snapshot_part snapshot = snapshot_part::other;
@@ -75,7 +72,13 @@ struct event {
 
   bool is_in_log() const { return type < kind::read; }
   bool has_row() const { return type <= kind::update || type == kind::read; }
+  bool is_untested() const { return table && table->is_untested(); }
 };
+
+/// The same in each build, so the chain can keep it. Never 0.
+std::uint64_t short_digest(std::string_view text);
+/// Of names and values. The same in each build.
+std::uint64_t short_digest(const value_map& columns);
 
 class decoder {
 public:

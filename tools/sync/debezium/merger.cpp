@@ -1,7 +1,5 @@
 #include "tools/sync/debezium/merger.hpp"
 
-#include <sstream>
-
 namespace tallymesh::tally::sync::debezium {
 
 namespace {
@@ -10,8 +8,6 @@ using event_kind = event::kind;
 
 /// A record reaches its broker within this time, unless something has failed.
 constexpr std::uint64_t transit_ms = 1'000;
-/// Markers are kept, and read ahead, for so long around the events.
-constexpr std::uint64_t window_ms = 5'000;
 /// K4: for the rest of a transaction, after the producer has gone on with others.
 constexpr std::uint64_t incomplete_timeout_ms = 20'000;
 /// K4: records of so long can be on their way together, while a broker is down. It is the
@@ -20,75 +16,32 @@ constexpr std::uint64_t outage_ms = 120'000;
 /// A producer needs longer to start again. Events are counted in steps of this time.
 constexpr std::uint64_t restart_ms = 250;
 constexpr std::size_t max_queued_markers = 200'000;
+/// K2: for all partitions together.
+constexpr std::size_t max_remembered_records = 200'000;
 
-template <class Progress>
-void each_number(Progress& progress, const auto& visit) {
-  visit(progress.next_offset);
-  visit(progress.open_offsets);
-  for (auto* position : {&progress.last_change, &progress.last_truncate})
-    for (auto* number : {&position->major, &position->minor, &position->row, &position->order,
-                         &position->time_ms})
-      visit(*number);
-  for (auto* time_ms : {&progress.written_ms, &progress.snapshot_ms, &progress.joined_ms})
-    visit(*time_ms);
-  for (auto* flag :
-       {&progress.follows_delete, &progress.follows_snapshot, &progress.has_later_snapshot})
-    visit(*flag);
+/// K5: the header of one half names the key of the other. Converters write headers in their own
+/// ways, so only values of one kind are compared.
+bool names_key_of(const event& half, const event& other) {
+  const auto* named = half.other_key.if_object();
+  return named == nullptr || std::ranges::all_of(*named, [&](const auto& column) {
+           const auto* content = member(other.own_key, column.key());
+           return content == nullptr || content->kind() != column.value().kind()
+                  || *content == column.value();
+         });
 }
 
-/// K2. PostgreSQL's connector names no last commit in its first transaction. If it resumes
-/// there, it names the LSN of its stored offset. A real commit would come after all those
-/// changes.
-bool resumes(const source_position& position, const source_position& first) {
-  return first.major == 0 && position.major <= first.minor && position.time_ms == first.time_ms;
-}
-
-std::strong_ordering compare_places(const source_position& left, const source_position& right) {
-  if (resumes(left, right) || resumes(right, left)) return left.minor <=> right.minor;
-  return std::tie(left.major, left.minor) <=> std::tie(right.major, right.minor);
-}
-
-/// K2. After a fail-over, the log can begin again; then only the time shows it.
-bool is_after(const source_position& position, const source_position& last) {
-  if (position.time_ms > last.time_ms) return true;
-  if (const auto places = compare_places(position, last); places != 0) return places > 0;
-  return position.row > last.row || position.order > last.order;
-}
-
-bool precedes_in_log(const source_position& left, const source_position& right) {
-  if (const auto places = compare_places(left, right); places != 0) return places < 0;
-  return std::tie(left.order, left.row) < std::tie(right.order, right.row);
-}
-
-void advance(source_position& last, source_position position) {
-  position.time_ms = std::max(position.time_ms, last.time_ms);
-  if (compare_places(position, last) == 0) {
-    position.row = std::max(position.row, last.row);
-    position.order = std::max(position.order, last.order);
-  }
-  last = position;
+bool are_halves(const event& removal, const event& creation) {
+  const auto &old_side = removal.position, &new_side = creation.position;
+  if (removal.type != event_kind::remove || creation.type != event_kind::create
+      || !removal.changes_key || !creation.changes_key
+      || compare_places(old_side, new_side) != 0 || old_side.row / 2 != new_side.row / 2)
+    return false;
+  return !removal.can_share_position
+         || (old_side.order > 0 && old_side.order + 1 == new_side.order)
+         || (names_key_of(removal, creation) && names_key_of(creation, removal));
 }
 
 } // namespace
-
-partition_progress partition_progress::joining_after(std::uint64_t read_ms) {
-  return {.joined_ms = read_ms == 0 ? 0 : read_ms + window_ms};
-}
-
-std::string partition_progress::to_text() const {
-  std::string text;
-  each_number(*this, [&](auto number) { text += std::to_string(number) + " "; });
-  text.pop_back();
-  return text;
-}
-
-std::optional<partition_progress> partition_progress::from_text(const std::string& text) {
-  partition_progress found;
-  std::istringstream numbers(text);
-  each_number(found, [&](auto& number) { numbers >> number; });
-  const bool is_valid = found.open_offsets >= 0 && found.open_offsets <= found.next_offset;
-  return is_valid && found.to_text() == text ? std::optional(found) : std::nullopt;
-}
 
 merger::merger(std::vector<std::string> collections,
                std::span<const partition_start> partitions) {
@@ -97,8 +50,11 @@ merger::merger(std::vector<std::string> collections,
 
   for (const auto& start : partitions) {
     const auto& progress = start.progress;
-    auto& partition =
-        partitions_.emplace_back(partition_state{start.table, progress, progress});
+    auto& partition = partitions_.emplace_back(
+        partition_state{start.table,
+                        progress,
+                        progress,
+                        {max_remembered_records / partitions.size(), progress.last_change}});
     partition.read.open_offsets = 0;
     partition.is_recounting = progress.open_offsets > 0;
     if (partition.is_recounting) partition.first_open_offset = progress.start_offset();
@@ -106,7 +62,9 @@ merger::merger(std::vector<std::string> collections,
     if (start.table == markers) continue;
     auto& table = tables_[start.table];
     table.has_events = table.has_events || progress.written_ms > 0;
-    table.snapshot_ms = std::max(table.snapshot_ms, progress.snapshot_ms);
+    table.snapshot = std::max(table.snapshot, progress.snapshot);
+    table.has_shards = table.has_shards || progress.has_shards;
+    if (progress.origin != 0) table.origin = progress.origin;
     if (is_after(progress.last_truncate, table.last_truncate))
       table.last_truncate = progress.last_truncate;
   }
@@ -130,6 +88,11 @@ bool merger::wants(std::size_t partition) const {
 bool merger::knows_next(std::size_t partition) const {
   const auto& state = partitions_[partition];
   return state.table == markers || state.is_at_end || !wants(partition);
+}
+
+void merger::recall(std::size_t partition, const record& received, const event& decoded) {
+  auto& state = partitions_[partition];
+  state.repeats.recall(state.read, received, decoded);
 }
 
 void merger::add(std::size_t partition, const record& received, event decoded) {
@@ -188,41 +151,14 @@ void merger::add_marker(partition_state& partition, const record& received,
 
 /// K2
 void merger::add_change(partition_state& partition, const record& received, event change) {
-  auto& read = partition.read;
-  const auto before = read;
-  read.next_offset = received.offset + 1;
-  read.written_ms = std::max(read.written_ms, received.written_ms);
-  read.follows_delete = change.type == event_kind::remove;
-  const auto& position = change.position;
-  bool is_new = change.type <= event_kind::unreadable, may_be_repeat = false;
-  if (change.type == event_kind::tombstone) {
-    // It has no position. It counts if compaction has removed its delete, or there was none.
-    is_new = !before.follows_delete && !change.key.empty()
-             && (received.offset > before.next_offset || received.written_ms > before.written_ms
-                 || before.last_change == source_position());
-  } else if (change.type == event_kind::read && received.written_ms < before.written_ms) {
-    is_new = false; // a producer without idempotence has written its batch twice
-  } else if (change.type == event_kind::read && change.snapshot >= event::snapshot_part::full) {
-    is_new = position.time_ms > read.snapshot_ms
-             || (position.time_ms == read.snapshot_ms && read.follows_snapshot);
-    if (position.time_ms > read.snapshot_ms) read.has_later_snapshot = before.written_ms > 0;
-    read.snapshot_ms = std::max(read.snapshot_ms, position.time_ms);
-    read.follows_snapshot = read.follows_snapshot || is_new;
-  } else if (change.is_in_log() && change.type != event_kind::truncate) {
-    is_new = is_after(position, read.last_change);
-    may_be_repeat = !is_new && change.can_share_position
-                    && compare_places(position, read.last_change) == 0
-                    && (position.order == 0 || position.order != read.last_change.order
-                        || change.table->family == database_family::other);
-    if (is_new && compare_places(position, read.last_change) < 0)
-      raise_doubt(partition.table, "the position in the log of its database has gone back, as "
-                                   "after a fail-over or a restore");
-    if (is_new) advance(read.last_change, position);
-    read.follows_snapshot = read.follows_snapshot && !is_new;
-  }
+  const auto found = partition.repeats.judge(partition.read, received, change);
+  if (found == novelty::fresh_in_other_log)
+    raise_doubt(partition.table, "the log of its database has changed or gone back, as after "
+                                 "a fail-over or a restore");
   count_event(change, received.written_ms);
-  if (is_new || may_be_repeat)
-    partition.events.push_back({std::move(change), received.written_ms, read, may_be_repeat});
+  if (found < novelty::repeat)
+    partition.events.push_back(
+        {std::move(change), received.written_ms, partition.read, found == novelty::doubtful});
 }
 
 void merger::count_event(const event& change, std::uint64_t written_ms) {
@@ -236,6 +172,7 @@ void merger::count_event(const event& change, std::uint64_t written_ms) {
 /// K3: the chain has this record already.
 void merger::recount(partition_state& partition, const record& received, const event& change) {
   count_event(change, received.written_ms);
+  partition.repeats.recall(partition.read, received, change);
   if (change.type == event_kind::tombstone) return;
   if (change.is_in_log()) {
     if (!is_after(change.position, partition.last_recounted)) return;
@@ -400,6 +337,17 @@ std::optional<merged_event> merger::commit() {
 
 // --- The order
 
+/// Each statement of a compressed transaction counts its rows from 0, so the time of writing
+/// says more than the row.
+bool merger::precedes(const queued_event& left, const queued_event& right) {
+  const auto &one = left.content.position, &other = right.content.position;
+  if (!left.content.is_in_log() || !right.content.is_in_log() || one.log != other.log)
+    return left.written_ms < right.written_ms;
+  if (const auto places = compare_places(one, other); places != 0) return places < 0;
+  return std::tie(one.order, left.written_ms, one.row)
+         < std::tie(other.order, right.written_ms, other.row);
+}
+
 /// Of the events that may be merged now. Null if there is none.
 merger::partition_state* merger::first_in_order() {
   partition_state* first = nullptr;
@@ -413,11 +361,7 @@ merger::partition_state* merger::first_in_order() {
     if (!open_.empty() && !open_.contains(content.transaction) && !is_earlier
         && content.type != event_kind::unreadable)
       continue;
-    const auto* other = first ? &first->events.front() : nullptr;
-    if (other == nullptr
-        || (content.is_in_log() && other->content.is_in_log()
-                ? precedes_in_log(content.position, other->content.position)
-                : written_ms < other->written_ms))
+    if (first == nullptr || precedes(partition.events.front(), first->events.front()))
       first = &partition;
   }
   return first;
@@ -449,8 +393,7 @@ void merger::open_transaction(const partition_state& partition, const queued_eve
   open_.insert(content.transaction);
   auto& transaction = transactions_[content.transaction];
   ++transaction.merged;
-  if (taken.may_be_repeat && content.table->family == database_family::postgresql)
-    ++transaction.copied_again;
+  if (taken.may_be_repeat) ++transaction.copied_again;
   transaction.has_marker |= taken.written_ms > taken.progress.joined_ms && !taken.may_be_repeat;
   transaction.tables.insert(partition.table);
 }
@@ -462,11 +405,23 @@ void merger::take(partition_state& partition, merged_event& out) {
   open_transaction(partition, taken);
   if (!open_.empty() && !partition.first_open_offset)
     partition.first_open_offset = taken.progress.next_offset - 1;
-  tables_[partition.table].has_events = true;
+  auto& table = tables_[partition.table];
+  table.has_events = true;
+  if (!taken.content.origin.empty()) {
+    const auto origin = short_digest(taken.content.origin);
+    if (table.origin == 0) table.origin = origin;
+    table.has_shards = table.has_shards || origin != table.origin;
+  }
+  out.is_of_shard = table.has_shards;
   out.table = partition.table;
   out.may_be_repeat = out.may_be_repeat || taken.may_be_repeat;
   out.content = std::move(taken.content);
-  taken.progress.last_truncate = partition.read.last_truncate;
+  for (auto* progress : {&taken.progress, &partition.read}) { // what only the merge finds out
+    progress->last_truncate = partition.read.last_truncate;
+    progress->snapshot = partition.read.snapshot;
+    progress->origin = table.origin;
+    progress->has_shards = table.has_shards;
+  }
   partition.merged = partition.events.empty() ? partition.read : taken.progress;
   if (partition.first_open_offset)
     partition.merged.open_offsets = partition.merged.next_offset - *partition.first_open_offset;
@@ -478,8 +433,10 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   auto& table = tables_[partition.table];
   const auto position = partition.events.front().content.position;
   merged_event out{merged_event::kind::nothing};
-  if (!is_after(position, table.last_truncate)) {
+  if (!partition.events.front().may_be_repeat && position.log == table.last_truncate.log
+      && !is_after(position, table.last_truncate)) {
     partition.events.front().content.transaction.clear();
+    ++partition.read.skipped;
     take(partition, out);
     return out;
   }
@@ -492,66 +449,96 @@ std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   take(partition, out);
   out.type = is_late ? merged_event::kind::doubt : merged_event::kind::truncate;
   out.content.problem = "a TRUNCATE has arrived after later changes, and is left out";
+  if (out.is_of_shard) out.type = merged_event::kind::nothing; // the others keep their rows
   return out;
 }
 
 /// K5: the delete of the old key and the create of the new one have the same position, and
 /// mostly different partitions.
-std::optional<merged_event> merger::merge_key_change(partition_state& partition) {
-  const auto& first = partition.events.front();
-  const auto is_part = [&](const partition_state& other, std::size_t place, event_kind type) {
-    if (other.table != partition.table || other.events.size() <= place) return false;
-    const auto& content = other.events[place].content;
-    return content.type == type && content.changes_key
-           && compare_places(content.position, first.content.position) == 0
-           && content.position.row / 2 == first.content.position.row / 2
-           && (content.table->family != database_family::other
-               || content.position.order
-                      == first.content.position.order + (type == event_kind::create)
-                             - (first.content.type == event_kind::create));
-  };
-  partition_state *old_side = nullptr, *new_side = nullptr;
+std::optional<merged_event> merger::join_halves(const partition_state& partition) {
+  const auto& half = partition.events.front().content;
+  for (auto& old_side : partitions_) {
+    if (old_side.table != partition.table || old_side.events.empty()) continue;
+    const auto& removal = old_side.events.front().content;
+    if (removal.type != event_kind::remove || !removal.changes_key) continue;
+    for (auto& new_side : partitions_) {
+      const std::size_t place = &new_side == &old_side ? 1 : 0;
+      if (new_side.table != partition.table || new_side.events.size() <= place) continue;
+      const auto& creation = new_side.events[place].content;
+      if ((&half != &removal && &half != &creation) || !are_halves(removal, creation)) continue;
+      merged_event out{merged_event::kind::change};
+      take(old_side, out);
+      auto old_row = std::move(out.content);
+      take(new_side, out);
+      out.content.before = std::move(old_row.before);
+      out.content.is_before_whole = old_row.is_before_whole;
+      out.content.old_key = std::move(old_row.key);
+      return out;
+    }
+  }
+  return std::nullopt;
+}
 
+std::optional<merged_event> merger::merge_key_change(partition_state& partition) {
+  if (auto joined = join_halves(partition)) return joined;
+  // Where nothing orders the events of one place, the other half can be behind one of them.
+  const auto& first = partition.events.front();
   for (auto& other : partitions_) {
-    if (is_part(other, 0, event_kind::remove)) old_side = &other;
-    if (is_part(other, old_side == &other ? 1 : 0, event_kind::create)) new_side = &other;
+    if (other.table != partition.table || other.events.empty()) continue;
+    const auto& content = other.events.front().content;
+    if (!content.can_share_position || content.position.order != 0
+        || content.type == event_kind::truncate
+        || compare_places(content.position, first.content.position) != 0)
+      continue;
+    if (!content.changes_key) return merge_row(other);
+    if (auto joined = join_halves(other)) return joined;
   }
+  if (!is_settled_after(first.written_ms + incomplete_timeout_ms)) return std::nullopt;
   merged_event out{merged_event::kind::change};
-  if (old_side == nullptr || new_side == nullptr) {
-    if (!is_settled_after(first.written_ms + incomplete_timeout_ms)) return std::nullopt;
-    take(partition, out);
-    return out;
-  }
-  take(*old_side, out);
-  auto removal = std::move(out.content);
-  take(*new_side, out);
-  out.content.before = std::move(removal.before);
-  out.content.is_before_whole = removal.is_before_whole;
-  out.content.old_key = std::move(removal.key);
+  take(partition, out);
   return out;
+}
+
+/// K6, for the next row of the partition. Several threads can read one table, each with its own
+/// time, but all at one place in the log. A table without a key has only one thread.
+bool merger::begins_snapshot(const partition_state& partition) const {
+  const auto& last = tables_[partition.table].snapshot;
+  const auto& [row, written_ms, progress, may_be_repeat] = partition.events.front();
+  return row.position.time_ms > last.time_ms
+         && (last.time_ms == 0 || row.key.empty() || row.position.minor != last.place
+             || (last.ended_ms != 0 && written_ms > last.ended_ms));
 }
 
 merged_event merger::merge_row(partition_state& partition) {
   auto& table = tables_[partition.table];
   const auto& first = partition.events.front();
-  const auto snapshot = first.content.snapshot;
-  const auto time_ms = first.content.position.time_ms;
-  const bool is_in_snapshot = snapshot >= event::snapshot_part::full;
-  if (is_in_snapshot && time_ms > table.snapshot_ms) {
-    table.snapshot_ms = time_ms;
-    table.snapshot_end_ms.reset();
-    table.is_in_later_snapshot = table.has_events;
-    if (table.has_events) return {merged_event::kind::snapshot_began, partition.table};
+  const auto& position = first.content.position;
+  merged_event out{merged_event::kind::change};
+  if (first.content.snapshot >= event::snapshot_part::full) {
+    auto& snapshot = table.snapshot;
+    if (begins_snapshot(partition)) {
+      snapshot = {position.time_ms, 0, position.minor, table.has_events};
+      table.snapshot_end_ms.reset();
+      // The snapshot of one shard does not show which rows of the others are gone.
+      table.is_in_later_snapshot = table.has_events && !table.has_shards
+                                   && short_digest(first.content.origin) == table.origin;
+      if (table.is_in_later_snapshot)
+        return {merged_event::kind::snapshot_began, partition.table};
+    }
+    out.may_be_repeat = position.minor != snapshot.place
+                        || (first.content.key.empty() && position.time_ms != snapshot.time_ms);
+    snapshot.time_ms = std::max(snapshot.time_ms, position.time_ms);
+    if (first.content.snapshot == event::snapshot_part::last && !out.may_be_repeat) {
+      snapshot.ended_ms = first.written_ms;
+      if (table.is_in_later_snapshot) table.snapshot_end_ms = first.written_ms;
+    }
+    out.is_in_later_snapshot = snapshot.is_later;
+    partition.read.snapshot = snapshot;
   }
-  if (snapshot == event::snapshot_part::last && table.is_in_later_snapshot
-      && time_ms == table.snapshot_ms)
-    table.snapshot_end_ms = first.written_ms;
-  const bool is_truncated = first.content.is_in_log()
-                            && !is_after(first.content.position, table.last_truncate)
-                            && compare_places(first.content.position, table.last_truncate) < 0;
-  merged_event out{.type =
-                       is_truncated ? merged_event::kind::nothing : merged_event::kind::change,
-                   .is_in_later_snapshot = is_in_snapshot && first.progress.has_later_snapshot};
+  const auto& truncate = table.last_truncate;
+  if (first.content.is_in_log() && !table.has_shards && position.log == truncate.log
+      && !is_after(position, truncate) && compare_places(position, truncate) < 0)
+    out.type = merged_event::kind::nothing;
   take(partition, out);
   return out;
 }

@@ -3,35 +3,9 @@
 // needs no memory. Times are in milliseconds since 1970. Pure; one thread.
 #pragma once
 
-#include "tools/sync/debezium/decoder.hpp"
-
-#include <unordered_map>
+#include "tools/sync/debezium/repeats.hpp"
 
 namespace tallymesh::tally::sync::debezium {
-
-/// K1: how far a partition has been read. The chain keeps it.
-struct partition_progress {
-  std::int64_t next_offset = 0;
-  /// The offsets before it that belong to transactions of which the chain has only a part. A
-  /// new merger reads them again, to count their events.
-  std::int64_t open_offsets = 0;
-  source_position last_change{}, last_truncate{}; ///< with the highest time so far
-  std::uint64_t written_ms = 0;                   ///< the highest of its records
-  std::uint64_t snapshot_ms = 0;                  ///< the time of the last snapshot
-  /// Its table was shared later than the others. The markers up to this time may have passed.
-  std::uint64_t joined_ms = 0;
-  bool follows_delete = false, follows_snapshot = false;
-  bool has_later_snapshot = false; ///< the last one came after other events
-
-  /// Where a new merger needs its first record.
-  std::int64_t start_offset() const { return next_offset - open_offsets; }
-  /// For a new partition, when others have been read up to this time.
-  static partition_progress joining_after(std::uint64_t read_ms);
-  /// One line of numbers, which begins with the offset.
-  std::string to_text() const;
-  static std::optional<partition_progress> from_text(const std::string& text);
-  bool operator==(const partition_progress&) const = default;
-};
 
 struct merged_event {
   enum class kind {
@@ -47,6 +21,7 @@ struct merged_event {
   std::size_t table = 0;
   event content{};
   bool may_be_repeat = false, is_in_later_snapshot = false;
+  bool is_of_shard = false; ///< K11: its topic has had events of several tables
   /// By partition; it holds once this has been carried out.
   std::vector<std::pair<std::size_t, partition_progress>> progress{};
 };
@@ -66,6 +41,8 @@ public:
   bool wants(std::size_t partition) const;
   /// Whether it has the next event of the partition, or knows that there is none.
   bool knows_next(std::size_t partition) const;
+  /// K2: before the first `add`, the records that precede the start of a table's partition.
+  void recall(std::size_t partition, const record& received, const event& decoded);
   void add(std::size_t partition, const record& received, event decoded);
   /// The partition has no further record now.
   void reach_end(std::size_t partition, std::int64_t offset);
@@ -93,6 +70,7 @@ private:
   struct partition_state {
     std::size_t table = 0;
     partition_progress read{}, merged{};
+    repeat_filter repeats;
     bool is_at_end = false;
     std::deque<queued_event> events{}; ///< two only for a changed key
     std::optional<std::int64_t> first_open_offset{};
@@ -105,7 +83,7 @@ private:
   struct transaction_state {
     std::optional<std::uint64_t> expected{}; ///< events of our tables
     std::uint64_t merged = 0, written_ms = 0, commit_ms = 0;
-    std::uint64_t copied_again = 0; ///< of `merged`: rows of a COPY that may be repeats
+    std::uint64_t copied_again = 0; ///< of `merged`: those that may be repeats
     /// The producer's attempts, by the time of writing: their begin markers, the counts of
     /// their end markers, and the events that were read, with repeats.
     std::set<std::uint64_t> begins{};
@@ -121,8 +99,9 @@ private:
   struct topic_state {
     std::string collection;
     source_position last_truncate{};
-    std::uint64_t snapshot_ms = 0;
-    bool has_events = false, is_in_later_snapshot = false;
+    snapshot_progress snapshot{};
+    std::uint64_t origin = 0;
+    bool has_events = false, has_shards = false, is_in_later_snapshot = false;
     std::optional<std::uint64_t> snapshot_end_ms{};
   };
 
@@ -145,12 +124,15 @@ private:
   std::optional<merged_event> commit();
   std::optional<merged_event> end_snapshot();
 
+  static bool precedes(const queued_event& left, const queued_event& right);
   partition_state* first_in_order();
   bool is_next_to_begin(const queued_event& first) const;
   void open_transaction(const partition_state& partition, const queued_event& taken);
   void take(partition_state& partition, merged_event& out);
   std::optional<merged_event> merge_truncate(partition_state& partition);
+  std::optional<merged_event> join_halves(const partition_state& partition);
   std::optional<merged_event> merge_key_change(partition_state& partition);
+  bool begins_snapshot(const partition_state& partition) const;
   merged_event merge_row(partition_state& partition);
 
   std::vector<topic_state> tables_;

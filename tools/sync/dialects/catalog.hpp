@@ -122,6 +122,7 @@ struct local_table {
   bool is_partitioned = false;
   std::vector<std::string> parts{}; ///< in PostgreSQL: the oids of the table and its partitions
   bool is_postgresql = false;       ///< only known of a table in Kafka
+  bool has_shards = false;          ///< K11: its topic has events of several tables
   std::string failed_precondition{}; ///< why its triggers would miss changes
   std::string fingerprint{};         ///< changes when rows could have changed without a trigger
   bool hides_truncate = false;       ///< it fires no trigger, and does not change `fingerprint`

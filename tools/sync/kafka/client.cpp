@@ -337,11 +337,12 @@ result<std::optional<reader::item>> reader::poll(std::size_t partition) {
   };
   const auto written_ms =
       std::max<std::int64_t>(rd_kafka_message_timestamp(message, nullptr), 1);
+  const auto new_key = header("__debezium.newkey");
   record received{message->offset,
                   static_cast<std::uint64_t>(written_ms),
                   {static_cast<const char*>(message->key), message->key_len},
                   std::nullopt,
-                  header("__debezium.newkey") || header("__debezium.oldkey"),
+                  new_key ? new_key : header("__debezium.oldkey"),
                   header(debezium::own_connector.c_str()).value_or("")};
   if (message->payload != nullptr)
     received.value.emplace(static_cast<const char*>(message->payload), message->len);

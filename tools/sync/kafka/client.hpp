@@ -4,7 +4,8 @@
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"
-#include "tools/sync/debezium/decoder.hpp"
+#include "tools/sync/debezium/record.hpp"
+#include "tools/sync/model/binding.hpp"
 
 namespace tallymesh::tally::sync::kafka {
 

@@ -1,5 +1,7 @@
 #include "tools/sync/kafka/topic_catalog.hpp"
 
+#include "tools/sync/debezium/decoder.hpp"
+
 namespace tallymesh::tally::sync::kafka {
 
 namespace {
@@ -114,7 +116,9 @@ result<void> topic_catalog::read_topics(const std::vector<std::string>& tables) 
     if (!last || !last->table) continue;
     described.server = last->table->server;
     described.collection = last->table->collection;
-    described.lacks_transaction = last->is_in_log() && last->transaction.empty();
+    if (last->is_untested()) described.untested_producer = last->table->producer;
+    described.lacks_transaction =
+        last->is_in_log() && last->transaction.empty() && !last->is_untested();
   }
   return {};
 }
@@ -129,7 +133,9 @@ result<local_table> topic_catalog::describe(const std::string& table) {
     names.push_back(table);
     TALLYMESH_CHECK(read_topics(names));
   }
-  return described_.at(table).table;
+  auto found = described_.at(table).table;
+  found.has_shards = observed_[table].has_shards;
+  return found;
 }
 
 std::string topic_catalog::to_text() const {
@@ -145,7 +151,10 @@ std::string topic_catalog::to_text() const {
                          {"is_nullable", column.is_nullable},
                          {"choices", json::array(column.choices.begin(), column.choices.end())},
                          {"failed_precondition", column.failed_precondition}});
+    const auto seen = observed_.contains(name) ? observed_.at(name) : observations();
     all[name] = {{"sql_name", table.sql_name},
+                 {"has_shards", seen.has_shards},
+                 {"partition_records", seen.partition_records},
                  {"collection", described.collection},
                  {"is_postgresql", table.is_postgresql},
                  {"key", json::array(table.key.begin(), table.key.end())},
@@ -172,6 +181,8 @@ void topic_catalog::start_survey(const std::string& remembered) {
                                .base_type = text_at(column, "type"),
                                .choices = client::texts_of(list_at(column, "choices")),
                                .failed_precondition = text_at(column, "failed_precondition")});
+    observed_.try_emplace(table.name, observations{flag_at(stored, "has_shards"),
+                                                   number_at(stored, "partition_records")});
     remembered_[std::string(name)] = {std::move(table), "", text_at(stored, "collection")};
   }
 }
@@ -190,11 +201,20 @@ std::vector<std::string> topic_catalog::notes() const {
   std::vector<std::string> all;
   const auto& markers = settings_.transaction_topic;
   if (!topics_) return all;
+  std::set<std::string> untested;
+  for (const auto& [name, described] : described_)
+    if (!described.untested_producer.empty()) untested.insert(described.untested_producer);
+  for (const auto& producer : untested)
+    all.push_back(
+        "we have not tested the producer " + producer
+        + ". Partners can see parts of its transactions, and a change twice. Its "
+          "columns have the types that the events give them, so a number can be a "
+          "text. After each change, its tables are unverified until they are compared");
   if (std::ranges::any_of(described_,
                           [](const auto& entry) { return entry.second.lacks_transaction; }))
     all.emplace_back("the events have no transaction metadata, so partners can see parts of a "
                      "transaction; set provide.transaction.metadata=true in the connector");
-  else if (partitions_of(markers).empty())
+  else if (partitions_of(markers).empty() && untested.empty())
     all.push_back("Kafka has no transaction metadata"
                   + (markers.empty() ? "" : " in " + markers)
                   + " so far. Without it, partners can see parts of a transaction");
@@ -217,6 +237,9 @@ topic_catalog::each_row(const table_binding& binding,
   const auto selected = [&](const field_binding* shared) {
     const auto& column = shared->column;
     const auto name = debezium::quoted_name(column.name, table.sql_name.front());
+    // Events also have ranges and types of extensions as texts. A cast would change an inet.
+    if (table.is_postgresql && column.type == "longtext")
+      return "case when " + name + " is not null then concat(" + name + ") end";
     // The connection refuses arrays, bits and NaN.
     const bool needs_text = column.type.ends_with("[]") || column.type.starts_with("bit(")
                             || shared->field->is_float();

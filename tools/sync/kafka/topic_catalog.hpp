@@ -33,6 +33,12 @@ public:
   std::string collection_of(const std::string& table) const;
   /// Where Debezium writes the markers of the tables that have been described.
   std::string usual_transaction_topic() const;
+  /// K11: what the reader of a table's events has found. `to_text` includes it.
+  struct observations {
+    bool has_shards = false;            ///< see local_table
+    std::int64_t partition_records = 0; ///< in the topics of its partitions, at the last report
+  };
+  observations& observed(const std::string& table) { return observed_[table]; }
   /// What `status` says about the guarantees.
   std::vector<std::string> notes() const;
 
@@ -44,6 +50,7 @@ private:
   struct topic_table {
     local_table table;
     std::string server{}, collection{};
+    std::string untested_producer{}; ///< K11: its name
     bool lacks_transaction = false;
   };
 
@@ -55,6 +62,7 @@ private:
   cluster brokers_;
   std::optional<std::map<std::string, partition_list>> topics_;
   std::map<std::string, topic_table> described_, remembered_;
+  std::map<std::string, observations> observed_;
   std::uint64_t schemas_seen_ = 0;
 };
 

@@ -377,7 +377,8 @@ private:
 
   first_problem check_table() {
     const auto& table = binding_.table;
-    if (const auto& known = state().sql_name; !known.empty() && known != table.sql_name)
+    if (const auto& known = state().sql_name; // for a topic, K11 applies
+        !builder_.file.kafka && !known.empty() && known != table.sql_name)
       return problem{foreign_table, "this name meant " + known + ", and now means "
                                         + table.sql_name + "; rename one of them"};
     if (const auto& grant = binding_.receives ? table.write_grant : table.read_grant;

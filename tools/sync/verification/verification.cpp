@@ -90,6 +90,11 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
   return compared;
 }
 
+std::string why_incomparable(const table_binding& binding) {
+  if (!may_read_some(*binding.declared, binding.account)) return "this account may not read it";
+  return binding.table.has_shards ? "its topic has the rows of several tables" : "";
+}
+
 std::vector<const table_binding*> tables_to_compare(const settings& file, const plan& planned,
                                                     const sync_state& state,
                                                     std::uint64_t retry_ms, bool is_stuck) {
@@ -98,7 +103,7 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
   std::vector<const table_binding*> due;
   if (file.connection.empty()) return due;
   for (const auto& binding : planned.tables) {
-    if (!may_read_some(*binding.declared, binding.account)) continue;
+    if (!why_incomparable(binding).empty()) continue;
     if (binding.sends_by_log
         && state.table(binding.settings.local).sending != sending_phase::live)
       continue;

@@ -18,4 +18,7 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
                                                     const sync_state& state,
                                                     std::uint64_t retry_ms, bool is_stuck);
 
+/// Empty if the table can be compared.
+std::string why_incomparable(const table_binding& binding);
+
 } // namespace tallymesh::tally::sync

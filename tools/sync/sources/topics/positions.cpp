@@ -11,6 +11,7 @@ namespace {
 /// Where the chain would go on, among the records that Kafka has.
 struct unsent_range {
   std::vector<std::int64_t> first, ends;
+  std::uint64_t skipped = 0; ///< repeats before it
 };
 
 result<unsent_range> unsent_range_of(const plan& planned, kafka::cluster& brokers,
@@ -24,6 +25,8 @@ result<unsent_range> unsent_range_of(const plan& planned, kafka::cluster& broker
   for (std::size_t i = 0; i < partitions.size(); ++i)
     if (progress[i] && progress[i]->next_offset <= range.ends[i])
       range.first[i] = std::max(range.first[i], progress[i]->next_offset);
+  for (const auto& passed : progress)
+    range.skipped += passed ? passed->skipped : 0;
   return range;
 }
 
@@ -58,7 +61,7 @@ result<source::backlog> read_topic_backlog(const plan& planned, local_database& 
   TALLYMESH_TRY(const auto height, head_height(chain.node, true));
   TALLYMESH_TRY(auto range,
                 unsent_range_of(planned, catalog.brokers(), chain, partitions, height));
-  source::backlog found;
+  source::backlog found{.skipped = range.skipped};
   for (std::size_t i = 0; i < partitions.size(); ++i) {
     found.changes += std::max<std::int64_t>(range.ends[i] - range.first[i], 0);
     range.ends[i] = std::min(range.ends[i], range.first[i] + 1);

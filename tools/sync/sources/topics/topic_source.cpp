@@ -1,6 +1,7 @@
 #include "tools/sync/sources/topics/topic_source.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/kafka/topic_samples.hpp"
 #include "tools/sync/model/table_diff.hpp"
 #include "tools/sync/sources/topics/deferred_keys.hpp"
 #include "tools/sync/sources/topics/event_changes.hpp"
@@ -37,7 +38,8 @@ class topic_source final : public change_source {
 public:
   topic_source(const settings& file, const plan& planned, local_database& local,
                chain_view& chain)
-      : file_(file), plan_(planned), local_(local), chain_(chain), catalog_(local.topics()) {}
+      : file_(file), plan_(planned), local_(local), chain_(chain), catalog_(local.topics()),
+        partition_finder_(catalog_) {}
 
   result<std::size_t> open(const start& from) override {
     TALLYMESH_CHECK(list_partitions());
@@ -69,11 +71,13 @@ public:
                           {state_key::promoted_at, has_moved ? known->second : ""}}));
     if (!has_sent || has_moved) passed_[streaming::main_stream] = cluster;
     TALLYMESH_CHECK(start_reading(has_moved, from.is_in_transaction, earlier));
+    TALLYMESH_CHECK(look_for_partitions());
     return partitions_.size() + 1;
   }
 
   result<sending::end_round> read(transaction_sink& sink) override {
     const auto earlier_records = records_read_;
+    last_causes_.clear(); // a comparison may have ended them
     if (std::exchange(ends_transaction_, false)) TALLYMESH_CHECK(end_transaction(sink));
     TALLYMESH_CHECK(read_events(sink));
     if (barrier_ && (is_in_transaction_ || !wants_repair_) && sink.is_drained())
@@ -111,7 +115,10 @@ public:
   source::backlog unsent(std::uint64_t) const override {
     const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
     const auto records = records_before(ends_);
-    return {records, records == 0 ? 0 : now_ms - std::min(now_ms, last_sent_ms_)};
+    source::backlog found{records, records == 0 ? 0 : now_ms - std::min(now_ms, last_sent_ms_)};
+    for (const auto& progress : on_chain_)
+      found.skipped += progress ? progress->skipped : 0;
+    return found;
   }
 
   /// The chain is to get all that the tables' topics have now. It keeps their offsets itself.
@@ -129,13 +136,9 @@ public:
 
   /// Errors: also expired, if it must be opened again.
   result<void> maintain() override {
-    if (auto schemas = catalog_.to_text(); schemas != stored_schemas_) {
-      TALLYMESH_CHECK(local_.set_state({{state_key::topic_schemas, schemas}}));
-      stored_schemas_ = std::move(schemas);
-    }
+    TALLYMESH_CHECK(look_for_partitions());
     if (current_partitions() != partitions_)
       return make_error(errc::expired, "Kafka has new topics or partitions");
-    last_causes_.clear();
     return read_ends();
   }
 
@@ -195,6 +198,45 @@ private:
   result<void> suspect(std::size_t table, const std::string& cause) {
     if (std::exchange(last_causes_[table], cause) == cause) return {};
     return held_store(plan_, local_).suspect(plan_.tables[table].settings.local, cause);
+  }
+
+  result<void> store_catalog() {
+    auto schemas = catalog_.to_text();
+    if (schemas == stored_schemas_) return {};
+    TALLYMESH_CHECK(local_.set_state({{state_key::topic_schemas, schemas}}));
+    stored_schemas_ = std::move(schemas);
+    return {};
+  }
+
+  /// K11: reports each table once for the changes that the topics of its partitions have now.
+  result<void> look_for_partitions() {
+    std::vector<std::string> unchanged;
+    for (std::size_t table = 0; table < tables(); ++table) {
+      bool has_changes = false;
+      for (std::size_t i = 0; i < on_chain_.size(); ++i)
+        has_changes |=
+            table_of_[i] == table && on_chain_[i] && on_chain_[i]->last_change.log != 0;
+      if (!has_changes) unchanged.push_back(plan_.tables[table].settings.local);
+    }
+    TALLYMESH_TRY(const auto found, partition_finder_.find(unchanged));
+    for (const auto& [table, topics] : found) {
+      std::int64_t records = 0;
+      std::string example;
+      for (const auto& [topic, sample] : topics)
+        if (!sample.logs.empty()) {
+          records += sample.records;
+          example = topic;
+        }
+      auto& reported = catalog_.observed(table).partition_records;
+      if (records > 0 && records != reported)
+        TALLYMESH_CHECK(
+            held_store(plan_, local_)
+                .suspect(table,
+                         "its changes seem to go to the topics of its partitions, such as "
+                             + example + " (" + kafka::partition_advice + ")"));
+      reported = records;
+    }
+    return store_catalog();
   }
 
   // --- The start
@@ -301,10 +343,27 @@ private:
     }
     merger_.emplace(std::move(collections), starts);
     merger_->note_ends(ends_, now_ms);
+    TALLYMESH_CHECK(recall_records(offsets));
     TALLYMESH_TRY(const auto brokers, kafka::cluster::open(*file_.kafka, partitions_.size()));
     TALLYMESH_TRY(reader_, kafka::reader::open(brokers, partitions_, offsets));
     catalog_.note_new_schema();
     return {};
+  }
+
+  /// K2: the next records can be repeats of those before `starts`.
+  result<void> recall_records(const std::vector<std::int64_t>& starts) {
+    constexpr std::int64_t max_records = 10'000, max_of_partition = 1000;
+    const auto count =
+        std::min(max_records / std::max<std::int64_t>(std::ssize(starts), 1), max_of_partition);
+    TALLYMESH_TRY(auto first, catalog_.brokers().first_offsets(partitions_));
+    for (std::size_t i = 0; i < first.size(); ++i)
+      first[i] =
+          table_of_[i] == merger::markers ? starts[i] : std::max(first[i], starts[i] - count);
+    return catalog_.brokers().read_range(
+        partitions_, first, starts, [&](std::size_t i, const kafka::record& received) {
+          merger_->recall(i, received, decoders_[table_of_[i]].decode(received));
+          return result<void>();
+        });
   }
 
   // --- Offsets (K1)
@@ -430,6 +489,25 @@ private:
     return sink.commit({.reached = take_moves(), .time_ms = commit_ms_});
   }
 
+  /// K2, K11: the event is applied nevertheless.
+  result<void> report_doubts(const merged_event& merged) {
+    const auto& content = merged.content;
+    if (merged.is_of_shard) {
+      auto& observed = catalog_.observed(plan_.tables[merged.table].settings.local);
+      if (!std::exchange(observed.has_shards, true)) {
+        TALLYMESH_CHECK(store_catalog());
+        catalog_.note_new_schema();
+      }
+      return suspect(merged.table,
+                     "its topic has events of several tables, whose keys could collide");
+    }
+    if (content.is_untested())
+      return suspect(merged.table,
+                     "it has events of the untested producer " + content.table->producer);
+    if (!merged.may_be_repeat || plan_.tables[merged.table].rules.is_keyless) return {};
+    return suspect(merged.table, "events were applied that could be repeats, or out of order");
+  }
+
   result<void> take(merged_event merged, transaction_sink& sink) {
     using enum merged_event::kind;
     if (merged.type == snapshot_began || merged.type == snapshot_ended) {
@@ -448,6 +526,7 @@ private:
     if (merged.type == change || merged.type == truncate)
       commit_ms_ = std::min(merged.content.position.time_ms,
                             static_cast<std::uint64_t>(wall_clock_ms()));
+    TALLYMESH_CHECK(report_doubts(merged));
     if (merged.type == doubt) return suspect(merged.table, merged.content.problem);
     if (merged.type == change) return take_change(std::move(merged), sink);
     if (merged.type == truncate) {
@@ -466,24 +545,29 @@ private:
     const auto& binding = plan_.tables[merged.table];
     auto& content = merged.content;
     const auto snapshot = snapshots_.find(merged.table);
-    const auto cause =
-        content.type == event_kind::unreadable ? "a record cannot be read: " + content.problem
-        : content.type != event_kind::create && content.type != event_kind::read
-            ? "it has no key, so its updates and deletes are not shared"
-        : merged.may_be_repeat
-            ? "it has no key, and rows with one position in the log could be repeats; set "
-              "provide.transaction.metadata=true in the connector"
-        : merged.is_in_later_snapshot && snapshot == snapshots_.end()
-            ? "it has no key, and its last snapshot was interrupted here"
-            : "";
+    const auto cause = content.type == event_kind::unreadable
+                           ? "a record cannot be read: " + content.problem
+                       : content.type != event_kind::create && content.type != event_kind::read
+                           ? "it has no key, so its updates and deletes are not shared"
+                       : merged.is_in_later_snapshot && snapshot == snapshots_.end()
+                           ? "it has no key, and its last snapshot was interrupted here"
+                           : "";
     if (!cause.empty()) TALLYMESH_CHECK(suspect(merged.table, cause));
     if (!cause.empty()
-        || (merged.is_in_later_snapshot
+        || (merged.is_in_later_snapshot && !merged.may_be_repeat
             && snapshot->second.unmatched.take(kafka::image_of(binding, content.after).values)))
       return std::nullopt;
     const auto id = fmt::format("{:012x}{:012x}{}", content.position.time_ms % (1ull << 48),
                                 content.offset % (1ll << 48), plan_.log.slot.substr(6));
-    return store_of_event(binding, std::move(content.after), true, {}, row_id_from(id));
+    auto change = store_of_event(binding, std::move(content.after), true, {}, row_id_from(id));
+    if (merged.may_be_repeat && !change.problem) // K2
+      change.problem = error{errc::malformed,
+                             "the table has no key, and the event at offset "
+                                 + std::to_string(content.offset)
+                                 + " could be a repeat. If the database has this row once more "
+                                   "than the chain, retry it; otherwise discard it",
+                             "possible_repeat"};
+    return change;
   }
 
   streaming::logged_change change_with_key(merged_event& merged) const {
@@ -625,6 +709,7 @@ private:
   local_database& local_;
   chain_view& chain_;
   kafka::topic_catalog& catalog_;
+  kafka::partition_finder partition_finder_;
 
   // By partition. Those of the transaction topic are the last.
   kafka::partition_list partitions_;

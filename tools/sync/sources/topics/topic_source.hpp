@@ -1,6 +1,7 @@
-// The source that reads Debezium's change events from Kafka (K1 to K7 in RULES.md). The merger
-// makes transactions of them. Its streams are the partitions, and its main position names the
-// cluster. Errors are those of the brokers, the state file and the gateway. One thread.
+// The source that reads Debezium's change events from Kafka (K1 to K7, K11 in RULES.md). The
+// merger makes transactions of them. Its streams are the partitions, and its main position
+// names the cluster. Errors are those of the brokers, the state file and the gateway. One
+// thread.
 #pragma once
 
 #include "tools/sync/sources/change_source.hpp"

@@ -1,0 +1,58 @@
+// How far a partition of Kafka has been read (K1), and the order of positions in a database's
+// log. Times are in milliseconds since 1970. Pure; any thread.
+#pragma once
+
+#include "tools/sync/debezium/decoder.hpp"
+
+namespace tallymesh::tally::sync::debezium {
+
+/// Markers are kept, and read ahead, for so long around the events.
+inline constexpr std::uint64_t window_ms = 5'000;
+
+/// Without `row` and `order`. Only meaningful within one log.
+std::strong_ordering compare_places(const source_position& left, const source_position& right);
+/// After a fail-over, the log can begin again; then only the time shows it.
+bool is_after(const source_position& position, const source_position& last);
+/// Keeps the highest time, and within one place the highest row and order.
+void advance(source_position& last, source_position position);
+
+/// K6: the last snapshot of a table.
+struct snapshot_progress {
+  std::uint64_t time_ms = 0;  ///< the highest of its rows; each of its threads has its own
+  std::uint64_t ended_ms = 0; ///< when its last row was written; 0 before that
+  std::uint64_t place = 0;    ///< in the log
+  bool is_later = false;      ///< it came after other events
+
+  auto operator<=>(const snapshot_progress&) const = default;
+};
+
+/// The chain keeps it.
+struct partition_progress {
+  std::int64_t next_offset = 0;
+  /// The offsets before it that belong to transactions of which the chain has only a part. A
+  /// new merger reads them again, to count their events.
+  std::int64_t open_offsets = 0;
+  source_position last_change{}, last_truncate{}; ///< with the highest time so far
+  /// Commits before this time can be of an earlier log, so their positions prove nothing.
+  std::uint64_t log_since_ms = 0;
+  std::uint64_t written_ms = 0; ///< the highest of its records
+  /// Its table was shared later than the others. The markers up to this time may have passed.
+  std::uint64_t joined_ms = 0;
+  snapshot_progress snapshot{};
+  std::uint64_t origin = 0;      ///< a digest of event::origin, of its table's first event
+  std::uint64_t deleted_key = 0; ///< a digest, if its last record is a delete
+  std::uint64_t skipped = 0;     ///< repeats
+  bool follows_snapshot = false;
+  bool has_shards = false; ///< its table has had events of another origin
+
+  /// Where a new merger needs its first record.
+  std::int64_t start_offset() const { return next_offset - open_offsets; }
+  /// For a new partition, when others have been read up to this time.
+  static partition_progress joining_after(std::uint64_t read_ms);
+  /// One line of numbers, which begins with the offset.
+  std::string to_text() const;
+  static std::optional<partition_progress> from_text(const std::string& text);
+  bool operator==(const partition_progress&) const = default;
+};
+
+} // namespace tallymesh::tally::sync::debezium
