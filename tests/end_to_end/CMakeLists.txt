@@ -255,8 +255,9 @@ if(DEFINED ENV{TALLYMESH_FULL_TESTS})
     sync_test(mysql_${part} run mysql ${part}/4)
     extended(end_to_end_sync_mysql_${part})
   endforeach()
-  sync_test(debezium_postgresql applications postgresql 180 debezium_columns debezium_logins debezium_sink debezium_repairs debezium_pgbench)
-  sync_test(debezium_mysql applications mariadb 180 debezium_columns debezium_sysbench)
+  sync_test(debezium_postgresql applications postgresql 180 debezium_columns debezium_large_values debezium_threads_and_partitions
+    debezium_logins debezium_sink debezium_repairs debezium_pgbench)
+  sync_test(debezium_mysql applications mariadb 180 debezium_columns debezium_compression debezium_sysbench)
   extended(end_to_end_sync_debezium_postgresql end_to_end_sync_debezium_mysql)
   # Beside other tests, Kafka Connect needs a minute to start, and then writes only a few hundred events a second.
   run_alone(end_to_end_sync_debezium_postgresql end_to_end_sync_debezium_mysql)

@@ -32,7 +32,8 @@ capture_with_debezium() {
   fi
   start_connect
 }
-has_snapshot_of() { kcat -b "$brokers" -C -t "${topics%\*}$1" -eq 2> /dev/null | grep -a '"snapshot":"last' > /dev/null; }
+topic_has() { kcat -b "$brokers" -C -t "${topics%\*}$1" -eq 2> /dev/null | grep -a "$2" > /dev/null; }
+has_snapshot_of() { topic_has "$1" '"snapshot":"last'; }
 # adopt_topics CODE OPTION...
 adopt_topics() {
   expect "$1" "$tally" sync adopt --file hq.toml --kafka "$brokers" --topics "$topics" --node hq --contract "$shared" \
@@ -175,6 +176,113 @@ debezium_columns() {
   kill_process "$connect_pid"
 }
 
+# An update of another column leaves each large value out of the log.
+debezium_large_values() {
+  local text="repeat('x', 3000)" type number=0 refused=() row=()
+  local -A exact=([text]=$text [varchar]=$text ['char(3000)']=$text [citext]=$text [words]=$text [bytea]=$text [xml]=$text
+    [json]="to_json($text)" [jsonb]="to_json($text)" [ltree]="repeat('abcdefgh.', 400) || 'a'" [numrange]="numrange(1, repeat('7', 6000)::numeric)"
+    [tsvector]="(select string_agg(md5(i::text), ' ') from generate_series(1, 100) i)")
+  local -A lossy=([varbit]="repeat('10', 20000)" [numbers]="array_fill(1, '{3000}')")
+  for type in text varchar 'char(1)' int bigint; do exact["${type}[]"]="array_fill(1, '{3000}')"; done
+  for type in smallint oid boolean real numeric jsonb bytea citext; do lossy["${type}[]"]="array_fill(1, '{3000}')"; done
+  lossy['inet[]']="array_fill('10.0.0.1'::inet, '{3000}')" lossy['uuid[]']="array_fill(gen_random_uuid(), '{3000}')"
+  lossy['date[]']="array_fill(current_date, '{3000}')"
+  at hq as_administrator db 'create extension hstore; create extension citext; create extension ltree'
+  at hq db "create domain words as text; create domain numbers as int[]; create table samples (id int primary key, n int);
+    create table tags (id int primary key, n int, v hstore); alter table tags alter v set storage external;
+    insert into tags values (1, 0, hstore('a', $text))"
+  for type in "${!exact[@]}" "${!lossy[@]}"; do
+    number=$((number + 1))
+    at hq db "alter table samples add v$number $type, alter v$number set storage external"
+    row+=(", (${exact[$type]:-${lossy[$type]}})::text::$type")
+    [ -n "${exact[$type]:-}" ] || refused+=("samples.v$number")
+  done
+  at hq db "insert into samples values (1, 0 ${row[*]})"
+  capture_with_debezium
+  soon topic_has samples '"op":"r"' && soon topic_has tags '"op":"r"'
+  for type in "${refused[@]}"; do # each is refused by itself
+    adopt_topics 1 --trust-producer --except "$(printf '%s\n' "${refused[@]}" | grep -vx "$type" | paste -sd ,)"
+    out_has "--except $type"
+  done
+  adopt_topics 0 --except "$(IFS=, && echo "${refused[*]}")"
+  vote "$shared.lua"
+  at hq db 'update samples set n = 1; update tags set n = 1'
+  soon topic_has samples '"op":"u"' && soon topic_has tags '"op":"u"'
+  at hq once
+  chain_gives "select n from $shared.samples" 1
+  chain_gives "select n, length(v) from $shared.tags" '1|3008'
+  # The chain has an hstore as JSON, so a comparison would report it.
+  at hq db 'delete from tags'
+  soon topic_has tags '"op":"d"'
+  at hq once
+  at hq on 0 verify
+  kill_process "$connect_pid"
+}
+
+debezium_threads_and_partitions() {
+  local settings=(snapshot.max.threads=4 signal.enabled.channels=kafka "signal.kafka.topic=$shared-signals" "signal.kafka.bootstrap.servers=$brokers")
+  at hq db "create table items (id int primary key, name text); insert into items select i, 'first' from generate_series(1, 4000) i;
+    create table calls (id int primary key, seconds int) partition by range (id);
+    create table early partition of calls for values from (0) to (10); create table late partition of calls for values from (10) to (20);
+    insert into calls values (1, 60), (11, 60)"
+  capture_with_debezium "${settings[@]}"
+  soon has_snapshot_of items && soon has_snapshot_of calls && soon has_snapshot_of early && soon has_snapshot_of late
+  adopt_topics 1 --tables items,calls
+  out_has 'calls: its topic has only a snapshot' publish.via.partition.root=true
+
+  at hq db "update items set name = 'streamed' where id = 1"
+  soon topic_has items streamed
+  kill_process "$connect_pid" TERM
+  at hq as_administrator db 'alter publication dbz_publication set (publish_via_partition_root = true)'
+  capture_with_debezium "${settings[@]}" publish.via.partition.root=true
+  at hq db 'update calls set seconds = 90 where id = 1; update calls set id = 2 where id = 11'
+  soon topic_has calls '"op":"c"'
+  adopt_topics 0 --tables items,calls
+  vote "$shared.lua"
+  at hq once
+  chain_gives "select count(*) from $shared.items" 4000
+  chain_gives "select * from $shared.calls order by id" '1|90' '2|60'
+
+  # A later snapshot shows the one row that is gone, whichever thread has read the others.
+  at hq as_administrator db "alter publication dbz_publication set (publish = 'truncate'); delete from items where id = 2000;
+    alter publication dbz_publication set (publish = 'insert, update, delete, truncate')"
+  run_sync hq
+  printf '%s\t{"type":"execute-snapshot","data":{"type":"blocking","data-collections":["public.items"]}}\n' "$shared" |
+    kcat -b "$brokers" -P -t "$shared-signals" -p 0 -K $'\t'
+  soon has_paused 1
+  at hq on 0 retry --deletes --yes
+  soon chain_count_is -eq 3999
+  at hq on 0 verify
+  stop_process "${sync_pids[hq]}"
+  kill_process "$connect_pid"
+}
+
+# All statements of such a transaction have one position, and here no metadata numbers them.
+debezium_compression() {
+  local compressed='set binlog_transaction_compression = on; begin' id each_row=''
+  at hq db 'create table items (id int primary key, n int); insert into items values (1, 0), (2, 0), (3, 0), (4, 0), (5, 0), (6, 0)'
+  capture_with_debezium provide.transaction.metadata=false
+  soon has_snapshot_of items
+  adopt_topics 0
+  vote "$shared.lua"
+  for id in 1 2 3 4 15 16; do each_row+="update items set n = n + 10 where id = $id;"; done
+  at hq as_administrator db "$compressed; update items set n = 1 where id = 1; update items set n = 2 where id < 3;
+    update items set id = 15 where id = 5; update items set id = 16 where id = 6; commit; $compressed; $each_row commit"
+  soon topic_has items '"id":16,"n":10'
+  kill_process "$connect_pid"
+  at hq once
+  # It repeats the changes for which it had not stored its offset.
+  capture_with_debezium
+  at hq as_administrator db "$compressed; update items set n = 77 where id = 1; update items set n = 78 where id = 1; commit"
+  soon topic_has items '"n":78'
+  at hq once
+  echo "$(gojq .skipped "$scratch/out") repeats"
+  chain_gives "select * from $shared.items order by id" '1|78' '2|12' '3|10' '4|10' '15|10' '16|10'
+  chain_gives "select count(*) from history($shared.items) where id = 2" 3
+  at hq on 0 verify
+  kill_process "$connect_pid"
+}
+
 # A transaction that outlasts both the connector and `tally sync`; then what only a snapshot or a comparison can repair.
 debezium_repairs() {
   local loops=() odbc="odbc://Driver=PostgreSQL Unicode;Servername=127.0.0.1;Port=$PGPORT;Database=${shared}_hq;Uid=erp"
@@ -194,6 +302,8 @@ debezium_repairs() {
   touch stop
   wait_for_all "${loops[@]}"
   ! grep -v '^1|\|^50001|' seen || fail 'the partner has seen a part of the transaction'
+  # If it had written everything before its end, the connector takes no snapshot until it has streamed again.
+  at hq db "update items set name = 'streamed' where id = 2"
   become_equal
   stop_syncs
   at hq on 0 verify
