@@ -15,11 +15,12 @@ void each_number(Progress& progress, const auto& visit) {
                          &position->time_ms, &position->log})
       visit(*number);
   auto& snapshot = progress.snapshot;
-  for (auto* number : {&progress.log_since_ms, &progress.written_ms, &progress.joined_ms,
-                       &snapshot.time_ms, &snapshot.ended_ms, &snapshot.place, &progress.origin,
-                       &progress.deleted_key, &progress.skipped})
+  for (auto* number :
+       {&progress.log_since_ms, &progress.written_ms, &progress.joined_ms, &snapshot.time_ms,
+        &snapshot.ended_ms, &snapshot.place, &progress.origin, &progress.skipped})
     visit(*number);
-  for (auto* flag : {&snapshot.is_later, &progress.follows_snapshot, &progress.has_shards})
+  for (auto* flag : {&snapshot.is_later, &progress.follows_snapshot, &progress.follows_delete,
+                     &progress.has_shards})
     visit(*flag);
 }
 

@@ -26,7 +26,7 @@ struct snapshot_progress {
   auto operator<=>(const snapshot_progress&) const = default;
 };
 
-/// The chain keeps it.
+/// The chain keeps it beyond any erasure, so it has nothing that is derived from a row.
 struct partition_progress {
   std::int64_t next_offset = 0;
   /// The offsets before it that belong to transactions of which the chain has only a part. A
@@ -39,10 +39,10 @@ struct partition_progress {
   /// Its table was shared later than the others. The markers up to this time may have passed.
   std::uint64_t joined_ms = 0;
   snapshot_progress snapshot{};
-  std::uint64_t origin = 0;      ///< a digest of event::origin, of its table's first event
-  std::uint64_t deleted_key = 0; ///< a digest, if its last record is a delete
-  std::uint64_t skipped = 0;     ///< repeats
-  bool follows_snapshot = false;
+  std::uint64_t origin = 0; ///< a digest of event::origin, of its table's first event
+
+  std::uint64_t skipped = 0; ///< repeats
+  bool follows_snapshot = false, follows_delete = false;
   bool has_shards = false; ///< its table has had events of another origin
 
   /// Where a new merger needs its first record.

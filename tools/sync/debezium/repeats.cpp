@@ -48,6 +48,8 @@ void repeat_filter::recall(const partition_progress& read, const record& receive
   if (content.type > event_kind::tombstone || content.is_untested()) return;
   if (seen_.size() >= 8 * capacity_) *this = {capacity_, read.last_change};
   remember(digests_of(received, content));
+  if (content.type == event_kind::remove && received.offset + 1 == read.next_offset)
+    deleted_key_ = short_digest(content.key);
   if (received.offset == 0) recalled_from_ = source_position();
   if (!content.is_in_log()) return;
   const auto& position = content.position;
@@ -80,7 +82,8 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
       if (content.snapshot >= event::snapshot_part::full) read.follows_snapshot = true;
     }
   }
-  read.deleted_key = content.type == event_kind::remove ? short_digest(content.key) : 0;
+  read.follows_delete = content.type == event_kind::remove;
+  if (read.follows_delete) deleted_key_ = short_digest(content.key);
   read.next_offset = received.offset + 1;
   read.written_ms = std::max(read.written_ms, received.written_ms);
   if (found == novelty::repeat) ++read.skipped;
@@ -139,7 +142,8 @@ novelty repeat_filter::judge_row(const partition_progress& read, const record& r
 /// K5. It stands for a delete that compaction has removed, or that was never written.
 novelty repeat_filter::judge_tombstone(const partition_progress& read, const record& received,
                                        const digests& hashes) const {
-  if (read.deleted_key == hashes.key) return novelty::no_change;
+  if (read.follows_delete && !deleted_key_) return novelty::doubtful;
+  if (read.follows_delete && deleted_key_ == hashes.key) return novelty::no_change;
   if (seen_.contains(hashes.instance)) return novelty::repeat;
   return received.written_ms < read.written_ms ? novelty::doubtful : novelty::fresh;
 }

@@ -63,6 +63,7 @@ private:
   std::unordered_map<std::uint64_t, std::uint64_t> latest_; ///< by key, its last change
   source_position floor_;                        ///< `seen_` has all changes at higher places
   std::optional<source_position> recalled_from_; ///< the floor, once it has recalled enough
+  std::optional<std::uint64_t> deleted_key_; ///< of the last delete, unless Kafka had lost it
 };
 
 } // namespace tallymesh::tally::sync::debezium
