@@ -443,12 +443,18 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
   for (const auto& [situation, count] : reached)
     BOOST_TEST_MESSAGE(situation << ": " << count);
   if (seeds < 50) return;
-  // Few seeds take sent parts back, or have an entry in doubt. So each turn has these.
-  for (const auto seed : {82u, 295u})
-    run(seed, reached).play();
-  for (const auto* situation : {"discards dependents", "doubts", "erases under earlier keys",
-                                "is restored", "takes back", "waits for an end mark"})
+  for (const auto* situation : {"discards dependents", "erases under earlier keys",
+                                "is restored", "waits for an end mark"})
     BOOST_TEST(reached[situation] > 0u, situation << " was never reached");
+}
+
+/// Not each turn has such a seed. When the drivers' statements change, so do the seeds.
+BOOST_AUTO_TEST_CASE(rare_situations_violate_no_rule) {
+  for (const auto& [seed, situation] : {std::pair{178u, "takes back"}, {295u, "doubts"}}) {
+    situations reached;
+    run(seed, reached).play();
+    BOOST_TEST(reached[situation] > 0u, "find another seed that " << situation);
+  }
 }
 
 BOOST_AUTO_TEST_CASE(additions_of_a_partner_do_not_wait_for_unsent_ones) {

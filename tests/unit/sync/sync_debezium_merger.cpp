@@ -181,6 +181,11 @@ private:
       fetched_[i] = on_chain_[i].start_offset();
     }
     merger_.emplace(std::vector<std::string>{"db.0", "db.1"}, starts);
+    for (std::size_t i = 0; i < first_of_markers; ++i)
+      if (fetched_[i] > 0) { // the least that a reader recalls
+        const auto& last = kafka_[i][fetched_[i] - 1];
+        merger_->recall(i, last.envelope, last.content);
+      }
     uncommitted_.resize(stored_events_);
   }
 
@@ -490,6 +495,9 @@ BOOST_FIXTURE_TEST_CASE(a_tombstone_is_dropped_only_after_its_own_delete, one_pa
   BOOST_TEST((add(1, tombstone(1)) == novelty::repeat)); // its batch is written twice
   add(2, change(kind::remove, 2, 30));
   BOOST_TEST((add(2, tombstone(3)) == novelty::fresh));
+  add(3, change(kind::remove, 4, 40));
+  filter = {100, read.last_change}; // Kafka has lost the delete since
+  BOOST_TEST((add(3, tombstone(5)) == novelty::doubtful));
 }
 
 } // namespace sync_debezium_merger_tests
