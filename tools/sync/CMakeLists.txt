@@ -112,6 +112,7 @@ add_library(tallymesh_sync_sources STATIC
   sources/topics/event_changes.cpp
   sources/topics/positions.cpp
   sources/topics/topic_source.cpp
+  verification/column_identity.cpp
   verification/repair.cpp
   verification/verification.cpp
 )

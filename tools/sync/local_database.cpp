@@ -1,5 +1,6 @@
 #include "tools/sync/local_database.hpp"
 
+#include "tools/common/mesh.hpp"
 #include "tools/sync/planning/formats.hpp"
 #include "tools/sync/statement_watch.hpp"
 
@@ -114,18 +115,30 @@ result<bool> local_database::exists(std::string_view section, const sql_argument
 result<void> local_database::check_shape(const local_table& table) {
   const auto query =
       sql().fill("shape_of_table", {{"table_name", sql().quoted(table.name)},
-                                    {"table_literal", sql().quoted(table.sql_name)}});
-  if (query.empty()) return {};
+                                    {"table_literal", sql().quoted(table.sql_name)},
+                                    {"mark", sql().quoted(derived_name(table.name))}});
   TALLYMESH_TRY(auto present, first_column_of(*session_, query));
   auto expected = table.parts;
   for (const auto& column : table.columns)
-    expected.push_back(column.identity + " " + column.name);
-  if (!table.parts.empty()) { // ids tell the order
-    std::ranges::sort(present);
-    std::ranges::sort(expected);
-  }
+    if (!column.identity.empty()) expected.push_back(column.identity + " " + column.name);
+  if (expected.empty()) expected.push_back(table.definition);
+  std::ranges::sort(present);
+  std::ranges::sort(expected);
   if (present == expected) return {};
   return make_error(errc::expired, "the definition of " + table.name + " has changed");
+}
+
+/// MariaDB and MySQL tell only the second of a definition, so another one within it would not
+/// show. No event says that it has passed.
+result<void> local_database::settle_definition(const local_table& table) {
+  using namespace std::chrono_literals;
+  const auto query = sql().fill("was_just_altered", {{"table_name", sql().quoted(table.name)}});
+  if (query.empty()) return {};
+  poll_until(2s, 50ms, [&] {
+    const auto rows = first_column_of(*session_, query);
+    return !rows || rows->empty();
+  });
+  return check_shape(table);
 }
 
 /// Old servers do not know all of its settings.

@@ -45,8 +45,11 @@ public:
   }
   result<void> run_all(const statements& all);
   /// R3.1: for a source that finds columns by their names. Errors: expired, if the table has
-  /// other columns or partitions now.
+  /// another definition or other partitions now.
   result<void> check_shape(const local_table& table);
+  /// Returns when each further change will give the table another `definition`. Errors: as
+  /// above.
+  result<void> settle_definition(const local_table& table);
   result<void> carry_out(const set_up_step& step) {
     return (step.is_for_our_tables() ? ours() : *this).run_all(step.sql);
   }

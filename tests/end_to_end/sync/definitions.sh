@@ -104,6 +104,57 @@ changes_of_a_migration_that_is_taken_back_are_not_sent() {
   nothing_private_has_left
 }
 
+# The list of columns is as before. SQLite would refuse the drop, so there the table is rebuilt, with our triggers.
+replace_phone() {
+  if is sqlite; then
+    db "create table next (id int primary key, phone varchar(20), phone_full varchar(20), visits int);
+      insert into next select id, phone_full, null, visits from customers; drop table customers; alter table next rename to customers;
+      $(db "select sql || ';' from sqlite_master where type = 'trigger' and tbl_name = 'customers'")"
+  else
+    db 'alter table customers drop phone, rename column phone_full to phone, add phone_full varchar(20) after phone'
+  fi
+}
+
+scenario the_values_show_a_private_column_in_the_place_of_a_shared_one mariadb sqlite
+the_values_show_a_private_column_in_the_place_of_a_shared_one() {
+  share_customers
+  start
+  soon state_is '.state == "running"'
+  replace_phone
+  db "insert into customers values (2, 'private', null, 0)"
+  db 'insert into orders values (1)'
+  soon chain_is_app orders 1
+  soon grep -q 'waits for `tally sync accept' sync.log
+  status_says 'in the row 1, the column phone has a value that was never written to it'
+  on 0 accept --except customers.phone --yes
+  soon chain_is_app customers 2
+  stop
+  nothing_private_has_left
+}
+
+scenario the_values_show_a_migration_that_was_taken_back_unseen mariadb
+the_values_show_a_migration_that_was_taken_back_unseen() {
+  share_customers
+  swap_phones
+  add_customer 2
+  swap_phones
+  on 2 run --once
+  err_has 'in the row 2, the column phone has a value'
+  on 0 accept --yes
+  once 1
+  nothing_private_has_left
+}
+
+scenario a_table_with_a_private_column_goes_on_after_a_harmless_change
+a_table_with_a_private_column_goes_on_after_a_harmless_change() {
+  share_customers --capture triggers
+  db "insert into customers values (2, 'old', 'private', 0); update customers set phone = 'new', visits = 1"
+  db 'create index by_visits on customers (visits)'
+  is mariadb || db vacuum
+  once
+  app_gives 'select id, phone from customers' '1|new' '2|new'
+}
+
 scenario a_private_column_does_not_leave_when_its_name_is_used_again
 a_private_column_does_not_leave_when_its_name_is_used_again() {
   share_customers
@@ -152,13 +203,14 @@ a_lost_state_does_not_hide_that_columns_have_swapped_names() {
   nothing_private_has_left
 }
 
-scenario a_migration_before_the_first_run_does_not_share_a_private_column sqlite
+scenario a_migration_before_the_first_run_does_not_share_a_private_column
 a_migration_before_the_first_run_does_not_share_a_private_column() {
   db "create table customers (id int primary key, phone text, phone_full text); insert into customers values (1, 'masked', 'private')"
-  expect 0 "$tally" sync adopt --db "$(sqlite_target)" --contract app --as erp --except customers.phone_full
+  expect 0 "$tally" sync adopt --db "$("${database}_target")" --contract app --as erp --except customers.phone_full
   change_contract propose app.lua
-  db 'alter table customers drop column phone; alter table customers rename column phone_full to phone'
+  db 'alter table customers drop column phone; alter table customers rename column phone_full to phone; alter table customers add phone_full text'
   on 2 run --once
+  err_has 'it was altered after its columns were chosen'
   on 0 accept --except customers.phone --yes
   once
   app_gives 'select count(*), count(phone) from customers' '1|0'
@@ -185,7 +237,10 @@ the_other_columns_of_the_log_go_on_after_one_is_dropped() { others_go_on_after_a
 
 scenario a_change_of_a_column_that_had_another_name_is_found mariadb
 a_change_of_a_column_that_had_another_name_is_found() {
-  share_customers
+  db 'create table customers (id int primary key, visits int); insert into customers values (1, 0)'
+  expect 0 "$tally" sync adopt --db "$(mariadb_target)" --contract app --as erp
+  change_contract propose app.lua
+  once
   db 'alter table customers rename column visits to aside; update customers set aside = 1; alter table customers rename column aside to visits'
   once 1
   status_says 'customers may differ from the chain: 1 of its rows'

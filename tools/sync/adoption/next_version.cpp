@@ -214,21 +214,27 @@ struct file_follower {
     TALLYMESH_TRY(const auto present, local.describe(table.local));
     if (present.columns.empty()) return {};
     const auto& known = state.table(table.local);
-    if (const auto cause = why_columns_are_doubted(before, present, declared, known);
-        !cause.empty())
+    const auto cause = why_columns_are_doubted(before, present, declared, known);
+    if (!cause.empty()) {
       update.changes.push_back(
           table.local + ": share what is now called "
           + (table.map.empty() ? joined(table.columns) : "as in its mapping") + ", although "
           + cause);
+      update.accepted.emplace_back(table.local,
+                                   table_events::definition_recorded{present.definition});
+    }
+    if (!table.definition.empty() && (!cause.empty() || table.columns != before.columns))
+      table.definition = definition_digest(table, present);
     auto undoubted = known;
     undoubted.doubted_columns.clear();
-    if (!known.doubted_columns.empty() && !reads_log
+    if (!known.doubted_columns.empty() && !reads_log && known.definition != present.definition
         && known.doubted_columns
                != why_columns_are_doubted(before, present, declared, undoubted)) {
       update.distrusted.push_back(table.local);
-      update.changes.push_back(table.local
-                               + ": its columns have changed again since, so send none of its "
-                                 "waiting changes; `status` will ask for a repair");
+      update.changes.push_back(
+          table.local
+          + ": other columns can have had these names meanwhile, so send none of its "
+            "waiting changes; `status` will ask for a repair");
     }
     for (const auto& name : lost_local_columns(table, present, declared))
       std::erase(table.local_columns, name);

@@ -186,6 +186,14 @@ struct first_options : file_options {
   result<void> write(examined& both, findings& found) {
     TALLYMESH_TRY(const auto note, account.establish(file, both.chain, both.planned.tables));
     if (!note.empty()) found.notes.push_back(note);
+    TALLYMESH_TRY(const auto state, both.local.state());
+    for (auto& table : file.tables) // R3.1
+      if (const auto* binding = both.planned.of_local(table.local);
+          binding != nullptr && state.table(table.local).columns.empty()) {
+        table.definition = definition_digest(table, binding->table);
+        if (!table.definition.empty())
+          TALLYMESH_CHECK(both.local.settle_definition(binding->table));
+      }
     TALLYMESH_CHECK(write_file(file));
     found.written.push_back(file.path);
     return {};

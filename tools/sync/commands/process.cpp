@@ -14,6 +14,7 @@
 #include "tools/sync/targets/tables/keyless.hpp"
 #include "tools/sync/targets/tables/mirror_writer.hpp"
 #include "tools/sync/targets/topics/publisher.hpp"
+#include "tools/sync/verification/column_identity.hpp"
 #include "tools/sync/verification/verification.hpp"
 
 #include <atomic>
@@ -213,6 +214,10 @@ private:
     if (!plan_.grants.empty() || (!state.is_set_up() && !plan_.problems.empty())
         || (refuses_failed_preconditions && plan_.is_stopped()))
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
+    TALLYMESH_CHECK(confirm_definitions(plan_, local_, chain_, [&](std::uint64_t) {
+      if (state.is_set_up()) report_if_due(process_state::loading);
+      return !is_stopping();
+    }));
     if (plan_.set_up.empty()) return {};
     if (!state.is_set_up()) TALLYMESH_CHECK(try_set_up(file_, local_, plan_));
     if (!state.is_set_up() && !plan_.problems.empty())

@@ -125,9 +125,12 @@ struct local_table {
   bool has_shards = false;          ///< K11: its topic has events of several tables
   std::string failed_precondition{}; ///< why its triggers would miss changes
   std::string fingerprint{};         ///< changes when rows could have changed without a trigger
-  bool hides_truncate = false;       ///< it fires no trigger, and does not change `fingerprint`
-  bool is_empty = false;             ///< only set where TRUNCATE fires no trigger
-  bool is_foreign = false;           ///< it belongs to a user whom we have no reason to trust
+  /// R3.1: changes when a column could have taken the name of another one unseen. If it only
+  /// loses its end, nothing has changed. Empty for a table in Kafka.
+  std::string definition{};
+  bool hides_truncate = false; ///< it fires no trigger, and does not change `fingerprint`
+  bool is_empty = false;       ///< only set where TRUNCATE fires no trigger
+  bool is_foreign = false;     ///< it belongs to a user whom we have no reason to trust
   /// Statements that give us the rights; empty if we have them.
   std::string read_grant{}, write_grant{};
 

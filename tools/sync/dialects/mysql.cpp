@@ -146,6 +146,7 @@ public:
     const auto& row = tables.front();
     found.has_mark = row.is_true("has_mark");
     found.comment = row["comment"];
+    found.definition = row["definition"];
     found.is_foreign = row.is_true("is_unsupported"); // a view could run its creator's code
     if (found.is_foreign)
       found.failed_precondition = "it is not an InnoDB table without partitions";

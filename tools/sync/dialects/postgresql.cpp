@@ -584,6 +584,7 @@ private:
                                .sequence = sequence,
                                .identity = row["column_id"],
                                .is_always_numbered = row.is_true("is_always_numbered")});
+      table.definition = row["column_id"].substr(0, row["column_id"].rfind(' ') + 1);
     }
     return {};
   }

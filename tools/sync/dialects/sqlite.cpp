@@ -112,9 +112,13 @@ public:
     TALLYMESH_TRY(const auto objects, rows_of(session, fill("describe_objects", arguments)));
     for (const auto& row : objects)
       describe_object(row, found);
-    // Nothing else shows that a trigger was missing for a moment.
+    // Nothing else shows that a trigger was missing for a moment. It changes with any table, so
+    // one without our triggers keeps the fingerprint of its own definition.
     TALLYMESH_TRY(const auto version, first_column_of(session, fill("keys_version")));
-    found.fingerprint = version.at(0);
+    if (!found.all_triggers.empty()) found.fingerprint = version.at(0);
+    TALLYMESH_TRY(const auto shape,
+                  first_column_of(session, fill("shape_of_table", arguments)));
+    if (!shape.empty()) found.definition = shape.front();
     return found;
   }
 
@@ -347,6 +351,7 @@ private:
           "it is a view or a virtual table; capture the tables themselves";
     if (type == "table") {
       found.sql_name = table(name);
+      found.fingerprint = row["rootpage"] + definition;
       found.has_mark = definition.find(derived_name(found.name)) != definition.npos;
       // Only where it is needed, because it also overrides the statements in triggers.
       if (to_lower(definition).find("conflict") != definition.npos)

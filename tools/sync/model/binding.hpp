@@ -86,6 +86,8 @@ struct table_binding {
   std::vector<const field_binding*> columns() const;
   /// Those that are neither shared nor generated. `described`: `table`, or a newer description.
   std::vector<std::string> local_columns(const local_table& described) const;
+  /// R3.1: whether a local column would be sent if it took the name of a shared one.
+  bool can_expose_columns() const { return settings.sends() && !local_columns(table).empty(); }
   field_names shared_fields() const;
   /// The names that the columns of these fields have, and once had.
   std::set<std::string> column_names_of(const field_names& names) const;

@@ -139,6 +139,18 @@ std::vector<std::string> lost_local_columns(const table_settings& table,
   return names;
 }
 
+std::string definition_digest(const table_settings& table, const local_table& present) {
+  auto described = present.definition;
+  bool has_local_columns = false;
+  for (const auto& [name, column] : catalog_of(present))
+    if (std::ranges::count(table.columns, name) > 0)
+      described += joined(
+          {name, column.identity.empty() ? std::to_string(column.place) : column.identity});
+    else
+      has_local_columns |= !present.find(name)->is_generated;
+  return table.sends() && table.map.empty() && has_local_columns ? derived_name(described) : "";
+}
+
 bool has_recorded_ids(const local_table& present, const recorded_catalog& before) {
   const auto table_in = [](const std::string& id) { return id.substr(0, id.rfind(' ')); };
   const auto table = present.columns.empty() ? "" : table_in(present.columns.front().identity);
@@ -162,7 +174,11 @@ std::string why_columns_are_doubted(const table_settings& table, const local_tab
   };
   if (before.empty()) {
     const auto lost = lost_local_columns(table, present, declared);
-    return lost.empty() ? "" : has_gone(lost.front());
+    if (!lost.empty()) return has_gone(lost.front());
+    const auto digest = definition_digest(table, present);
+    return table.definition.empty() || digest.empty() || digest == table.definition
+               ? ""
+               : "it was altered after its columns were chosen";
   }
   const auto is_shared = [&](const std::string& name) {
     return table.map.empty()

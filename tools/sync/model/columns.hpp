@@ -46,6 +46,10 @@ column_fields recorded_columns(const table_state& state, const contracts::table&
 
 recorded_catalog catalog_of(const local_table& table);
 
+/// R3.1: what the file remembers of the columns that a person has chosen to share, until the
+/// state has a record of them. Empty if no local column could take their place.
+std::string definition_digest(const table_settings& table, const local_table& present);
+
 /// Whether the database has ids of columns, and those in `before` are of this very table.
 bool has_recorded_ids(const local_table& present, const recorded_catalog& before);
 /// R3.1: why the name of a shared column may now mean another one. Empty if it cannot.

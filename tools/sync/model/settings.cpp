@@ -49,6 +49,7 @@ table_settings read_table(section& entries, const settings& file) {
   entries.path("map", out.map, presence::optional);
   entries.texts("columns", out.columns, max_listed_names);
   entries.texts("local_columns", out.local_columns, max_listed_names);
+  entries.text("definition", out.definition, presence::optional);
   entries.texts("key", out.key, max_listed_names);
   entries.texts("triggers", out.triggers, max_listed_names);
   entries.texts("functions", out.functions, max_listed_names);
@@ -58,8 +59,8 @@ table_settings read_table(section& entries, const settings& file) {
   if (to_lower(out.local).starts_with("tally_") || out.local.find(".tally_") != out.local.npos
       || out.local.find('\0') != out.local.npos)
     entries.fail("local", "names that begin with tally_ are reserved; choose another one");
-  for (const auto* key :
-       {"map", "zone", "on_conflict", "columns", "local_columns", "key", "read_only"})
+  for (const auto* key : {"map", "zone", "on_conflict", "columns", "local_columns",
+                          "definition", "key", "read_only"})
     if (out.is_mirror() && entries.has(key))
       entries.fail(key, "a mirror does not have this key");
   if (!out.map.empty() && (entries.has("columns") || entries.has("local_columns")))
@@ -253,10 +254,10 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
   database.number("serial_step", out.range.step, 1, 1000);
   database.number("serial_offset", out.range.offset, 1, out.range.step);
   database.texts("local_tables", out.local_tables, max_listed_names);
-  for (auto& table :
-       root.tables("table", max_synced_tables,
-                   {"chain", "local", "direction", "on_conflict", "history", "map", "zone",
-                    "columns", "local_columns", "key", "triggers", "functions", "read_only"})) {
+  for (auto& table : root.tables("table", max_synced_tables,
+                                 {"chain", "local", "direction", "on_conflict", "history",
+                                  "map", "zone", "columns", "local_columns", "definition",
+                                  "key", "triggers", "functions", "read_only"})) {
     auto listed = read_table(table, out);
     if (out.kafka) check_topic(table, listed, out);
     out.tables.push_back(std::move(listed));
@@ -327,6 +328,8 @@ std::string to_toml(const settings& file) {
     if (!table.is_mirror() && table.map.empty())
       text += toml_list("columns", table.columns, "only these are shared")
               + toml_list("local_columns", table.local_columns, "these stay in the database");
+    text +=
+        toml_line("definition", table.definition, "the first run notices a migration by it");
     if (!table.key.empty())
       text +=
           toml_list("key", table.key, "these identify a row, although no index enforces it");

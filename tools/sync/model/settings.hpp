@@ -26,6 +26,7 @@ struct table_settings {
   std::filesystem::path map{};                         ///< instead of the two lists of columns
   std::string zone{};                                  ///< of columns without one
   std::vector<std::string> columns{}, local_columns{}; ///< shared, and not shared (R3.1)
+  std::string definition{};            ///< see definition_digest; it counts until the first run
   std::vector<std::string> triggers{}; ///< these may fire for changes of the chain (R2.1)
   std::vector<std::string>
       functions{};                ///< of other users: these may run with our rights (R5.1)

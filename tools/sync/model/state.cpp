@@ -30,6 +30,7 @@ void each_table_member(auto& state, const auto& visit) {
   visit("witness", state.verified.witness.key);
   visit("witness_entry", state.verified.witness.entry);
   visit("doubted_columns", state.doubted_columns);
+  visit("definition", state.definition);
 }
 
 /// The same for tally_columns.

@@ -59,6 +59,10 @@ void handle(table_state& state, const events::columns_doubted& event) {
   state.doubted_columns = event.cause;
 }
 
+void handle(table_state& state, const events::definition_recorded& event) {
+  state.definition = event.definition;
+}
+
 void handle(table_state& state, const events::columns_accepted& event) {
   handle(state, events::catalog_recorded{event.columns});
   state.doubted_columns.clear();

@@ -103,6 +103,7 @@ struct table_state {
   verification verified{};
   std::map<std::string, column_state> columns{}; ///< by name
   std::string doubted_columns{}; ///< R3.1: why; it stays until a person accepts them
+  std::string definition{};      ///< the last one of local_table whose columns are known
 
   /// Whether its initial load into this table of the chain has begun.
   bool is_loaded_into(std::string_view target) const {
@@ -147,6 +148,9 @@ struct catalog_recorded {
 
 struct columns_doubted {
   std::string cause;
+};
+struct definition_recorded {
+  std::string definition;
 };
 struct columns_accepted {
   recorded_catalog columns;
@@ -220,13 +224,14 @@ using table_event = std::variant<
     table_events::registered, table_events::created, table_events::left_file,
     table_events::blocked, table_events::invalidated, table_events::column_shared,
     table_events::backfill_queued, table_events::catalog_recorded,
-    table_events::columns_doubted, table_events::columns_accepted, table_events::capture_began,
-    table_events::load_queued, table_events::load_finished, table_events::repair_needed,
-    table_events::sending_ended, table_events::receiving_began, table_events::receiving_ended,
-    table_events::reloaded, table_events::missing_rows_inserted, table_events::caught_up,
-    table_events::rows_kept, table_events::mesh_recovered, table_events::suspected,
-    table_events::catalog_seen, table_events::restore_noticed, table_events::witness_chosen,
-    table_events::comparison_began, table_events::comparison_ended, table_events::row_erased>;
+    table_events::columns_doubted, table_events::definition_recorded,
+    table_events::columns_accepted, table_events::capture_began, table_events::load_queued,
+    table_events::load_finished, table_events::repair_needed, table_events::sending_ended,
+    table_events::receiving_began, table_events::receiving_ended, table_events::reloaded,
+    table_events::missing_rows_inserted, table_events::caught_up, table_events::rows_kept,
+    table_events::mesh_recovered, table_events::suspected, table_events::catalog_seen,
+    table_events::restore_noticed, table_events::witness_chosen, table_events::comparison_began,
+    table_events::comparison_ended, table_events::row_erased>;
 
 /// It is idempotent, because each step can be repeated after a crash.
 table_state transition(table_state state, const table_event& event);

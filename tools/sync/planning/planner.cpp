@@ -446,7 +446,8 @@ void set_versions(plan& planned, const client::session& session) {
     all += binding.contract->source.hex() + (binding.range ? "serial" : "")
            + (binding.rules.has_deferred_key ? "deferred" : "")
            + (binding.rules.has_declared_key ? "declared" : "")
-           + (binding.table.hides_truncate ? "watched" : "");
+           + (binding.table.hides_truncate ? "watched" : "")
+           + (binding.can_expose_columns() ? binding.table.definition : "");
     if (!binding.receives || binding.settings.is_mirror()) continue;
     for (const auto& column : binding.table.columns)
       all += column.name

@@ -340,6 +340,9 @@ private:
     record_receiving();
     register_as(table_role::application);
     record_columns(was_loaded_before);
+    // R3.1: from its load on, the values must confirm a new definition.
+    if (binding_.can_expose_columns() && !was_loaded_before)
+      builder_.record(name_, table_events::definition_recorded{binding_.table.definition});
     return {};
   }
 

@@ -239,6 +239,12 @@ select {key_columns} from {tally_outbox} where height > {height} and status in (
 select * from ({unsent_keys}) entries
 where local_table in {table_names} and (row_key is null or row_key in {keys} or old_key in {keys}) limit {count}
 
+-- name: unsent_changes
+select {entry_columns} from {tally_outbox} where {is_unfinished_change} and action <> 'backfill' order by number
+
+-- name: unsent_loads
+select {entry_columns} from {tally_outbox} where {is_unfinished} and local_table = {table_name} and action in ('load', 'backfill')
+
 -- name: unsent_inserts
 select {entry_columns} from {tally_outbox}
 where local_table = {table_name} and action in ('load', 'insert') and ({is_unfinished} or status = 'done' and height > {height})

@@ -6,6 +6,9 @@ select {readable}({row}) as row_json from {table} tally_row
 -- name: read_first_row
 {read_rows} limit 1
 
+-- name: read_first_rows
+{read_rows} limit {count}
+
 -- name: read_matching_rows
 {read_rows} where {condition} {lock}
 
@@ -96,3 +99,4 @@ x'{digits}'
 -- name: catalog_version
 -- name: keys_version
 -- name: triggers_version
+-- name: was_just_altered

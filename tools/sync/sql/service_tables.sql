@@ -12,7 +12,7 @@
   sending varchar(16), receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
   suspicion {long_text}, comparing {long_text}, skipped {long_text}, differences bigint, accepted {long_text},
   compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32), witness {long_text}, witness_entry bigint,
-  doubted_columns {long_text}){table_options};
+  doubted_columns {long_text}, definition varchar(64)){table_options};
 
 -- name: create_tally_columns
 -- One row for each column of a shared table, and each that was once shared.
@@ -119,4 +119,3 @@ create table if not exists
 -- name: begin_trial
 -- name: probe_for_new_table
 -- name: probe_for_triggers
--- name: shape_of_table

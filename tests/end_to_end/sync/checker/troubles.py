@@ -480,11 +480,11 @@ def add_profile(scenario):
 
 @trouble(applies=has_own_catalog, source_tables=[PROFILES])
 def swapped_columns(scenario):
-    """A migration gives the private column the name of a shared one. PostgreSQL and SQLite must also see through a rollback."""
+    """A migration gives the private column the name of a shared one. It can be taken back unseen."""
     if not keeps_its_state(scenario):
         return None
     swap = [f'alter table profiles rename column {old} to {new}' for old, new in [('note', 'aside'), ('secret', 'note'), ('aside', 'secret')]]
-    is_taken_back = scenario.plan.source != 'mariadb' and scenario.random.random() < 0.5
+    is_taken_back = scenario.random.random() < 0.5
     change_definition(scenario, *swap, add_profile(scenario), *swap * is_taken_back)
     application = scenario.applications[0]
     commit_with_account(application, 'with a profile', lambda statements: statements.session(add_profile(scenario)))

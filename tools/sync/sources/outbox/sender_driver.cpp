@@ -142,13 +142,14 @@ result<void> sender_driver::read_entries(sending::window_read& window,
 /// follow it. So we look after the entries were read. Errors: also expired.
 result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) {
   const bool is_by_name = local_.sql().traits.captures_by_name;
-  std::set<const table_binding*> checked;
+  const bool has_column_ids = local_.sql().traits.product == database::product::postgresql;
+  std::set<const table_binding*> seen, checked;
   std::map<const table_binding*, const char*> suspected; // R6.1
   for (const auto& row : rows) {
     const std::string_view image = row.arguments;
     const bool is_in_partition = image.starts_with(partition_mark);
     const auto* binding =
-        is_by_name || is_in_partition ? plan_.of_local(row.local_table) : nullptr;
+        !has_column_ids || is_in_partition ? plan_.of_local(row.local_table) : nullptr;
     if (binding == nullptr) continue;
     const auto& table = binding->table;
     const auto is_its_partition = [&](const std::string& oid) {
@@ -160,7 +161,7 @@ result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) 
       suspected[binding] = "its triggers have missed a column";
     // R3.1
     if (suspected.contains(binding)
-        || (is_by_name && !checked.contains(binding) && !binding->local_columns(table).empty()))
+        || (!has_column_ids && seen.insert(binding).second && binding->can_expose_columns()))
       checked.insert(binding);
   }
   for (const auto* binding : checked) {

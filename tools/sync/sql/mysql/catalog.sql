@@ -14,9 +14,18 @@ where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSION
 
 -- name: describe_table
 select coalesce(engine, '') <> 'InnoDB' or create_options like '%partitioned%' as is_unsupported,
-  create_time as created, table_comment as comment,
+  create_time as created, {time_of_definition} as definition, table_comment as comment,
   (select count(*) from information_schema.table_constraints where {is_this_table} and constraint_name = {mark}) as has_mark
 from information_schema.tables where {is_this_table}
+
+-- name: time_of_definition
+-- Each ALTER TABLE changes it.
+concat(unix_timestamp(create_time), ';')
+
+-- name: was_just_altered
+-- The clock of the file system can lag a little.
+select 1 from information_schema.tables
+where {is_this_table} and unix_timestamp(now(6)) - unix_timestamp(create_time) between 0 and 1.05
 
 -- name: innodb_table_id
 -- TRUNCATE changes it.
@@ -31,7 +40,7 @@ select column_name as name, column_type as type, data_type as type_name, column_
 from information_schema.columns where {is_this_table} order by ordinal_position
 
 -- name: shape_of_table
-select concat(' ', column_name) from information_schema.columns where {is_this_table} order by ordinal_position
+select {time_of_definition} from information_schema.tables where {is_this_table}
 
 -- name: describe_indexes
 -- One row for each part of each index.

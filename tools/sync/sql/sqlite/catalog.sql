@@ -28,11 +28,18 @@ select 1 from {table} new where 0 < (select count(*) from {table} tally_row wher
 
 -- name: describe_objects
 -- The table with its indexes and triggers, and our triggers that have gone along with a renamed table.
-select type, name, tbl_name = {table_name} collate nocase as is_here, sql as definition,
+select type, name, rootpage, tbl_name = {table_name} collate nocase as is_here, sql as definition,
   sql like 'create virtual%' as is_virtual,
   exists (select 1 from sqlite_master v
     where v.sql like 'create virtual%' and instr(lower(m.sql), lower(v.name))) as names_virtual_table
 from sqlite_master m where is_here or name glob {mark} || '*' order by rowid
+
+-- name: shape_of_table
+-- Our triggers follow a column that is renamed, and keep it from being dropped. So only a new table matters, unless they are
+-- missing. Then any statement counts that has done more than to create an object.
+select rowid || ' ' || rootpage || ';' || case when exists (select 1 from sqlite_master where type = 'trigger' and name glob {mark} || '*')
+  then '' else (select schema_version from pragma_schema_version) - (select count(*) from sqlite_master where name not glob 'sqlite_*') || ';' end
+from sqlite_master where type = 'table' and name = {table_name} collate nocase
 
 -- name: all_triggers
 select name, sql as definition from sqlite_master where type = 'trigger'
