@@ -783,9 +783,15 @@ outcome verify(const settings& file, const verify_options& options, const invoca
       bar.update(rows);
       return true;
     };
+    auto compared =
+        compare_and_record(binding, planned, local, chain, {true, options.accepts, report});
+    if (!compared && compared.error().code == errc::conflict && !options.accepts) { // R2.9
+      std::cerr << "not compared: " << printable(compared.error().context) << '\n';
+      has_doubts = true;
+      continue;
+    }
     auto& table = tables.emplace_back();
-    TALLYMESH_TRY(table.compared, compare_and_record(binding, planned, local, chain,
-                                                     {true, options.accepts, report}));
+    TALLYMESH_TRY(table.compared, std::move(compared));
     if (mode != verify_mode::repair) continue;
     TALLYMESH_TRY(table.repaired,
                   plan_repair(table.compared, source, selected, planned, local, chain));
