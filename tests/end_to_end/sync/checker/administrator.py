@@ -97,6 +97,8 @@ class Administrator:
         repairs = '--repair-from' in words or words[0] == 'promote' or overwrites and site.name in history.discarding_sites
         own = site.reader.images() if repairs else None
         repaired = [row for other in scenario.sites if repairs for row in differing_rows(own, other.reader.images())]
+        if scenario.erasures and (words[0] == 'discard' or 'chain' in words):
+            scenario.erasures.note_decision()
         with scenario.lock:
             history.excuse(repaired)
             if overwrites:

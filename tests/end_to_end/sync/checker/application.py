@@ -6,7 +6,7 @@ All tables have the columns id, amount, note and parent. Each written value is n
 from databases import is_deadlock
 
 ACCOUNTS_PER_WRITER = 4
-SPARE_ACCOUNTS = {'contested': 21, 'refused': 22, 'rejected': 23}  # ordinary work leaves these alone
+SPARE_ACCOUNTS = {'contested': 21, 'refused': 22, 'rejected': 23, 'obstacle': 24}  # ordinary work leaves these alone
 COUNTERS = range(1, 4)
 SMALL_TABLE = range(1, 13)  # enough rows for a pause, if the table loses all
 ROWS_IN_PARTS = 1200  # too many for one operation
@@ -87,7 +87,7 @@ class Statements:
     def net_images(self):
         images = {}
         for row, before, after in self.changes:
-            if row[0] != 'counters':
+            if row[0] not in ('counters', 'customers'):
                 images[row] = (images.get(row, (before,))[0], after)
         return images
 
@@ -106,6 +106,8 @@ class Application:
         statements = Statements(self.session, self.site.database, self.scenario.numbers)
         for table in tables:
             statements.insert(table, keys=initial_keys(table))
+        if self.scenario.erasures:
+            self.scenario.erasures.load(statements)
         additions = {row: 0 for row, _, _ in statements.changes if row[0] == 'counters'}
         self.scenario.history.record(None, 'initial rows', statements.net_images(), additions)
         if self.scenario.connector:

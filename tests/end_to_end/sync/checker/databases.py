@@ -29,6 +29,7 @@ def is_deadlock(error):
 
 class PostgreSQL:
     product, long_text, begin, for_update = 'postgresql', 'text', 'begin', ' for no key update'
+    list_tables = "select schemaname || '.' || tablename from pg_tables where schemaname not in ('pg_catalog', 'information_schema')"
 
     def __init__(self, servers, directory, name):
         self.name, self.host = name, f'{servers}/pg'
@@ -54,14 +55,18 @@ class PostgreSQL:
     def lock_table(self, session, table):
         session(f'begin; lock table {table} in exclusive mode')
 
-    def drop(self):
+    def drop_slots(self):
         self.end_other_sessions()
-        self.administer(f"select pg_drop_replication_slot(slot_name) from pg_replication_slots where database = '{self.name}'",
-                        f'drop database {self.name} with (force)')
+        self.administer(f"select pg_drop_replication_slot(slot_name) from pg_replication_slots where database = '{self.name}'")
+
+    def drop(self):
+        self.drop_slots()
+        self.administer(f'drop database {self.name} with (force)')
 
 
 class MariaDB:
     product, long_text, begin, for_update = 'mariadb', 'mediumtext', 'begin', ' for update'
+    list_tables = 'show tables'
 
     def __init__(self, servers, directory, name):
         self.name, self.socket = name, f'{servers}/maria/socket'
@@ -95,6 +100,7 @@ class MariaDB:
 
 class SQLite:
     product, long_text, begin, for_update = 'sqlite', 'text', 'begin immediate', ''
+    list_tables = "select name from sqlite_master where type = 'table'"
 
     def __init__(self, servers, directory, name):
         self.path = directory / f'{name}.db'

@@ -62,10 +62,15 @@ class Mesh:
         lines = self.tally('sql', query, '--at', str(height), '-o', 'csv').stdout
         return {(table, int(key)): int(amount) for table, key, amount in re.findall(r'^(\w+),(\d+),(\d+)$', lines, re.M)}
 
+    def rows(self, table):
+        return [each['row'] for each in json.loads(self._request(f'/v1/tables/{table}/rows?limit=1000'))['rows']]
+
+    def version_of(self, contract):
+        return json.loads(self._request(f'/v1/contracts/{contract}'))['version']
+
     def open_transactions(self):
         """The state of each one of a site: open or expired. Those of another client can have a later deadline."""
-        rows = [each['row'] for each in json.loads(self._request('/v1/tables/distribution.open_transactions/rows'))['rows']]
-        return [row['state'] for row in rows if row['account'].startswith('sync-')]
+        return [row['state'] for row in self.rows('distribution.open_transactions') if row['account'].startswith('sync-')]
 
     def stores(self, text):
         """Whether any operation has brought it, also one that was refused. With --null-data, grep skips the holes of the stores."""

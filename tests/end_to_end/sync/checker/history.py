@@ -15,6 +15,8 @@ class Violation(Exception):
     WHOLE, EQUAL, STATUS, BOUNDED = '1 (whole)', '2 (it ends equal)', '3 (status is true)', '4 (bounded)'
     ONCE, PROGRESS = 'that a change takes effect once', 'that unrelated work goes on'
     PRIVATE = 'that only shared columns leave'
+    ERASED, UNTOUCHED = 'that an erased value is only where the certificate says', 'that an erasure changes nothing else'
+    CONFIRMED = 'that each copy confirms an erasure'
 
     def __init__(self, promise, evidence):
         super().__init__(f'the promise {promise} is broken: {evidence}')

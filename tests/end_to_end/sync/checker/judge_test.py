@@ -1,6 +1,13 @@
 """Shows that each check of the judge can fail, and that it accepts what the promises allow. It needs no server."""
+import base64
+import gzip
+import struct
 import unittest
 
+import lz4.block
+
+import search
+from customers import CHAIN, Customer, Finding, Order, check_final_certificate, check_findings, difference
 from history import History, Violation
 from judge import Judge
 
@@ -129,6 +136,51 @@ class JudgeTest(unittest.TestCase):
         later, foreign = self.book('hq', 2, 7), self.book('coop', 3, 11)
         self.rejects(later | {COUNTER: 7}, Violation.WHOLE)
         self.accepts(foreign | {COUNTER: 11})
+
+
+class ErasureTest(unittest.TestCase):
+    def setUp(self):
+        self.ada = Customer(1, {'city': 'Jinan', 'name': 'ADA', 'phone': 'NEW'}, {'erp': 'good'}, {'ADA': 'name', 'OLD': 'phone', 'NEW': 'phone'}, ('phone',))
+        self.order = Order('1', [self.ada], ('phone',), spares_a_row=False)
+
+    @staticmethod
+    def certificate(verdict, **places):
+        return {'verdict': verdict, 'places': [{'name': f'hq/{name}', 'kind': kind, 'state': state} for name, (kind, state) in places.items()]}
+
+    def test_an_erased_value_may_be_only_in_named_places(self):
+        certificate = self.certificate('waiting', erp=('database', 'erased'), crm=('database', 'waiting'), bus=('topics', 'excepted'))
+        check_findings(self.order, certificate, [Finding('crm', 'table', 'OLD'), Finding('bus', 'topic', 'OLD', True), Finding('erp', 'table', 'ADA')])
+        for place in 'erp', 'bus', 'unnamed':
+            self.assertRaises(Violation, check_findings, self.order, certificate, [Finding(place, 'file', 'OLD')])
+
+    def test_only_topics_and_spared_rows_stay_exceptions(self):
+        kinds = {'erp': 'database', 'bus': 'topics'}
+        right = self.certificate('complete_except', erp=('database', 'erased'), bus=('topics', 'excepted'))
+        check_final_certificate(self.order, right, kinds)
+        for wrong in (right | {'verdict': 'complete'}, self.certificate('complete_except', bus=('topics', 'excepted')),
+                      self.certificate('complete_except', erp=('database', 'excepted'), bus=('topics', 'excepted'))):
+            self.assertRaises(Violation, check_final_certificate, self.order, wrong, kinds)
+        self.order.spares_a_row = True
+        self.assertRaises(Violation, check_final_certificate, self.order, right, kinds)
+
+    def test_a_row_loses_only_the_anonymised_fields(self):
+        row = {'city': 'Jinan', 'name': 'ADA', 'phone': '***', 'remark': 'good'}
+        self.assertIsNone(difference([self.ada], 'erp', {1: row}))
+        for rows in {}, {1: row, 2: row}, *({1: row | change} for change in ({'phone': 'OLD'}, {'name': None}, {'remark': None})):
+            self.assertTrue(difference([self.ada], 'erp', rows))
+
+    def test_no_placeholder_reaches_the_chain(self):
+        self.assertIsNone(difference([self.ada], CHAIN, {1: {'phone': None}}))
+        self.assertTrue(difference([self.ada], CHAIN, {1: {'phone': '***'}}))
+
+    def test_the_search_decodes(self):
+        mark = 'GHIJKLMNOPQRSTUVWX'
+        plain = (mark[:9] + '-' * 2000 + mark + '-' * 100).encode()
+        piece = bytes(8) + lz4.block.compress(plain, store_size=False)
+        record = bytes(8) + struct.pack('>III', len(plain), 32 << 10, len(piece)) + piece
+        for name, content in ('data.mdb', record), ('1.gz', gzip.compress(plain)), ('a', plain.hex().encode()), ('a', base64.b64encode(plain)):
+            self.assertNotIn(mark.encode(), content)
+            self.assertEqual(search.marks_in(search.decoded(name, content), [mark, mark[::-1]]), {mark})
 
 
 if __name__ == '__main__':

@@ -17,6 +17,8 @@ from troubles import TROUBLES
 PRODUCTS = ['postgresql', 'mariadb', 'sqlite']
 SOURCES = PRODUCTS + ['log', 'kafka']
 TARGETS = PRODUCTS + [f'{product}-mirror' for product in PRODUCTS]
+ERASERS = ['sync', 'application']
+EXPORTS = ['files', 'topics']
 
 
 @dataclass
@@ -26,6 +28,8 @@ class Plan:
     targets: list
     writers: int  # the second one is the first target
     troubles: list
+    eraser: str = ''  # who erases in the source's database
+    exports: tuple = ()  # further copies of the customers
 
     @property
     def source_product(self):
@@ -36,9 +40,19 @@ class Plan:
         """A discard cannot take a transaction back at such a source."""
         return self.source in ('log', 'kafka')
 
+    @property
+    def erases(self):
+        return any(trouble.erases for trouble in self.troubles)
+
+    @property
+    def application_erases(self):
+        """A source that receives gets erasures like any partner."""
+        return self.eraser == 'application' and self.writers == 1
+
     def __str__(self):
+        erasing = f' --eraser {self.eraser} --exports {",".join(self.exports) or "none"}' if self.erases else ''
         return (f'--seed {self.seed} --source {self.source} --targets {",".join(self.targets)} --writers {self.writers} '
-                f'--troubles {",".join(trouble.name for trouble in self.troubles) or "none"}')
+                f'--troubles {",".join(trouble.name for trouble in self.troubles) or "none"}{erasing}')
 
 
 def choose_plan(seed, options):
@@ -51,8 +65,13 @@ def choose_plan(seed, options):
             continue
         possible = {name: trouble for name, trouble in TROUBLES.items() if trouble.applies(plan) and name not in options.without}
         names = options.troubles or draw.choices(list(possible), [trouble.weight for trouble in possible.values()], k=draw.randint(2, 4))
-        if set(names) <= {*possible, 'none'}:
-            plan.troubles = sorted((possible[name] for name in dict.fromkeys(names) if name != 'none'), key=lambda each: not each.comes_first)
+        if not set(names) <= {*possible, 'none'}:
+            continue
+        plan.troubles = sorted((possible[name] for name in dict.fromkeys(names) if name != 'none'), key=lambda each: each.stage)
+        if plan.erases:
+            plan.eraser = 'application' if plan.source == 'kafka' else options.eraser or draw.choice(ERASERS)
+            plan.exports = tuple(kind for kind in EXPORTS if (kind in options.exports if options.exports else draw.random() < 0.15))
+        if plan.erases or not options.erasing:
             return plan
     sys.exit('this source, these targets, writers and troubles do not fit each other')
 
@@ -77,6 +96,9 @@ def parse_options():
     parser.add_argument('--writers', type=int, choices=[1, 2], help='the second one is the first target')
     parser.add_argument('--troubles', type=list_of([*TROUBLES, 'none']), help='exactly these, in this order')
     parser.add_argument('--without', type=list_of(TROUBLES), default=[], help='none of these troubles')
+    parser.add_argument('--erasing', action='store_true', help='each seed has a trouble that erases')
+    parser.add_argument('--eraser', choices=ERASERS, help="who erases in the source's database; behind Kafka always the application")
+    parser.add_argument('--exports', type=list_of([*EXPORTS, 'none']), help=f'further copies of what is erased, among {",".join(EXPORTS)}')
     parser.add_argument('--patience', type=float, default=90, help='seconds after which a wait counts as endless (default: 90)')
     parser.add_argument('--huge-rows', type=int, default=50_000, help='of huge_transaction (default: 50000)')
     parser.add_argument('--keep', type=Path, help='a directory that gets the files of failed seeds')

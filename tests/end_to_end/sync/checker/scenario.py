@@ -13,6 +13,7 @@ from application import ORDINARY_TABLES, PRIVATE_MARK, PROFILES, Application, cr
 from connector import Connector
 from databases import PRODUCTS
 from deployment import Mesh, Reader, Site
+from erasures import Erasures, Export, create_customers
 from history import History, Violation
 from judge import differing_rows
 
@@ -27,6 +28,8 @@ class Scenario:
         self.tables = list(dict.fromkeys(ORDINARY_TABLES + [table for trouble in plan.troubles for table in trouble.tables]))
         self.source_tables = [table for trouble in plan.troubles for table in trouble.source_tables]
         self.mesh, self.connector = Mesh(options.programs, directory), None
+        self.erasures = Erasures(self) if plan.erases else None
+        self.shared_tables = self.tables + ['customers'] * plan.erases
         self.sites, self.applications = [], []
         self.objectionable_rows = set()  # these cause a wait, so a person may give them up by name
         self.may_need_person = False  # although no trouble has to wait for one
@@ -57,6 +60,8 @@ class Scenario:
                 awaits_person = True
             self._check_no_local_changes()
             self.check_mirror_heights()
+            if self.erasures:
+                self.erasures.check_certificates()
 
         self._is_deciding = True
         if awaits_person and self.random.random() < 0.5:
@@ -74,6 +79,8 @@ class Scenario:
         self.work()
         administrator.settle(may_decide=False)
         self._check_source_tables()
+        if self.erasures:
+            self.erasures.check_end()
         for site in self.sites:
             site.reader.stop()
             site.terminate()
@@ -167,7 +174,7 @@ class Scenario:
         self.cleanup.callback(self.mesh.stop)
         self.mesh.create()
         if plan.source == 'kafka':
-            self.connector = self.cleanup.enter_context(closing(Connector(self.options.programs, self.tables)))
+            self.connector = self.cleanup.enter_context(closing(Connector(self.options.programs, self.shared_tables)))
         self.sites.append(self.add_site('source', plan.source_product, writes=True))
         for place, target in enumerate(plan.targets, 1):
             self.sites.append(self.add_site(f'target{place}', target.removesuffix('-mirror'), writes=place < plan.writers,
@@ -177,6 +184,8 @@ class Scenario:
                 for table in [] if site.is_mirror else self.tables:
                     for statement in create_table(table, site.database, site is self.source):
                         session(statement)
+                if self.erasures and not site.is_mirror:
+                    session(create_customers(site is self.source))
             if site.writes:
                 self.applications.append(self.cleanup.enter_context(closing(Application(site, place, self))))
         self.applications[0].load(self.tables)
@@ -186,8 +195,9 @@ class Scenario:
         self._adopt()
         for site in self.sites[1:]:
             direction = '--mirror' if site.is_mirror else '--both-ways' if site.writes else '--receive'
-            pairs = [f'shop.{table}={table}' if site.is_mirror else f'{table}=shop.{table}' for table in self.tables]
-            site.sync('init', site.file, '--db', site.database.url, *(f'{direction}={pair}' for pair in pairs))
+            pairs = [f'shop.{table}={table}' if site.is_mirror else f'{table}=shop.{table}' for table in self.shared_tables]
+            history = ['--history'] * (plan.erases and self.random.random() < 0.5)
+            site.sync('init', site.file, '--db', site.database.url, *history, *(f'{direction}={pair}' for pair in pairs))
         for site in self.sites:
             site.sync('run', site.file, '--once')  # an initial load need not be whole, so the readers start after it
             if site is self.source:
@@ -196,6 +206,8 @@ class Scenario:
             site.reader = Reader(site, self.tables, self.history, self.lock)
             site.reader.start()
             self.cleanup.callback(site.reader.stop)
+        for kind in plan.exports:
+            self.erasures.exports.append(Export(self, kind))
         self.note('set up')
 
     def _adopt(self):
@@ -208,8 +220,13 @@ class Scenario:
             options += ['--counters', 'counters.amount']
         if PROFILES in self.source_tables:
             options += ['--except', 'profiles.secret']
+        if self.erasures:
+            options += ['--personal', 'customers.name', '--personal', 'customers.phone', '--erasers', 'hq']
+            options += ['--except', 'customers.remark'] * (not self.connector) + ['--erase-here'] * (self.plan.eraser == 'sync')
         source.sync('adopt', '--file', source.file, '--db', source.database.url, '--contract', 'shop', *options)
         if self.plan.writers == 2:  # both belong to the one party of the mesh, so `adopt` expects no other writer
             file = source.host.directory / source.file
             file.write_text(file.read_text().replace('direction = "capture"', 'direction = "both"'))
+        if self.erasures:
+            self.erasures.contract = (source.host.directory / 'shop.lua').read_text()
         self.mesh.install(source.host.directory / 'shop.lua', self.wait_until)

@@ -14,12 +14,17 @@ from typing import Callable
 
 from administrator import Administrator
 from application import CALLS, COUNTERS, PRIVATE_MARK, PROFILES, ROWS_IN_PARTS, SETTINGS, SMALL_TABLE, SPARE_ACCOUNTS
+from erasures import NODE, update_row
 from history import Violation
+from story import Story, personal_columns
 
 MAX_BYTES_PER_ROW = 1000  # by which each further row of a transaction may raise the peak memory of a process
 BUFFERED_ROWS = 25_000  # a transaction of this size fills most of the buffers of fixed size
 MAX_STORED_PER_SENT_BYTE = 40
 MAX_STEADY_LAG_S = 1
+
+# Troubles begin in the order of their stages. The early ones need that nothing waits yet, and after a gap something may.
+MEASURES, STORY, STORY_WITH_GAP, ANY_TIME = range(4)
 
 
 @dataclass(frozen=True)
@@ -30,7 +35,8 @@ class Trouble:
     source_tables: tuple  # the statements for those that only the source has
     applies: Callable  # to a plan
     needs_person: bool
-    comes_first: bool  # it measures, so nothing else may wait yet
+    stage: int
+    erases: bool
     recurs: bool  # also right after a decision
     weight: float
 
@@ -38,9 +44,9 @@ class Trouble:
 TROUBLES = {}
 
 
-def trouble(*tables, source_tables=(), applies=lambda plan: True, needs_person=False, comes_first=False, recurs=False, weight=1):
+def trouble(*tables, source_tables=(), applies=lambda plan: True, needs_person=False, stage=ANY_TIME, erases=False, recurs=False, weight=1):
     def register(begin):
-        TROUBLES[begin.__name__] = Trouble(begin.__name__, begin, tables, tuple(source_tables), applies, needs_person, comes_first, recurs, weight)
+        TROUBLES[begin.__name__] = Trouble(begin.__name__, begin, tables, tuple(source_tables), applies, needs_person, stage, erases, recurs, weight)
     return register
 
 
@@ -230,6 +236,51 @@ def large_transaction(scenario):
         TROUBLES['crash'].begin(scenario)
 
 
+# --- Erasures
+
+@trouble(stage=STORY, erases=True, weight=2)
+def erasure(scenario):
+    """A customer is erased, among new and reused keys, versions of the contract, unsent changes and targets that lag."""
+    return Story(scenario, anonymise=()).tell()
+
+
+@trouble(stage=STORY, erases=True, weight=3)
+def anonymising(scenario):
+    """The same, but the customer only loses personal fields."""
+    return Story(scenario, personal_columns(scenario.random)).tell()
+
+
+@trouble(applies=lambda plan: plan.keeps_rows, stage=STORY_WITH_GAP, erases=True, weight=2)
+def erasure_in_a_gap(scenario):
+    """One of these two happens while the source loses its slot, or its file of the state."""
+    return Story(scenario, scenario.random.choice([(), personal_columns(scenario.random)])).tell(has_gap=True)
+
+
+@trouble(needs_person=True, erases=True, weight=2)
+def erasure_in_a_wait(scenario):
+    """A customer of the initial load is erased or anonymised while a new phone waits with a refused value or a rejected row."""
+    erasures, application, key = scenario.erasures, scenario.applications[0], SPARE_ACCOUNTS['obstacle']
+    customer = erasures.customers[1]
+    erasures.require_found(customer.marks, [NODE, *(site.name for site in scenario.sites)])
+    erasures.add_remarks(customer)
+    scenario.objectionable_rows.add(('accounts', key))
+    obstacles = [{'note': 'x' * 300_000}] + [{'parent': 8}] * any(not site.is_mirror for site in scenario.sites[1:])
+    obstacle, mark = scenario.random.choice(obstacles), erasures.new_mark(customer, 'phone')
+    scenario.note(f'the obstacle is the {next(iter(obstacle))}')
+    application.commit('phone with an obstacle',
+                       lambda statements: (update_row(statements, customer.key, phone=mark), statements.update('accounts', key, **obstacle)))
+    erasures.require_found([mark], [scenario.source.name])
+    scenario.check_progress()
+    erasures.order(customer.key, [customer], scenario.random.choice([(), ('phone',), ('name', 'phone')]))
+
+    def end():
+        application.commit('correction', lambda statements: statements.update('accounts', key, parent=None, note='corrected'))
+        if scenario.plan.application_erases or TROUBLES['erasure_in_a_gap'] in scenario.plan.troubles:
+            erasures.erase_in_application(customer)
+
+    return end
+
+
 # --- Failures of processes and files
 
 @trouble(recurs=True, weight=2)
@@ -243,7 +294,7 @@ def crash(scenario):
     site.start()
 
 
-@trouble('bulk', comes_first=True, weight=0.4)
+@trouble('bulk', stage=MEASURES, weight=0.4)
 def expired_transaction(scenario):
     """The source's process crashes between the parts of a transaction, and returns only after the chain's deadline."""
     mesh, source = scenario.mesh, scenario.source
@@ -391,7 +442,7 @@ def sigterm_in_a_wait(scenario):
     site.start()
 
 
-@trouble('counters', 'bookings', applies=has_two_writers, comes_first=True)
+@trouble('counters', 'bookings', applies=has_two_writers, stage=MEASURES)
 def steady_writes(scenario):
     """Both writers add to the same counters all the time. A busy machine can delay them, but then the lag must shrink again."""
     began_s, unseen = time.monotonic(), []
@@ -408,7 +459,7 @@ def steady_writes(scenario):
             raise Violation(Violation.PROGRESS, f'under steady writes the lag has grown to {lag_s:.1f} s, at {scenario.lacking(unseen[0][1])}')
 
 
-@trouble('huge', comes_first=True, weight=0.1)
+@trouble('huge', stage=MEASURES, weight=0.1)
 def huge_transaction(scenario):
     """Half of a table is updated in one transaction, and then all of it. That must not need much more memory."""
     application, rows = scenario.applications[0], scenario.options.huge_rows
@@ -428,7 +479,7 @@ def huge_transaction(scenario):
             raise Violation(Violation.BOUNDED, f'a transaction of {rows:,} rows has raised the memory of {site.name} by {growth:,} bytes')
 
 
-@trouble(comes_first=True, weight=0.2)
+@trouble(stage=MEASURES, weight=0.2)
 def unfinished_transactions(scenario):
     """A malicious client opens many transactions on one row and ends none. Then it stores many rows with that one."""
     mesh, contract = scenario.mesh, scenario.directory / 'store.lua'
