@@ -98,6 +98,11 @@ public:
     for (const auto* setting : mariadb_session)
       if (mysql_query(session_.get(), setting) != 0)
         return query_failed(mysql_error(session_.get()));
+    // A limit for applications would end each attempt at the same row. Other servers that speak
+    // this protocol may lack the setting.
+    std::ignore = mysql_query(session_.get(), mariadb_connection(session_.get()) != 0
+                                                  ? "set max_statement_time = 0"
+                                                  : "set max_execution_time = 0");
     statement_.reset(mysql_stmt_init(session_.get()));
     if (!statement_) return query_failed(mysql_error(session_.get()));
     if (mysql_stmt_prepare(statement_.get(), sql.data(), sql.size()) != 0) return failure();

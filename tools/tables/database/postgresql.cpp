@@ -17,6 +17,11 @@ using pg_result = handle<PGresult, PQclear>;
 constexpr auto pg_session = "set TimeZone = 'UTC'; set DateStyle = 'ISO, YMD';"
                             "set IntervalStyle = 'iso_8601'; set extra_float_digits = 3;"
                             "set bytea_output = 'hex'; begin read only;"
+                            // Limits for applications would end each attempt at the same row.
+                            "set local statement_timeout = 0;"
+                            "select pg_catalog.set_config(name, '0', true)"
+                            " from pg_catalog.pg_settings where name in"
+                            " ('idle_in_transaction_session_timeout', 'transaction_timeout');"
                             "select scale('1'::money::numeric)";
 
 enum class pg_kind {
