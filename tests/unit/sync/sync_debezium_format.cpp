@@ -13,12 +13,13 @@ using tallymesh::tally::sync::debezium::event;
 
 /// An insert into a table with the one column v.
 event insert_with(const std::string& schema, const std::string& content,
-                  const std::string& connector = "postgresql") {
+                  const std::string& connector = "postgresql",
+                  const std::string& placeholder = "") {
   const auto text = R"({"schema":{"fields":[{"field":"after","fields":[{"field":"v",)" + schema
                     + R"(}]}]},"payload":{"op":"c","after":{"v":)" + content
                     + R"(},"source":{"connector":")" + connector
                     + R"(","file":"b.1","pos":4,"sequence":"[\"1\",\"2\"]","lsn":2}}})";
-  return decoder().decode({.value = text});
+  return decoder(placeholder).decode({.value = text});
 }
 
 /// "!" for one that cannot be read.
@@ -100,6 +101,28 @@ BOOST_AUTO_TEST_CASE(each_form_of_the_placeholder_is_unavailable) {
            {source_type("array", "_UUID"), R"(["b68a35a7-17ad-35b3-af2a-ae46edb4545a"])"},
            {R"("type":"array","items":{"type":"int32"})", numbers + "]"}})
     BOOST_TEST(text_of(schema, content) == "(unavailable)", schema);
+}
+
+BOOST_AUTO_TEST_CASE(a_configured_placeholder_has_the_same_forms) {
+  for (const auto* configured : {"n/a", "hex:6E2F61"})
+    for (const auto* content :
+         {R"("n/a")", R"("bi9h")", R"(["n/a"])", "[110,47,97]", R"("{\"n/a\": \"n/a\"}")"})
+      BOOST_TEST(!unpacked(insert_with(R"("type":"string")", content, "postgresql", configured)
+                               .after.at(0)
+                               .second),
+                 content);
+}
+
+BOOST_AUTO_TEST_CASE(an_hstore_has_one_text_in_events_and_in_the_database) {
+  const std::string expected = R"({"aa":null,"b":"x\"\\, y"})";
+  BOOST_TEST(text_of(semantic("string", "io.debezium.data.Json",
+                              R"("__debezium.source.column.type":"HSTORE")"),
+                     json::serialize(json::value(R"({"b":"x\"\\, y","aa":null})")))
+             == expected);
+  BOOST_TEST(hstore_as_json(R"("b"=>"x\"\\, y", "aa"=>NULL)") == expected);
+  BOOST_TEST(hstore_as_json("") == "{}");
+  for (const auto* other : {R"("a=>b")", R"({"b": 1, "a": 2})"})
+    BOOST_TEST(hstore_as_json(other) == other);
 }
 
 BOOST_AUTO_TEST_CASE(a_text_that_mentions_the_placeholder_is_a_value) {

@@ -14,8 +14,6 @@ namespace {
 using database::cell, database::cell_type;
 using encoding = event_column::encoding;
 
-constexpr std::string_view placeholder = "__debezium_unavailable_value";
-
 // --- Types
 
 /// What the schema says about one field.
@@ -46,12 +44,11 @@ public:
     if (family_ == database_family::mysql && described.kind >= column_kind::date
         && described.kind <= column_kind::datetime)
       described.inexactness = "Debezium writes MySQL's 0000-00-00 as NULL, or as 1970-01-01";
-    if (family_ == database_family::postgresql
-        && (out_.format == encoding::variable_decimal
-            || (source_type_ == "numeric" && length_ > 1000)))
-      described.inexactness =
-          "Debezium writes a NUMERIC as NULL if it is NaN, or if it is very "
-          "long and an update leaves it as it is";
+    out_.is_long_number = out_.format == encoding::variable_decimal
+                          || (source_type_ == "numeric"
+                              && (length_ > 1000 || (length_ == 0 && type_ == "string")));
+    if (family_ == database_family::postgresql && out_.is_long_number)
+      described.inexactness = "Debezium writes a NUMERIC as NULL if it is NaN";
     if (source_type_.empty()
         && (type_ == "double" || (type_ == "array" && family_ == database_family::postgresql)
             || semantic_type_.starts_with("org.apache.kafka.connect.data.Time")))
@@ -107,6 +104,8 @@ private:
       return take(encoding::zoned_timestamp, column_kind::datetime, "timestamptz");
     if (is(".ZonedTime")) return refuse("has times whose zones the producer has replaced");
     if (is(".Uuid")) return take(encoding::text, column_kind::text, "uuid");
+    if (is(".Json") && source_type_ == "hstore")
+      return take(encoding::hstore, column_kind::text, "json");
     if (is(".Json"))
       return take(is_mysql && source_type_ != "longtext" ? encoding::compact_json
                                                          : encoding::text,
@@ -302,6 +301,17 @@ std::string spaced_json(std::string_view text) {
   return spaced;
 }
 
+/// So that equal values have equal texts.
+std::string sorted_json(const json::object& pairs) {
+  std::map<std::string_view, const json::value*> in_order;
+  for (const auto& pair : pairs)
+    in_order[pair.key()] = &pair.value();
+  json::object sorted;
+  for (const auto& [key, content] : in_order)
+    sorted[key] = *content;
+  return json::serialize(sorted);
+}
+
 /// `raw`: little-endian.
 cell bits_in(const event_column& column, const bytes& raw) {
   std::uint64_t number = 0;
@@ -322,6 +332,10 @@ std::optional<cell> string_in(const event_column& column, std::string_view text)
     return database::text_cell(text.substr(0, text.find_last_not_of(' ') + 1));
   case encoding::compact_json:
     return database::text_cell(spaced_json(text));
+  case encoding::hstore:
+    if (const auto pairs = parse_json(text); pairs && pairs->is_object())
+      return database::text_cell(sorted_json(pairs->get_object()));
+    return std::nullopt;
   case encoding::interval:
     return database::text_cell(interval_text(text));
   case encoding::zoned_timestamp:
@@ -353,40 +367,66 @@ std::string array_element(const json::value& element) {
   return quoted + '"';
 }
 
-/// Whatever the type of the column, because a setting of the connector can change its encoding.
-bool is_placeholder(const json::value& content) {
-  static const auto forms = [] {
-    const auto raw = as_bytes(placeholder);
-    const json::value text(placeholder), base64(to_base64(raw));
-    const json::object hstore{{placeholder, placeholder}};
-    json::array all{text, base64, json::value(to_hex(raw))};
-    all.push_back(hstore);
-    all.push_back(json::array(raw.begin(), raw.end()));
-    // For an array of UUIDs, it derives one from the text.
-    for (const auto& element :
-         {text, base64, json::value("b68a35a7-17ad-35b3-af2a-ae46edb4545a")})
-      all.push_back(json::array(1, element));
-    return all;
-  }();
-  if (std::ranges::find(forms, content) != forms.end()) return true;
-  const auto* text = content.if_string(); // JSON with other spaces
-  if (text == nullptr || !text->starts_with('{') || text->size() > 4 * placeholder.size()
-      || text->find(placeholder) == text->npos)
-    return false;
-  const auto parsed = parse_json(*text);
-  return parsed && is_placeholder(*parsed);
+/// Reads a text in quotes from the start of `rest`.
+std::optional<std::string> take_quoted(std::string_view& rest) {
+  if (!rest.starts_with('"')) return std::nullopt;
+  std::string text;
+  for (std::size_t i = 1; i < rest.size(); ++i) {
+    if (rest[i] == '"') {
+      rest.remove_prefix(i + 1);
+      return text;
+    }
+    text += rest[i] == '\\' && i + 1 < rest.size() ? rest[++i] : rest[i];
+  }
+  return std::nullopt;
 }
 
 } // namespace
+
+placeholders::placeholders(std::string_view configured) {
+  constexpr std::string_view usual = "__debezium_unavailable_value", hex_prefix = "hex:";
+  const auto raw_of = [](std::string_view text) { return bytes(text.begin(), text.end()); };
+  add(raw_of(usual));
+  // For an array of UUIDs, it derives one from the text.
+  forms_.push_back(json::array(1, json::value("b68a35a7-17ad-35b3-af2a-ae46edb4545a")));
+  if (configured.empty()) return;
+  const auto decoded = configured.starts_with(hex_prefix)
+                           ? from_hex(to_lower(configured.substr(hex_prefix.size())))
+                           : std::nullopt;
+  add(decoded ? *decoded : raw_of(configured));
+}
+
+void placeholders::add(const bytes& raw) {
+  const auto word = as_text(raw);
+  const json::value text(word), base64(to_base64(raw));
+  json::array numbers; // Java's bytes have a sign
+  for (const auto byte : raw)
+    numbers.emplace_back(static_cast<std::int64_t>(static_cast<std::int8_t>(byte)));
+  for (const auto& form : {text, base64}) {
+    forms_.push_back(form);
+    forms_.push_back(json::array(1, form));
+  }
+  forms_.emplace_back(to_hex(raw));
+  forms_.push_back(json::object{{word, word}}); // an hstore
+  forms_.push_back(std::move(numbers));
+  max_json_bytes_ = std::max(max_json_bytes_, 4 * raw.size() + 16);
+}
+
+bool placeholders::contains(const json::value& content) const {
+  if (std::ranges::find(forms_, content) != forms_.end()) return true;
+  const auto* text = content.if_string(); // JSON with other spaces
+  if (text == nullptr || !text->starts_with('{') || text->size() > max_json_bytes_)
+    return false;
+  const auto parsed = parse_json(*text);
+  return parsed && contains(*parsed);
+}
 
 event_column column_of(const json::value& field, database_family family) {
   return column_reader(field, family).run();
 }
 
-std::optional<cell> cell_of(const event_column& column, const json::value& content,
-                            std::string_view digits) {
+cell cell_of(const event_column& column, const json::value& content, std::string_view digits) {
   if (content.is_null()) return cell();
-  if (is_placeholder(content)) return std::nullopt;
   const auto format = column.format;
   if (format == encoding::unsupported)
     return unreadable("it " + column.described.failed_precondition);
@@ -411,7 +451,7 @@ std::optional<cell> cell_of(const event_column& column, const json::value& conte
     found = decimal_in(from_base64(text_at(content, "value")).value_or(bytes()),
                        number_at(content, "scale", INT64_MAX));
   }
-  return found ? std::move(found)
+  return found ? std::move(*found)
                : unreadable("it is no value of the type " + column.described.type);
 }
 
@@ -446,6 +486,24 @@ std::string interval_text(std::string_view iso) {
   if (clock != "00:00:00" || words.empty())
     words.push_back((is_negative ? "-" : follows_negative ? "+" : "") + clock);
   return join(words, std::identity(), " ");
+}
+
+std::string hstore_as_json(std::string_view text) {
+  auto rest = text;
+  const auto skip = [&](std::string_view word) {
+    const bool is_there = rest.starts_with(word);
+    if (is_there) rest.remove_prefix(word.size());
+    return is_there;
+  };
+  json::object pairs;
+  while (!rest.empty()) {
+    const auto key = pairs.empty() || skip(", ") ? take_quoted(rest) : std::nullopt;
+    if (!key || !skip("=>")) return std::string(text);
+    const auto content = take_quoted(rest);
+    if (!content && !skip("NULL")) return std::string(text);
+    pairs[*key] = content ? json::value(*content) : json::value();
+  }
+  return sorted_json(pairs);
 }
 
 value packed(const cell& content) {

@@ -25,6 +25,7 @@ struct event_column {
     text,
     padded_text,
     compact_json, ///< MySQL's; its spaces differ between snapshot and binary log
+    hstore,       ///< as JSON, with its keys in any order
     interval,
     bytes,
     bit_number,
@@ -39,20 +40,40 @@ struct event_column {
   encoding format = encoding::unsupported;
   /// The scale of a decimal, the digits of a second in a time, or a number of bits.
   int digits = 0;
-  int min_shown_digits = 0; ///< of a second, in a time of day
+  int min_shown_digits = 0;    ///< of a second, in a time of day
+  bool is_long_number = false; ///< it has no limit that keeps it within its row
+};
+
+/// K7: what a connector writes for a large value that has not changed, in all its encodings.
+class placeholders {
+public:
+  placeholders() : placeholders("") {}
+  /// `configured`: its unavailable.value.placeholder. The default counts in any case.
+  explicit placeholders(std::string_view configured);
+  /// Whatever the type of the column, because a setting can change its encoding.
+  bool contains(const json::value& content) const;
+
+private:
+  void add(const bytes& raw);
+
+  json::array forms_;
+  std::size_t max_json_bytes_ = 0;
 };
 
 /// `field`: an element of `fields` in the schema of a row or a key.
 event_column column_of(const json::value& field, database_family family);
 
-/// Unreadable, with the reason, if it is no value of the column. Nothing for the placeholder of
-/// a large value that has not changed. `digits`: of a number that is no integer of 64 bits.
-std::optional<database::cell> cell_of(const event_column& column, const json::value& content,
-                                      std::string_view digits);
+/// Unreadable, with the reason, if it is no value of the column. `digits`: of a number that is
+/// no integer of 64 bits.
+database::cell cell_of(const event_column& column, const json::value& content,
+                       std::string_view digits);
 
 /// "1 mon 00:00:00.5" for "P0Y1M0DT0H0M0.5S", as a partner's PostgreSQL writes it. Other texts
 /// stay.
 std::string interval_text(std::string_view iso);
+
+/// The JSON that the chain gets for an hstore, from PostgreSQL's text of it. Other texts stay.
+std::string hstore_as_json(std::string_view text);
 
 /// A cell as a value of streaming::logged_change::columns: its type, and then its text.
 value packed(const database::cell& content);

@@ -86,6 +86,9 @@ result<void> read_position(const json::value& source, event& out) {
     position.minor = count_at(source, "pos");
     position.row += 2 * count_at(source, "row");
     out.can_share_position = true;
+    if (const auto gtid = text_at(source, "gtid"); !gtid.empty())
+      position.gtid = {short_digest(gtid.substr(0, gtid.rfind(':'))),
+                       number_in(gtid.substr(gtid.rfind(':') + 1))};
     log +=
         file.substr(0, file.rfind('.')) + " " + std::to_string(count_at(source, "server_id"));
   }
@@ -186,7 +189,8 @@ result<void> decoder::envelope::parse(std::string_view text) {
 }
 
 value_map decoder::envelope::row_at(std::string_view pointer,
-                                    std::span<const event_column> columns) const {
+                                    std::span<const event_column> columns,
+                                    const placeholders& unavailable) const {
   json::error_code absent;
   const auto* row = payload.find_pointer(pointer, absent);
   value_map values;
@@ -203,8 +207,10 @@ value_map decoder::envelope::row_at(std::string_view pointer,
         if (const auto* same = parsed->find_pointer(
                 (has_whole_text_ ? "/payload" : "") + std::string(pointer), absent))
           exact = *same;
-    const auto cell = cell_of(column, *content, is_rounded ? text_at(exact, name) : "");
-    put(values, name, cell ? packed(*cell) : streaming::unavailable_value);
+    put(values, name,
+        unavailable.contains(*content)
+            ? streaming::unavailable_value
+            : packed(cell_of(column, *content, is_rounded ? text_at(exact, name) : "")));
   }
   return values;
 }
@@ -218,7 +224,7 @@ result<void> decoder::read_key(const record& received, event& out) {
       key_columns_.push_back(
           column_of(field, table_ ? table_->family : database_family::postgresql));
   }
-  out.key = key_.row_at("", key_columns_);
+  out.key = key_.row_at("", key_columns_, placeholders_);
   if (out.changes_key) {
     constexpr std::size_t max_header_bytes = 1 << 16;
     out.own_key = key_.payload;
@@ -259,7 +265,7 @@ result<void> decoder::read_value(std::string_view text, event& out) {
   out.table = table_;
   out.position.time_ms = count_at(*source, "ts_ms");
   out.origin = origin_in(*source);
-  out.after = value_.row_at("/after", table_->columns);
+  out.after = value_.row_at("/after", table_->columns, placeholders_);
   if (table_->is_untested()) {
     out.can_share_position = true;
     return {};
@@ -268,16 +274,17 @@ result<void> decoder::read_value(std::string_view text, event& out) {
     out.transaction = transaction_in(*block);
     out.position.order = count_at(*block, "total_order");
   }
+  out.made_ns = count_at(payload, "ts_ns");
   if (out.type == event_kind::read) out.snapshot = snapshot_part_in(*source);
   return read_position(*source, out);
 }
 
 /// Debezium sends a delete and a create instead, but other producers may not.
 void decoder::find_old_key(event& out) const {
-  auto before = value_.row_at("/before", key_columns_);
+  auto before = value_.row_at("/before", key_columns_, placeholders_);
   const auto is_missing = [](const auto& column) { return column.second == packed({}); };
   if (before.size() == out.key.size() && std::ranges::none_of(before, is_missing)
-      && before != value_.row_at("/after", key_columns_))
+      && before != value_.row_at("/after", key_columns_, placeholders_))
     out.old_key = std::move(before);
 }
 
@@ -288,7 +295,7 @@ void decoder::read_old_row(event& out) const {
   const auto* before = member(value_.payload, "before");
   if (before == nullptr || !before->is_object() || table_->family == database_family::mysql)
     return;
-  out.before = value_.row_at("/before", table_->columns);
+  out.before = value_.row_at("/before", table_->columns, placeholders_);
   const auto is_real = [&](const json::value& column) {
     const auto name = text_at(column, "field");
     const auto *content = member(*before, name), *usual = member(column, "default");

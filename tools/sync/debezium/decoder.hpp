@@ -24,6 +24,14 @@ struct table_description {
 
 std::string quoted_name(std::string_view name, char quote);
 
+/// MySQL's GTID. A transaction keeps it on all servers, unlike its place in the binary log.
+struct global_id {
+  std::uint64_t source = 0; ///< a digest; 0 if there is none
+  std::uint64_t number = 0;
+
+  bool operator==(const global_id&) const = default;
+};
+
 /// Where a change is in the log of its database.
 struct source_position {
   std::uint64_t major = 0, minor = 0; ///< together they never decrease
@@ -31,6 +39,7 @@ struct source_position {
   std::uint64_t row = 0, order = 0;
   std::uint64_t time_ms = 0; ///< of its commit, or of its snapshot
   std::uint64_t log = 0;     ///< a digest of its name; positions in two logs have no order
+  global_id gtid{};
 
   bool operator==(const source_position&) const = default;
 };
@@ -65,7 +74,8 @@ struct event {
   source_position position{};
   bool can_share_position = false; ///< even with row and order
   snapshot_part snapshot = snapshot_part::other;
-  std::string transaction{};                     ///< empty without metadata
+  std::uint64_t made_ns = 0; ///< when the connector has made the event; 0 if it does not say
+  std::string transaction{}; ///< empty without metadata
   std::map<std::string, std::uint64_t> counts{}; ///< of an end: its events, by collection
   std::string problem{};                         ///< why it is unreadable, with the remedy
   bool is_ours = false;                          ///< it has come from a chain
@@ -82,6 +92,10 @@ std::uint64_t short_digest(const value_map& columns);
 
 class decoder {
 public:
+  decoder() = default;
+  /// `placeholder`: that of the connector; empty for the default.
+  explicit decoder(std::string_view placeholder) : placeholders_(placeholder) {}
+
   event decode(const record& received);
 
 private:
@@ -91,7 +105,8 @@ private:
     /// Errors: unsupported, with the name of the encoding; malformed.
     result<void> parse(std::string_view text);
     /// The values of the object at this JSON pointer in the payload.
-    value_map row_at(std::string_view pointer, std::span<const event_column> columns) const;
+    value_map row_at(std::string_view pointer, std::span<const event_column> columns,
+                     const placeholders& unavailable) const;
 
     json::value schema, payload;
     bool has_new_schema = false; ///< until its reader resets it
@@ -107,6 +122,7 @@ private:
   void find_old_key(event& out) const;
   void read_old_row(event& out) const;
 
+  placeholders placeholders_;
   envelope key_, value_;
   std::vector<event_column> key_columns_;
   std::shared_ptr<const table_description> table_;

@@ -134,15 +134,33 @@ result<local_table> topic_catalog::describe(const std::string& table) {
     TALLYMESH_CHECK(read_topics(names));
   }
   auto found = described_.at(table).table;
-  found.has_shards = observed_[table].has_shards;
+  const auto& seen = observed_[table];
+  found.has_shards = seen.has_shards;
+  if (seen.placeholder == placeholder_evidence::may_be_another && settings_.placeholder.empty()
+      && found.failed_precondition.empty())
+    found.failed_precondition =
+        "it has large values, and an update has a short one that could be the connector's "
+        "placeholder for them. Copy its unavailable.value.placeholder to [kafka]; by default, "
+        "that is: placeholder = \"__debezium_unavailable_value\"";
   return found;
+}
+
+result<local_table> topic_catalog::describe_anew(const std::string& table) {
+  TALLYMESH_CHECK(read_topics({table}));
+  return describe(table);
 }
 
 std::string topic_catalog::to_text() const {
   json::object all;
-  for (const auto& [name, described] : described_) {
+  const auto is_usable = [](const topic_table& described) {
+    return !described.table.sql_name.empty() && described.table.failed_precondition.empty();
+  };
+  for (const auto& [name, now] : described_) {
+    // What is known of a table must outlast the time in which it is blocked.
+    const auto& described =
+        is_usable(now) || !remembered_.contains(name) ? now : remembered_.at(name);
+    if (!is_usable(described)) continue;
     const auto& table = described.table;
-    if (table.sql_name.empty() || !table.failed_precondition.empty()) continue;
     json::array columns;
     for (const auto& column : table.columns)
       columns.push_back({{"name", column.name},
@@ -152,13 +170,16 @@ std::string topic_catalog::to_text() const {
                          {"choices", json::array(column.choices.begin(), column.choices.end())},
                          {"failed_precondition", column.failed_precondition}});
     const auto seen = observed_.contains(name) ? observed_.at(name) : observations();
-    all[name] = {{"sql_name", table.sql_name},
-                 {"has_shards", seen.has_shards},
-                 {"partition_records", seen.partition_records},
-                 {"collection", described.collection},
-                 {"is_postgresql", table.is_postgresql},
-                 {"key", json::array(table.key.begin(), table.key.end())},
-                 {"columns", std::move(columns)}};
+    all[name] = {
+        {"sql_name", table.sql_name},
+        {"has_shards", seen.has_shards},
+        {"partition_records", seen.partition_records},
+        {"large_columns", json::array(seen.large_columns.begin(), seen.large_columns.end())},
+        {"placeholder", static_cast<int>(seen.placeholder)},
+        {"collection", described.collection},
+        {"is_postgresql", table.is_postgresql},
+        {"key", json::array(table.key.begin(), table.key.end())},
+        {"columns", std::move(columns)}};
   }
   return json::serialize(all);
 }
@@ -181,8 +202,12 @@ void topic_catalog::start_survey(const std::string& remembered) {
                                .base_type = text_at(column, "type"),
                                .choices = client::texts_of(list_at(column, "choices")),
                                .failed_precondition = text_at(column, "failed_precondition")});
+    const auto large_columns = client::texts_of(list_at(stored, "large_columns"));
     observed_.try_emplace(table.name, observations{flag_at(stored, "has_shards"),
-                                                   number_at(stored, "partition_records")});
+                                                   number_at(stored, "partition_records"),
+                                                   {large_columns.begin(), large_columns.end()},
+                                                   static_cast<placeholder_evidence>(
+                                                       number_at(stored, "placeholder"))});
     remembered_[std::string(name)] = {std::move(table), "", text_at(stored, "collection")};
   }
 }
@@ -240,9 +265,9 @@ topic_catalog::each_row(const table_binding& binding,
     // Events also have ranges and types of extensions as texts. A cast would change an inet.
     if (table.is_postgresql && column.type == "longtext")
       return "case when " + name + " is not null then concat(" + name + ") end";
-    // The connection refuses arrays, bits and NaN.
+    // The connection refuses arrays, bits, NaN, and an hstore, which events have as JSON.
     const bool needs_text = column.type.ends_with("[]") || column.type.starts_with("bit(")
-                            || shared->field->is_float();
+                            || column.type == "json" || shared->field->is_float();
     return table.is_postgresql && needs_text ? "cast(" + name + " as text)" : name;
   };
   TALLYMESH_TRY(const auto password, database::password_in(password_file_));
@@ -255,6 +280,9 @@ topic_catalog::each_row(const table_binding& binding,
     for (std::size_t i = 0; i < columns.size(); ++i) {
       if (columns[i]->column.type == "interval")
         row[i].text = debezium::interval_text(row[i].text);
+      if (table.is_postgresql && columns[i]->column.type == "json"
+          && row[i].type == database::cell_type::text)
+        row[i].text = debezium::hstore_as_json(row[i].text);
       put(cells, columns[i]->column.name, debezium::packed(row[i]));
     }
     TALLYMESH_CHECK(visit(std::move(cells)));

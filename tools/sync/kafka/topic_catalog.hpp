@@ -29,14 +29,20 @@ public:
   result<std::vector<std::string>> tables();
   /// Without columns if there is no such table.
   result<local_table> describe(const std::string& table);
+  /// The same from the events that its topic has now.
+  result<local_table> describe_anew(const std::string& table);
   /// Of a table that has been described: see debezium::table_description.
   std::string collection_of(const std::string& table) const;
   /// Where Debezium writes the markers of the tables that have been described.
   std::string usual_transaction_topic() const;
-  /// K11: what the reader of a table's events has found. `to_text` includes it.
+  /// K7: what the events of a table have shown about the connector's placeholder.
+  enum class placeholder_evidence { none, is_default, may_be_another };
+  /// K7, K11: what the reader of a table's events has found. `to_text` includes it.
   struct observations {
     bool has_shards = false;            ///< see local_table
     std::int64_t partition_records = 0; ///< in the topics of its partitions, at the last report
+    std::set<std::string> large_columns{};
+    placeholder_evidence placeholder = placeholder_evidence::none;
   };
   observations& observed(const std::string& table) { return observed_[table]; }
   /// What `status` says about the guarantees.

@@ -120,13 +120,14 @@ files_settings read_files(const section& root) {
 
 /// Its tables say in which direction it is used.
 void read_kafka(const section& root, settings& out) {
-  auto entries =
-      root.table("kafka", {"brokers", "properties_file", "topics", "transaction_topic"});
+  auto entries = root.table(
+      "kafka", {"brokers", "properties_file", "topics", "transaction_topic", "placeholder"});
   auto& kafka = out.kafka.emplace();
   entries.text("brokers", kafka.brokers, presence::required, 4096);
   entries.path("properties_file", kafka.properties_file, presence::optional);
   entries.text("topics", kafka.topics, presence::required);
   entries.text("transaction_topic", kafka.transaction_topic, presence::optional);
+  entries.text("placeholder", kafka.placeholder, presence::optional);
   if (const auto why = why_topics_are_invalid(kafka.topics); !why.empty())
     entries.fail("topics", why);
 }
@@ -174,7 +175,8 @@ std::string kafka_section(const kafka_settings& kafka) {
          + toml_line("properties_file", kafka.properties_file.string(), "of librdkafka")
          + toml_line("topics", kafka.topics, "the star stands for `local` of a table")
          + toml_line("transaction_topic", kafka.transaction_topic,
-                     "it keeps transactions whole");
+                     "it keeps transactions whole")
+         + toml_line("placeholder", kafka.placeholder, "of the connector, for large values");
 }
 
 std::string database_section(const settings& file) {

@@ -54,6 +54,8 @@ struct kafka_settings {
   std::filesystem::path properties_file{}; ///< of librdkafka, for TLS and SASL
   std::string topics{}; ///< ends with a star, which stands for the name of a table
   std::string transaction_topic{};
+  std::string
+      placeholder{}; ///< K7: the connector's unavailable.value.placeholder, if it is known
 
   std::string topic_of(const std::string& table) const {
     return topics.substr(0, topics.size() - 1) + table;

@@ -1,0 +1,78 @@
+#include "tools/sync/debezium/large_values.hpp"
+
+namespace tallymesh::tally::sync::debezium {
+
+namespace {
+
+using encoding = event_column::encoding;
+
+/// PostgreSQL moves the largest values out of a row that has more than 2,032 bytes.
+constexpr std::size_t large_row_bytes = 1800, large_value_bytes = 256;
+
+/// About those in the database; an element of an array can have 8 bytes for one digit.
+std::size_t stored_bytes(const event_column& column, const value_map& row) {
+  const auto* content = find(row, column.described.name);
+  if (content == nullptr) return 0;
+  if (*content == streaming::unavailable_value) return large_row_bytes;
+  return content->as<std::string>()->size() * (column.format == encoding::array ? 4 : 1);
+}
+
+bool can_leave_values_out(const event& change) {
+  return change.has_row() && change.table && change.table->family != database_family::mysql;
+}
+
+/// `is_suspect` gets the columns and their values. With the whole old row, the connector takes
+/// the values from there.
+std::vector<std::string> suspects_in(const event& change,
+                                     const std::set<std::string>& large_columns,
+                                     const auto& is_suspect) {
+  std::vector<std::string> names;
+  if (!can_leave_values_out(change) || change.is_before_whole
+      || (change.type != event::kind::update && !change.changes_key))
+    return names;
+  for (const auto& column : change.table->columns) {
+    const auto& name = column.described.name;
+    const auto* content = large_columns.contains(name) ? find(change.after, name) : nullptr;
+    if (const auto cell = content ? unpacked(*content) : std::nullopt;
+        cell && is_suspect(column, *cell))
+      names.push_back(name);
+  }
+  return names;
+}
+
+} // namespace
+
+void note_large_columns(const event& change, std::set<std::string>& large_columns) {
+  if (!can_leave_values_out(change)) return;
+  std::size_t row_bytes = 0;
+  for (const auto& column : change.table->columns)
+    row_bytes += stored_bytes(column, change.after);
+  for (const auto& column : change.table->columns) {
+    const auto* content = find(change.after, column.described.name);
+    const auto cell = content && column.is_long_number ? unpacked(*content) : std::nullopt;
+    const bool is_too_long = cell && cell->type == database::cell_type::unreadable;
+    if (is_too_long
+        || (row_bytes >= large_row_bytes
+            && stored_bytes(column, change.after) >= large_value_bytes))
+      large_columns.insert(column.described.name);
+  }
+}
+
+std::vector<std::string> possible_placeholders(const event& change,
+                                               const std::set<std::string>& large_columns) {
+  return suspects_in(
+      change, large_columns, [](const event_column& column, const database::cell& content) {
+        return !column.is_long_number && content.type != database::cell_type::null
+               && content.text.size() < large_value_bytes;
+      });
+}
+
+std::vector<std::string> possibly_lost_numbers(const event& change,
+                                               const std::set<std::string>& large_columns) {
+  return suspects_in(
+      change, large_columns, [](const event_column& column, const database::cell& content) {
+        return column.is_long_number && content.type == database::cell_type::null;
+      });
+}
+
+} // namespace tallymesh::tally::sync::debezium
