@@ -21,6 +21,14 @@ struct stored_record {
   event content;
 };
 
+change_reader reader_of(const std::vector<stored_record>& partition) {
+  return [&partition](std::int64_t first, std::int64_t end, const auto& visit) -> result<bool> {
+    for (auto offset = first; offset < end; ++offset)
+      visit(partition[offset].content);
+    return first > 0;
+  };
+}
+
 /// The log of a database, as the records that a producer makes of it.
 class database_log {
 public:
@@ -191,9 +199,11 @@ private:
 
   void read(std::size_t partition) {
     auto& offset = fetched_[partition];
-    for (; merger_->wants(partition) && offset < std::ssize(kafka_[partition]); ++offset)
-      merger_->add(partition, kafka_[partition][offset].envelope,
-                   kafka_[partition][offset].content);
+    for (; merger_->wants(partition) && offset < std::ssize(kafka_[partition]); ++offset) {
+      const auto& [envelope, content] = kafka_[partition][offset];
+      merger_->look_back(partition, envelope, content, reader_of(kafka_[partition])).value();
+      merger_->add(partition, envelope, content);
+    }
     if (merger_->wants(partition)) merger_->reach_end(partition, offset);
     while (auto merged = merger_->next()) {
       if (merged->type == merged_event::kind::doubt) violate(merged->content.problem);
@@ -364,6 +374,21 @@ BOOST_FIXTURE_TEST_CASE(a_log_that_begins_again_is_no_repeat, two_partitions) {
   BOOST_TEST(merged == "c;dc;");
 }
 
+BOOST_FIXTURE_TEST_CASE(only_a_known_truncate_is_dropped_without_a_doubt, two_partitions) {
+  const auto truncate = [&](std::uint64_t lsn, std::uint64_t time_ms) {
+    add(0, 5000, {.type = kind::truncate, .position = {lsn, 0, 0, 0, time_ms}});
+    wait_until(60'000);
+  };
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    truncate(10, 1000);
+    truncate(20, 2000);
+  }
+  BOOST_TEST(merged == "");
+  truncate(15, 500); // of a restored log
+  update(16, 600);
+  BOOST_TEST(merged == "d;d;");
+}
+
 BOOST_FIXTURE_TEST_CASE(a_resumed_transaction_waits_for_its_lagging_rest, two_partitions) {
   add(1, 1000, {.type = kind::begin, .transaction = "1"});
   update(1, 1000, "1");
@@ -463,9 +488,20 @@ struct one_partition {
   partition_progress read;
   repeat_filter filter{100, {}};
 
+  std::vector<stored_record> kafka;
+  std::int64_t records_read_again = 0;
+
   novelty add(std::uint64_t written_ms, const event& content) {
-    return filter.judge(read, {read.next_offset, written_ms}, content);
+    const record received{read.next_offset, written_ms};
+    const auto read_again = [&](std::int64_t first, std::int64_t end, const auto& visit) {
+      records_read_again += end - first;
+      return reader_of(kafka)(first, end, visit);
+    };
+    filter.look_back(read, received, content, read_again).value();
+    kafka.push_back({received, content});
+    return filter.judge(read, received, content);
   }
+  void restart_reader() { filter = {100, *partition_progress::from_text(read.to_text())}; }
   static event change(kind type, std::int64_t key, std::uint64_t place, std::uint64_t log = 1) {
     return {.type = type, .key = {{"id", key}}, .position = {1, place, 0, 0, 1000, log}};
   }
@@ -473,9 +509,67 @@ struct one_partition {
 
 BOOST_FIXTURE_TEST_CASE(a_position_in_another_log_proves_no_repeat, one_partition) {
   add(1, change(kind::update, 1, 50));
-  filter = {100, read.last_change};
-  BOOST_TEST((add(2, change(kind::update, 2, 40)) == novelty::repeat));
-  BOOST_TEST((add(2, change(kind::update, 2, 40, 2)) == novelty::doubtful));
+  add(1, change(kind::update, 1, 60));
+  restart_reader();
+  BOOST_TEST((add(2, change(kind::update, 1, 50)) == novelty::repeat));
+  BOOST_TEST((add(2, change(kind::update, 1, 50, 2)) == novelty::doubtful));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_restored_log_has_no_repeats, one_partition) {
+  for (std::int64_t key = 1; key <= 5000; ++key)
+    add(1, change(kind::update, key, 10 * key));
+  restart_reader();
+  for (std::int64_t key = 4000; key <= 5000; ++key)
+    BOOST_TEST_REQUIRE((add(2, change(kind::update, -key, 10 * key)) == novelty::doubtful));
+  BOOST_TEST(records_read_again < 1500);
+}
+
+BOOST_FIXTURE_TEST_CASE(the_changes_after_one_in_doubt_are_applied_again, one_partition) {
+  add(1, change(kind::update, 1, 10));
+  add(1, change(kind::update, 1, 20));
+  kafka.front().content.type = kind::ignored; // as after a compaction
+  restart_reader();
+  BOOST_TEST((add(2, change(kind::update, 1, 10)) == novelty::doubtful));
+  restart_reader();
+  filter.recall(read, kafka[1].envelope, kafka[1].content);
+  BOOST_TEST((add(2, change(kind::update, 1, 20)) == novelty::doubtful));
+  BOOST_TEST((add(2, change(kind::update, 1, 30)) == novelty::fresh));
+  BOOST_TEST((add(3, change(kind::update, 1, 30)) == novelty::repeat));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_repeat_from_another_server_is_not_new, one_partition) {
+  const auto insert = [&](std::uint64_t gtid, std::int64_t key, std::uint64_t file,
+                          std::uint64_t place) {
+    auto content = change(kind::create, key, place);
+    content.position.major = file;
+    content.position.gtid = {7, gtid};
+    content.can_share_position = true;
+    return add(1, content);
+  };
+  BOOST_TEST((insert(1, 1, 1, 10) == novelty::fresh));
+  BOOST_TEST((insert(2, 2, 1, 20) == novelty::fresh));
+  BOOST_TEST((insert(2, 3, 1, 30) == novelty::fresh));
+  BOOST_TEST((insert(1, 1, 1, 110) == novelty::doubtful));
+  BOOST_TEST((insert(2, 2, 1, 120) == novelty::doubtful));
+  restart_reader();
+  BOOST_TEST((insert(2, 3, 5, 30) == novelty::doubtful));
+  BOOST_TEST((insert(3, 4, 5, 40) == novelty::fresh));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_row_without_a_key_is_new_only_if_no_record_can_equal_it,
+                        one_partition) {
+  const auto row = [](std::uint64_t made_ns) {
+    return event{
+        .type = kind::read, .snapshot = event::snapshot_part::full, .made_ns = made_ns};
+  };
+  read.follows_snapshot = true;
+  for (const auto expected : {novelty::fresh, novelty::doubtful})
+    for (const std::uint64_t made_ns : {1, 2})
+      BOOST_TEST((add(5, row(made_ns)) == expected));
+  restart_reader();
+  BOOST_TEST((add(5, row(2)) == novelty::doubtful));
+  for (std::uint64_t made_ns = 100; made_ns < 2000; ++made_ns) // it forgets, but in time
+    BOOST_TEST_REQUIRE((add(made_ns / 10, row(made_ns)) == novelty::fresh));
 }
 
 BOOST_FIXTURE_TEST_CASE(repeats_are_known_beyond_what_is_remembered, one_partition) {
@@ -483,6 +577,13 @@ BOOST_FIXTURE_TEST_CASE(repeats_are_known_beyond_what_is_remembered, one_partiti
     for (std::int64_t key = 1; key <= 1000; ++key)
       BOOST_TEST_REQUIRE((add(1, change(kind::update, key, key)) == expected));
   BOOST_TEST(read.skipped == 1000u);
+  BOOST_TEST(records_read_again <= 2000);
+  // Attempts that end early, so the originals are behind other repeats.
+  for (const auto& [first, last] : {std::pair(150, 420), {300, 310}, {305, 1000}}) {
+    restart_reader();
+    for (std::int64_t key = first; key <= last; ++key)
+      BOOST_TEST_REQUIRE((add(1, change(kind::update, key, key)) == novelty::repeat));
+  }
 }
 
 BOOST_FIXTURE_TEST_CASE(a_tombstone_is_dropped_only_after_its_own_delete, one_partition) {
@@ -496,7 +597,7 @@ BOOST_FIXTURE_TEST_CASE(a_tombstone_is_dropped_only_after_its_own_delete, one_pa
   add(2, change(kind::remove, 2, 30));
   BOOST_TEST((add(2, tombstone(3)) == novelty::fresh));
   add(3, change(kind::remove, 4, 40));
-  filter = {100, read.last_change}; // Kafka has lost the delete since
+  restart_reader(); // Kafka has lost the delete since
   BOOST_TEST((add(3, tombstone(5)) == novelty::doubtful));
 }
 

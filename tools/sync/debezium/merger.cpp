@@ -54,7 +54,7 @@ merger::merger(std::vector<std::string> collections,
         partition_state{start.table,
                         progress,
                         progress,
-                        {max_remembered_records / partitions.size(), progress.last_change}});
+                        {max_remembered_records / partitions.size(), progress}});
     partition.read.open_offsets = 0;
     partition.is_recounting = progress.open_offsets > 0;
     if (partition.is_recounting) partition.first_open_offset = progress.start_offset();
@@ -93,6 +93,15 @@ bool merger::knows_next(std::size_t partition) const {
 void merger::recall(std::size_t partition, const record& received, const event& decoded) {
   auto& state = partitions_[partition];
   state.repeats.recall(state.read, received, decoded);
+  if (decoded.type == event_kind::truncate)
+    remember_truncate(tables_[state.table], decoded.position);
+}
+
+result<void> merger::look_back(std::size_t partition, const record& received,
+                               const event& decoded, const change_reader& read_changes) {
+  auto& state = partitions_[partition];
+  if (state.table == markers || received.offset < state.read.next_offset) return {};
+  return state.repeats.look_back(state.read, received, decoded, read_changes);
 }
 
 void merger::add(std::size_t partition, const record& received, event decoded) {
@@ -428,24 +437,41 @@ void merger::take(partition_state& partition, merged_event& out) {
   out.progress.emplace_back(&partition - partitions_.data(), partition.merged);
 }
 
+void merger::remember_truncate(topic_state& table, const source_position& position) {
+  constexpr std::size_t max_truncates = 1000;
+  table.recent_truncates.push_back(position);
+  if (table.recent_truncates.size() > max_truncates) table.recent_truncates.pop_front();
+}
+
 /// K6. It has no key, so it can be in any partition, and its repeat in another one.
 std::optional<merged_event> merger::merge_truncate(partition_state& partition) {
   auto& table = tables_[partition.table];
   const auto position = partition.events.front().content.position;
   merged_event out{merged_event::kind::nothing};
-  if (!partition.events.front().may_be_repeat && position.log == table.last_truncate.log
-      && !is_after(position, table.last_truncate)) {
+  const auto is_same = [&](const source_position& known) {
+    return position.log == known.log && position.time_ms == known.time_ms
+           && compare_places(position, known) == 0;
+  };
+  if (!partition.events.front().may_be_repeat
+      && (is_same(table.last_truncate)
+          || std::ranges::any_of(table.recent_truncates, is_same))) {
     partition.events.front().content.transaction.clear();
     ++partition.read.skipped;
     take(partition, out);
     return out;
   }
   if (!is_settled_after(partition.events.front().written_ms)) return std::nullopt;
-  const bool is_late = std::ranges::any_of(partitions_, [&](const partition_state& other) {
-    return other.table == partition.table && !is_after(position, other.merged.last_change)
-           && compare_places(position, other.merged.last_change) != 0;
-  });
-  partition.read.last_truncate = table.last_truncate = position;
+  const auto precedes_it = [&](const source_position& last) {
+    return !is_after(position, last) && compare_places(position, last) != 0;
+  };
+  const bool is_overtaken =
+      position.log == table.last_truncate.log && precedes_it(table.last_truncate);
+  const bool is_late =
+      is_overtaken || std::ranges::any_of(partitions_, [&](const partition_state& other) {
+        return other.table == partition.table && precedes_it(other.merged.last_change);
+      });
+  remember_truncate(table, position);
+  if (!is_overtaken) partition.read.last_truncate = table.last_truncate = position;
   take(partition, out);
   out.type = is_late ? merged_event::kind::doubt : merged_event::kind::truncate;
   out.content.problem = "a TRUNCATE has arrived after later changes, and is left out";
@@ -538,8 +564,10 @@ merged_event merger::merge_row(partition_state& partition) {
   const auto& truncate = table.last_truncate;
   if (first.content.is_in_log() && !table.has_shards && position.log == truncate.log
       && !is_after(position, truncate) && compare_places(position, truncate) < 0)
-    out.type = merged_event::kind::nothing;
+    out.type = merged_event::kind::doubt;
   take(partition, out);
+  if (out.type == merged_event::kind::doubt)
+    out.content.problem = "a change has arrived after a later TRUNCATE, and is left out";
   return out;
 }
 

@@ -43,6 +43,9 @@ public:
   bool knows_next(std::size_t partition) const;
   /// K2: before the first `add`, the records that precede the start of a table's partition.
   void recall(std::size_t partition, const record& received, const event& decoded);
+  /// K2: before each `add`. Errors: those of `read_changes`.
+  result<void> look_back(std::size_t partition, const record& received, const event& decoded,
+                         const change_reader& read_changes);
   void add(std::size_t partition, const record& received, event decoded);
   /// The partition has no further record now.
   void reach_end(std::size_t partition, std::int64_t offset);
@@ -99,6 +102,7 @@ private:
   struct topic_state {
     std::string collection;
     source_position last_truncate{};
+    std::deque<source_position> recent_truncates{};
     snapshot_progress snapshot{};
     std::uint64_t origin = 0;
     bool has_events = false, has_shards = false, is_in_later_snapshot = false;
@@ -129,6 +133,7 @@ private:
   bool is_next_to_begin(const queued_event& first) const;
   void open_transaction(const partition_state& partition, const queued_event& taken);
   void take(partition_state& partition, merged_event& out);
+  static void remember_truncate(topic_state& table, const source_position& position);
   std::optional<merged_event> merge_truncate(partition_state& partition);
   std::optional<merged_event> join_halves(const partition_state& partition);
   std::optional<merged_event> merge_key_change(partition_state& partition);

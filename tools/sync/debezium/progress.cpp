@@ -11,8 +11,9 @@ void each_number(Progress& progress, const auto& visit) {
   visit(progress.next_offset);
   visit(progress.open_offsets);
   for (auto* position : {&progress.last_change, &progress.last_truncate})
-    for (auto* number : {&position->major, &position->minor, &position->row, &position->order,
-                         &position->time_ms, &position->log})
+    for (auto* number :
+         {&position->major, &position->minor, &position->row, &position->order,
+          &position->time_ms, &position->log, &position->gtid.source, &position->gtid.number})
       visit(*number);
   auto& snapshot = progress.snapshot;
   for (auto* number :
@@ -20,7 +21,7 @@ void each_number(Progress& progress, const auto& visit) {
         &snapshot.ended_ms, &snapshot.place, &progress.origin, &progress.skipped})
     visit(*number);
   for (auto* flag : {&snapshot.is_later, &progress.follows_snapshot, &progress.follows_delete,
-                     &progress.has_shards})
+                     &progress.is_rewound, &progress.has_shards})
     visit(*flag);
 }
 
@@ -46,6 +47,8 @@ bool is_after(const source_position& position, const source_position& last) {
 
 void advance(source_position& last, source_position position) {
   position.time_ms = std::max(position.time_ms, last.time_ms);
+  if (position.gtid.source == last.gtid.source)
+    position.gtid.number = std::max(position.gtid.number, last.gtid.number);
   if (compare_places(position, last) == 0) {
     position.row = std::max(position.row, last.row);
     position.order = std::max(position.order, last.order);

@@ -13,7 +13,7 @@ inline constexpr std::uint64_t window_ms = 5'000;
 std::strong_ordering compare_places(const source_position& left, const source_position& right);
 /// After a fail-over, the log can begin again; then only the time shows it.
 bool is_after(const source_position& position, const source_position& last);
-/// Keeps the highest time, and within one place the highest row and order.
+/// Keeps the highest time and GTID, and within one place the highest row and order.
 void advance(source_position& last, source_position position);
 
 /// K6: the last snapshot of a table.
@@ -43,6 +43,8 @@ struct partition_progress {
 
   std::uint64_t skipped = 0; ///< repeats
   bool follows_snapshot = false, follows_delete = false;
+  /// A change in doubt may have set its row back, and no new one has come since.
+  bool is_rewound = false;
   bool has_shards = false; ///< its table has had events of another origin
 
   /// Where a new merger needs its first record.

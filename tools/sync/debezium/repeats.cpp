@@ -11,6 +11,29 @@ std::uint64_t combined(std::initializer_list<std::uint64_t> numbers) {
       {reinterpret_cast<const char*>(numbers.begin()), numbers.size() * sizeof(std::uint64_t)});
 }
 
+/// Whether positions can tell if it comes after the last change.
+bool is_in_last_log(const partition_progress& read, const source_position& position) {
+  return (position.log == read.last_change.log || read.last_change == source_position())
+         && (position.time_ms > read.last_change.time_ms
+             || position.time_ms >= read.log_since_ms);
+}
+
+/// For a position at the place of `last`. A connector that has just got transaction metadata
+/// also numbers its repeats.
+bool is_next_in_place(const source_position& position, const source_position& last) {
+  return position.row > last.row || (last.order > 0 && position.order > last.order);
+}
+
+/// Whether the partition has had all changes at its position.
+bool is_passed(const partition_progress& read, const event& change) {
+  const auto &position = change.position, &last = read.last_change;
+  const auto places = compare_places(position, last);
+  return is_in_last_log(read, position) && position.time_ms <= last.time_ms
+         && (places < 0
+             || (places == 0 && !change.can_share_position
+                 && !is_next_in_place(position, last)));
+}
+
 } // namespace
 
 repeat_filter::digests repeat_filter::digests_of(const record& received, const event& content) {
@@ -18,47 +41,102 @@ repeat_filter::digests repeat_filter::digests_of(const record& received, const e
   // PostgreSQL's connector can name another last commit when it repeats a change.
   const bool has_file = content.table && content.table->family == database_family::mysql;
   digests hashes{short_digest(content.key)};
+  const auto effect = combined(
+      {static_cast<std::uint64_t>(content.type), hashes.key, short_digest(content.after)});
+  // MySQL's connector has only the second of a commit if it has not read the GTID.
+  const auto time = content.is_in_log() ? position.time_ms / 1000 : position.time_ms;
   hashes.change = combined({position.log, has_file ? position.major : 0, position.minor,
-                            position.row, content.is_in_log() ? 0 : position.time_ms,
-                            static_cast<std::uint64_t>(content.type), hashes.key,
-                            short_digest(content.after)});
-  if (const auto number = content.is_in_log() ? position.order : received.written_ms)
+                            position.row, time, effect});
+  const auto made = content.made_ns != 0 ? content.made_ns : received.written_ms;
+  if (const auto number = content.is_in_log() ? position.order : made)
     hashes.instance = combined({hashes.change, number});
+  if (position.gtid.source != 0)
+    hashes.global = combined({position.gtid.source, position.gtid.number, effect});
   return hashes;
 }
 
 void repeat_filter::remember(const digests& hashes) {
   seen_.insert(hashes.change);
   if (hashes.instance != 0) seen_.insert(hashes.instance);
+  if (hashes.global != 0) seen_.insert(hashes.global);
   latest_[hashes.key] = hashes.change;
 }
 
-/// It prefers the start of a place, because the changes within one need each other's digests.
-void repeat_filter::forget_if_full(const partition_progress& read, const event& content) {
-  const bool begins_place =
-      !content.is_in_log() || compare_places(content.position, read.last_change) > 0;
+/// It prefers the start of a place, or of a millisecond for rows without one, because the
+/// records within these need each other's digests.
+void repeat_filter::forget_if_full(const partition_progress& read, const record& received,
+                                   const event& content) {
+  const bool begins_place = content.is_in_log()
+                                ? compare_places(content.position, read.last_change) > 0
+                                : received.written_ms > read.written_ms;
   if (seen_.size() < (begins_place ? 2 : 8) * capacity_) return;
   seen_.clear();
   latest_.clear();
   floor_ = read.last_change;
+  first_whole_ms_ = read.written_ms + 1;
 }
 
 void repeat_filter::recall(const partition_progress& read, const record& received,
                            const event& content) {
   if (content.type > event_kind::tombstone || content.is_untested()) return;
-  if (seen_.size() >= 8 * capacity_) *this = {capacity_, read.last_change};
+  if (seen_.size() >= 8 * capacity_) *this = {capacity_, read};
+  first_whole_ms_ =
+      received.offset == 0 ? 0 : std::min(first_whole_ms_, received.written_ms + 1);
   remember(digests_of(received, content));
   if (content.type == event_kind::remove && received.offset + 1 == read.next_offset)
     deleted_key_ = short_digest(content.key);
   if (received.offset == 0) recalled_from_ = source_position();
   if (!content.is_in_log()) return;
   const auto& position = content.position;
-  const bool is_in_last_log =
-      position.log == read.last_change.log && position.time_ms >= read.log_since_ms;
-  if (!is_in_last_log) return recalled_from_.reset();
+  if (!is_in_last_log(read, position)) return recalled_from_.reset();
   if (!recalled_from_) recalled_from_ = position;
   // The records can end with repeats that stop short of the last change.
   if (compare_places(position, read.last_change) == 0) floor_ = *recalled_from_;
+}
+
+/// Repeats come in the order of their originals, so the next original is mostly right after the
+/// last one. Otherwise the search goes back until the producer has passed the position without
+/// writing this change. After such a failure, none is made until the log is beyond doubt again.
+result<void> repeat_filter::look_back(const partition_progress& read, const record& received,
+                                      const event& content, const change_reader& read_changes) {
+  constexpr std::int64_t max_page_records = 10'000, max_searched_records = 10'000'000;
+  if (content.type >= event_kind::truncate || content.is_untested() || read.is_rewound
+      || !is_passed(read, content))
+    return {};
+  const auto wanted = digests_of(received, content).change;
+  if (seen_.contains(wanted) || looked_up_.contains(wanted)) return {};
+
+  bool has_lower = false, has_higher = false,
+       has_step = false; // of a page; from one to the other
+  const auto note = [&](const event& change) {
+    if (!change.is_in_log()) return;
+    looked_up_.insert(digests_of({}, change).change);
+    const auto places = change.position.log == content.position.log
+                            ? compare_places(change.position, content.position)
+                            : std::strong_ordering::less;
+    has_step = has_step || (has_lower && places > 0);
+    has_lower = has_lower || places < 0;
+    has_higher = has_higher || places > 0;
+  };
+  const auto read_page = [&](std::int64_t first, std::int64_t end) {
+    looked_up_.clear();
+    looked_up_end_ = end;
+    has_lower = has_higher = has_step = false;
+    return read_changes(std::max<std::int64_t>(first, 0), end, note);
+  };
+  const auto page = std::min<std::int64_t>(capacity_, max_page_records);
+  if (!looked_up_.empty())
+    TALLYMESH_CHECK(
+        read_page(looked_up_end_, std::min(looked_up_end_ + page, received.offset)));
+  bool precedes_higher = false;
+  for (auto end = received.offset;
+       !looked_up_.contains(wanted) && received.offset - end < max_searched_records;
+       end -= page) {
+    TALLYMESH_TRY(const bool has_more, read_page(end - page, end));
+    if (!has_more || has_step || (has_lower && precedes_higher)) break;
+    precedes_higher = precedes_higher || has_higher;
+  }
+  return {};
 }
 
 novelty repeat_filter::judge(partition_progress& read, const record& received,
@@ -69,12 +147,19 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
   } else if (content.is_untested()) {
     found = novelty::doubtful;
   } else if (content.type != event_kind::unreadable && content.type != event_kind::truncate) {
-    forget_if_full(read, content);
+    forget_if_full(read, received, content);
     const auto hashes = digests_of(received, content);
     found = content.is_in_log()                ? judge_change(read, content, hashes)
             : content.type == event_kind::read ? judge_row(read, received, content, hashes)
             : content.key.empty()              ? novelty::no_change
                                                : judge_tombstone(read, received, hashes);
+    if (content.is_in_log()) {
+      // The changes that follow one in doubt must follow it to the chain, or its row stays old.
+      if (found == novelty::repeat && read.is_rewound && !content.key.empty())
+        found = novelty::doubtful;
+      if (found < novelty::repeat) read.is_rewound = found == novelty::doubtful;
+      if (found < novelty::doubtful && !looked_up_.empty()) looked_up_ = decltype(looked_up_)();
+    }
     if (found == novelty::no_change) seen_.insert(hashes.instance);
     if (found < novelty::repeat) {
       remember(hashes);
@@ -90,17 +175,31 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
   return found;
 }
 
+/// After a fail-over, the connector repeats changes from the binary log of another server. They
+/// keep their server_id and their time, but can be at any place there. So a higher place proves
+/// that a change is new only together with its GTID.
+bool repeat_filter::may_be_from_other_server(const source_position& last,
+                                             const source_position& position,
+                                             const digests& hashes) const {
+  if (position.gtid.source == 0 || last.gtid.source == 0 || position.time_ms > last.time_ms
+      || compare_places(position, last) <= 0)
+    return false;
+  if (position.gtid != last.gtid)
+    return position.gtid.source != last.gtid.source || position.gtid.number < last.gtid.number;
+  const bool is_numbered_next = last.order > 0 && position.order > last.order;
+  // A transaction is in one file.
+  return position.major != last.major || (!is_numbered_next && seen_.contains(hashes.global));
+}
+
 novelty repeat_filter::judge_change(partition_progress& read, const event& change,
                                     const digests& hashes) {
   const auto& position = change.position;
   auto& last = read.last_change;
   const auto places = compare_places(position, last);
   const bool is_later = position.time_ms > last.time_ms;
-  const bool is_comparable = (position.log == last.log || last == source_position())
-                             && (is_later || position.time_ms >= read.log_since_ms);
-  // A connector that has just got transaction metadata also numbers its repeats.
-  const bool is_next = places > 0 || is_later || position.row > last.row
-                       || (last.order > 0 && position.order > last.order);
+  const bool is_comparable = is_in_last_log(read, position);
+  if (may_be_from_other_server(last, position, hashes)) return novelty::doubtful;
+  const bool is_next = places > 0 || is_later || is_next_in_place(position, last);
   if (is_comparable && places >= 0 && is_next) {
     advance(last, position);
     return novelty::fresh;
@@ -111,18 +210,20 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
     return novelty::fresh_in_other_log;
   }
 
-  const bool is_passed = is_comparable && (places < 0 || !change.can_share_position);
+  if (is_passed(read, change))
+    return seen_.contains(hashes.change) || looked_up_.contains(hashes.change)
+               ? novelty::repeat
+               : novelty::doubtful;
   if (seen_.contains(hashes.change)) {
     // One transaction can make the same change twice, but not twice in a row to one key.
     const auto latest = latest_.find(hashes.key);
     const bool is_same =
         !change.can_share_position || seen_.contains(hashes.instance)
         || (!change.key.empty() && latest != latest_.end() && latest->second == hashes.change);
-    return is_passed || is_same ? novelty::repeat : novelty::doubtful;
+    return is_same ? novelty::repeat : novelty::doubtful;
   }
-  if (is_comparable && compare_places(position, floor_) > 0) // so it has never been here
-    return is_passed ? novelty::doubtful : novelty::fresh;
-  return is_passed ? novelty::repeat : novelty::doubtful;
+  const bool has_never_been_here = is_comparable && compare_places(position, floor_) > 0;
+  return has_never_been_here ? novelty::fresh : novelty::doubtful;
 }
 
 /// A connector never resumes a snapshot, but takes a new one. So only a batch that is written
@@ -130,13 +231,15 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
 novelty repeat_filter::judge_row(const partition_progress& read, const record& received,
                                  const event& row, const digests& hashes) const {
   const bool is_written_earlier = received.written_ms < read.written_ms;
-  // Without a key, equal rows can follow each other.
-  if (seen_.contains(hashes.instance) && (is_written_earlier || !row.key.empty()))
-    return novelty::repeat;
+  // Without a key, equal rows can follow each other within one tick of the connector's clock.
+  if (seen_.contains(hashes.instance))
+    return is_written_earlier || !row.key.empty() ? novelty::repeat : novelty::doubtful;
   const bool is_overtaken = row.snapshot >= event::snapshot_part::full && !read.follows_snapshot
                             && row.position.time_ms <= read.snapshot.time_ms;
   if (is_overtaken && seen_.contains(hashes.change)) return novelty::repeat;
-  return is_overtaken || is_written_earlier ? novelty::doubtful : novelty::fresh;
+  const bool may_be_forgotten = row.key.empty() && received.written_ms < first_whole_ms_;
+  return is_overtaken || is_written_earlier || may_be_forgotten ? novelty::doubtful
+                                                                : novelty::fresh;
 }
 
 /// K5. It stands for a delete that compaction has removed, or that was never written.

@@ -1,14 +1,13 @@
 // K2: which records of one partition are proven to be repeats.
 //
 // After a crash, a connector writes its log again from a position that it had stored, and a
-// producer without idempotence can write a batch twice. Both keep the order. So a partition
-// that has a change also has all earlier ones of that log, and a lower position proves a
-// repeat.
+// producer without idempotence can write a batch twice. But a position that the partition
+// has passed proves nothing: a database that is restored uses its positions again. The only
+// proof is an equal record earlier in the partition. So the filter remembers digests of the
+// recent records, and looks for older ones in Kafka.
 //
-// An equal position does not: the rows of a COPY share one, and so do all statements of a
-// compressed transaction of MySQL. The rows of a snapshot have none. So the filter remembers
-// digests of the recent records. They also expose a producer that does not keep the order: its
-// event has a position that the partition has passed, and yet it has never been there.
+// At the last position, even an equal record may be no proof: the rows of a COPY share one, and
+// so do all statements of a compressed transaction of MySQL. The rows of a snapshot have none.
 //
 // Pure; one thread.
 #pragma once
@@ -28,14 +27,24 @@ enum class novelty {
   no_change, ///< such as the tombstone after a delete
 };
 
+/// Visits the changes of a partition from the offset `first` up to `end`. Returns whether Kafka
+/// has records before them.
+using change_reader = std::function<result<bool>(
+    std::int64_t first, std::int64_t end, const std::function<void(const event&)>& visit)>;
+
 class repeat_filter {
 public:
-  /// `capacity`: about how many records it remembers. `last`: the last change of the partition.
-  repeat_filter(std::size_t capacity, const source_position& last)
-      : capacity_(capacity), floor_(last) {}
+  /// `capacity`: about how many records it remembers. `read`: where it begins.
+  repeat_filter(std::size_t capacity, const partition_progress& read)
+      : capacity_(capacity), floor_(read.last_change),
+        first_whole_ms_(read.next_offset == 0 ? 0 : read.written_ms + 1) {}
 
   /// For the records before the first one that it judges, in their order and without a gap.
   void recall(const partition_progress& read, const record& received, const event& content);
+  /// Before `judge`: if only Kafka can prove that the record is a repeat, this searches there.
+  /// Errors: those of `read_changes`.
+  result<void> look_back(const partition_progress& read, const record& received,
+                         const event& content, const change_reader& read_changes);
   /// Moves `read` past the record. The repeat of a TRUNCATE can be in another partition, so
   /// that is for the caller to judge.
   novelty judge(partition_progress& read, const record& received, const event& content);
@@ -43,15 +52,19 @@ public:
 private:
   struct digests {
     std::uint64_t key = 0;
-    std::uint64_t change = 0; ///< of its place, operation, key and row
+    std::uint64_t change = 0; ///< of its place, time, operation, key and row
     /// Also of what tells equal changes apart: the number in the transaction, or without a
-    /// position the time of writing. 0 if there is no such thing.
+    /// position the time at which it was made or written. 0 if there is no such thing.
     std::uint64_t instance = 0;
+    std::uint64_t global = 0; ///< with the GTID instead of the place; 0 without one
   };
   static digests digests_of(const record& received, const event& content);
   void remember(const digests& hashes);
-  void forget_if_full(const partition_progress& read, const event& content);
+  void forget_if_full(const partition_progress& read, const record& received,
+                      const event& content);
 
+  bool may_be_from_other_server(const source_position& last, const source_position& position,
+                                const digests& hashes) const;
   novelty judge_change(partition_progress& read, const event& change, const digests& hashes);
   novelty judge_row(const partition_progress& read, const record& received, const event& row,
                     const digests& hashes) const;
@@ -63,7 +76,11 @@ private:
   std::unordered_map<std::uint64_t, std::uint64_t> latest_; ///< by key, its last change
   source_position floor_;                        ///< `seen_` has all changes at higher places
   std::optional<source_position> recalled_from_; ///< the floor, once it has recalled enough
+  std::uint64_t first_whole_ms_; ///< `seen_` has all records that were written since
   std::optional<std::uint64_t> deleted_key_; ///< of the last delete, unless Kafka had lost it
+  /// The changes that `look_back` has read last, and the offset after them.
+  std::unordered_set<std::uint64_t> looked_up_;
+  std::int64_t looked_up_end_ = 0;
 };
 
 } // namespace tallymesh::tally::sync::debezium
