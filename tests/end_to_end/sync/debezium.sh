@@ -211,10 +211,6 @@ debezium_large_values() {
   at hq once
   chain_gives "select n from $shared.samples" 1
   chain_gives "select n, length(v) from $shared.tags" '1|3008'
-  # The chain has an hstore as JSON, so a comparison would report it.
-  at hq db 'delete from tags'
-  soon topic_has tags '"op":"d"'
-  at hq once
   at hq on 0 verify
   kill_process "$connect_pid"
 }

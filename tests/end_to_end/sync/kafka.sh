@@ -26,7 +26,7 @@ item_columns="$id_column,$(text_column name 8),$(text_column note 40)"
 produce() { kcat -b "$brokers" -P -t "$1" -p "$2" -K $'\t' -Z "${@:3}"; }
 key_of() { [ "$table" = notes ] || printf '{"schema":{"type":"struct","fields":[%s]},"payload":{"id":%s}}' "$id_column" "$1"; }
 # event OPERATION ID [MEMBERS]: prints its line. With `snapshot`, that is its mark. `before` is its old row, and `shard`
-# its table if a router has chosen the topic.
+# its table if a router has chosen the topic. MySQL names the transaction `gtid`.
 table=items snapshot=false snapshot_ms=1 connector=mysql before=null
 event() {
   local row="{\"id\":$2${3:+,$3}}" time_ms=${commit_ms:-$binlog_position}
@@ -34,11 +34,11 @@ event() {
   [ "$1" != r ] || time_ms=$snapshot_ms
   [ "$1" = t ] || key_of "$2"
   printf '\t{"schema":{"type":"struct","fields":[{"type":"struct","field":"after","fields":[%s]}]},"payload":{"after":%s,' "$item_columns" "$row"
-  local place="\"file\":\"binlog.000001\",\"pos\":$binlog_position,\"row\":0"
+  local place="\"file\":\"binlog.000001\",${gtid:+\"gtid\":\"$gtid\",}\"pos\":$binlog_position,\"row\":0"
   [ "$connector" = mysql ] || place="\"schema\":\"main\",\"lsn\":$binlog_position,\"sequence\":\"[\\\"1\\\",\\\"$binlog_position\\\"]\""
   printf '"before":%s,"source":{"connector":"%s","name":"erp","db":"main","table":"%s","snapshot":"%s","ts_ms":%d,%s},' \
     "$before" "$connector" "${shard:-$table}" "$snapshot" "$time_ms" "$place"
-  printf '"transaction":%s,"op":"%s"}}\n' "$transaction" "$1"
+  printf '"transaction":%s,"op":"%s","ts_ns":%d}}\n' "$transaction" "$1" "${EPOCHREALTIME//[!0-9]/}000"
 }
 named() { echo "\"name\":\"$1\",\"note\":\"${2:-n}\""; }
 tombstone() { printf '%s\t\n' "$(key_of "$1")"; }
@@ -57,10 +57,12 @@ emit_snapshot() {
     done | produce "erp.main.$table" $partition
   done
 }
-# end_transaction ID EVENTS
+# end_transaction ID EVENTS: those of items. `orders_changed` are those of orders.
 end_transaction() {
-  printf '\t{"schema":{},"payload":{"status":"END","id":"%s","ts_ms":%d,"data_collections":[{"data_collection":"main.items","event_count":%d},%s]}}\n' \
-    "$1" "$binlog_position" "$2" '{"data_collection":"main.unshared","event_count":5}' | produce erp.transaction 0
+  local counts
+  printf -v counts '{"data_collection":"main.%s","event_count":%d},' items "$2" orders "${orders_changed:-0}" unshared 5
+  printf '\t{"schema":{},"payload":{"status":"END","id":"%s","ts_ms":%d,"data_collections":[%s]}}\n' \
+    "$1" "$binlog_position" "${counts%,}" | produce erp.transaction 0
 }
 
 adopt_topics() { expect "$1" "$tally" sync adopt --kafka "$brokers" --topics 'erp.main.*' --contract shop "${@:2}"; }
@@ -156,6 +158,36 @@ an_event_out_of_order_is_no_repeat() {
   once 1
   out_satisfies '.skipped == 0 and (.unverified | has("items")) and (.entries | map(.reason) == ["erased"])'
   items_are '1|newer' '2|row2' '5|older'
+}
+
+scenario repeats_are_proven_by_records_in_kafka sqlite
+repeats_are_proven_by_records_in_kafka() {
+  share_topic 1
+  for ((binlog_position = 200; binlog_position < 1300; ++binlog_position)); do event u 1 "\"name\":\"$binlog_position\",\"note\":null"; done > changes
+  produce erp.main.items 1 < changes
+  once
+  head -n 3 changes | produce erp.main.items 1 # more than a reader recalls at its start
+  once
+  out_satisfies '.skipped == 3'
+  # The database is restored, and its clock is behind.
+  binlog_position=190
+  emit c 3 "$(named restored)"
+  once 1
+  out_satisfies '.skipped == 3 and (.unverified | has("items"))'
+  items_are '1|1299' '3|restored'
+}
+
+scenario repeats_after_a_fail_over_bring_no_erased_row_back sqlite
+repeats_after_a_fail_over_bring_no_erased_row_back() {
+  share_topic 1
+  changes() { gtid=a:1 commit_ms=100 emit c 2 "$(named erased)" && gtid=a:2 commit_ms=100 emit c 4 "$(named kept)"; }
+  changes
+  once
+  expect 0 "$tally" erase shop.items 2 --reason asked
+  changes # the other server has them further back in its log
+  once 1
+  out_satisfies '(.unverified | has("items")) and (.entries | map(.reason) == ["erased"])'
+  items_are '1|row1' '4|kept'
 }
 
 scenario an_untested_producer_needs_trust_and_comparisons sqlite
@@ -350,6 +382,141 @@ a_changed_key_keeps_an_unavailable_value() {
   { event d 1 && tombstone 1; } | produce erp.main.items 1 -H '__debezium.newkey={"id":2}'
   once
   chain_gives 'select * from shop.items' '2|moved|n'
+}
+
+# long_text: a value that PostgreSQL stores apart from its row.
+long_text() { printf '%03000d' 7; }
+
+scenario a_table_waits_until_its_placeholder_is_known sqlite
+a_table_waits_until_its_placeholder_is_known() {
+  connector=postgresql item_columns="$id_column,$(text_column name 8),$(text_column note 4000)"
+  share_topic 1
+  emit u 1 "$(named large "$(long_text)")"
+  once
+  emit u 1 "$(named renamed '(same)')"
+  once 2
+  status_says 'Copy its unavailable.value.placeholder to [kafka]'
+  sed -i '/^\[kafka\]/a placeholder = "(same)"' sync.toml
+  once_any
+  chain_gives 'select name, length(note) from shop.items' 'renamed|3000'
+}
+
+scenario a_very_long_number_does_not_become_null sqlite
+a_very_long_number_does_not_become_null() {
+  connector=postgresql item_columns+=",$(typed_column amount struct io.debezium.data.VariableScaleDecimal NUMERIC)"
+  start_mock erp.main.items:1
+  partitions=1
+  emit c 1 "$(named short),\"amount\":{\"scale\":0,\"value\":\"BQ==\"}"
+  adopt_topics 0 --trust-producer --type items.amount=decimal:1
+  change_contract propose shop.lua
+  emit u 1 "$(named long),\"amount\":{\"scale\":0,\"value\":\"$(long_text)\"}"
+  once 1
+  emit u 1 "$(named renamed),\"amount\":null"
+  once 1
+  out_satisfies '.entries | map(.reason) == ["possibly_lost_number"]'
+  chain_gives 'select name from shop.items where amount = 5' short
+  on 0 retry --all
+  once
+  chain_gives 'select name from shop.items where amount is null' renamed
+}
+
+has_order() { [ -n "$(on_chain "select id from shop.orders where name = '$1'" 2> /dev/null)" ]; }
+
+scenario a_blocked_table_holds_only_its_transactions sqlite
+a_blocked_table_holds_only_its_transactions() {
+  start_mock erp.main.{items,orders}:1 erp.transaction:1
+  partitions=1
+  for table in orders items; do emit_snapshot 1 2; done
+  adopt_topics 0 --except items.note
+  change_contract propose shop.lua
+  transaction='{"id":"a:0"}' emit u 1 "$(named early SECRET)"
+  end_transaction a:0 1
+  start
+  soon state_is '.state == "running" and .pending == 0'
+  # The private column takes the name of the shared one, while the process runs.
+  orders() { item_columns="$id_column,$(text_column name 8),$(text_column note 40)" table=orders emit "$@"; }
+  item_columns="$id_column,$(text_column note 8),$(text_column name 40)"
+  transaction='{"id":"a:1"}'
+  emit c 3 "$(named SECRET three)" && orders u 1 "$(named with)"
+  orders_changed=1 end_transaction a:1 1
+  transaction='{"id":"a:2"}' orders u 2 "$(named alone)"
+  orders_changed=1 end_transaction a:2 0
+  soon has_order alone
+  stop
+  transaction='{"id":"a:3"}' emit d 2
+  end_transaction a:3 1
+  once 2
+  chain_gives 'select name from shop.orders order by id' row1 alone
+  items_are '1|early' '2|row2'
+
+  on 0 accept --except items.name --yes
+  once 1
+  out_satisfies '.pending == 0 and (.unverified | keys == ["items"])'
+  chain_gives 'select name from shop.orders order by id' with alone
+  items_are '1|early' '3'
+  chain_gives "select count(*) from history(shop.items) where name = 'SECRET'" 0
+  chain_gives "select _operation from history(shop.items) where id = 3" "$(on_chain "select _operation from history(shop.orders) where name = 'with'")"
+  sends_nothing 1
+}
+
+scenario a_table_that_was_blocked_loses_no_held_row_with_an_older_state sqlite
+a_table_that_was_blocked_loses_no_held_row_with_an_older_state() {
+  start_mock erp.main.{items,notes}:1
+  partitions=1
+  for table in items notes; do emit_snapshot 1; done
+  adopt_topics 0
+  change_contract propose shop.lua
+  once
+  cp sync.state older
+  emit c 2 "$(named much_too_long)"
+  once 1
+  rm sync.state* && mv older sync.state
+  item_columns="$id_column,$(text_column name 8),$(typed_column note string '' BLOB)" emit c 3 "$(named blocked)"
+  table=items emit c 4 "$(named other)"
+  once 2
+  table=items emit c 5 "$(named other)"
+  once 2
+  emit c 6 "$(named free)"
+  once 1
+  out_satisfies '.refused == 2'
+  on 0 discard --all --yes
+  once 1
+  chain_gives 'select id from shop.notes order by id' 1 6
+  items_are '1|row1' '4|other' '5|other'
+}
+
+scenario names_that_were_swapped_for_a_while_expose_nothing sqlite
+names_that_were_swapped_for_a_while_expose_nothing() {
+  share_topic 1 --except items.note
+  item_columns="$id_column,$(text_column note 8),$(text_column name 40)" emit u 1 "$(named SECRET public)"
+  emit u 1 "$(named back SECRET)"
+  once 1
+  chain_gives "select name from history(shop.items) order by name" back row1
+}
+
+scenario a_comparison_reads_an_hstore_and_outlasts_timeouts postgresql
+a_comparison_reads_an_hstore_and_outlasts_timeouts() {
+  as_administrator db 'create extension hstore'
+  db "create schema main; create view main.items as select 1 as id, 'b=>1, aa=>NULL'::hstore as tags from pg_sleep(0.3)"
+  connector=postgresql partitions=1 item_columns="$id_column,$(typed_column tags string io.debezium.data.Json HSTORE)"
+  start_mock erp.main.items:1
+  emit c 1 '"tags":"{\"b\":\"1\",\"aa\":null}"'
+  adopt_topics 0 --db "$(postgresql_target)"
+  change_contract propose shop.lua
+  once
+  as_administrator db "alter database erp set statement_timeout = '200ms'"
+  on 0 verify
+}
+
+scenario a_comparison_outlasts_the_timeout_of_a_user mariadb
+a_comparison_outlasts_the_timeout_of_a_user() {
+  db_is "select version() like '%MariaDB%'" 1 || return 0
+  as_administrator db "create database main; grant select on main.* to tally;
+    create view main.items as select 1 + sleep(0.5) as id, 'row1' as name, 'n' as note"
+  share_topic 1 --db "$(mariadb_target)"
+  as_administrator db 'alter user tally with max_statement_time 0.2'
+  on 0 verify
+  as_administrator db 'alter user tally with max_statement_time 0'
 }
 
 scenario a_transaction_waits_for_its_events sqlite
@@ -591,6 +758,18 @@ rows_without_a_key_arrive_once() {
   emit_snapshot 1 1 3
   once 1 # the snapshot lacks the other rows
   chain_gives 'select id from shop.notes order by id' 1 1 2 3 4 4
+}
+
+scenario a_batch_that_is_written_twice_doubles_no_row sqlite
+a_batch_that_is_written_twice_doubles_no_row() {
+  start_mock erp.main.notes:1
+  for id in 1 1; do table=notes snapshot=true event r $id "$(named equal)"; done > rows
+  cat rows rows | produce erp.main.notes 0
+  adopt_topics 0
+  change_contract propose shop.lua
+  once 1
+  out_satisfies '.entries | map(.reason) == ["possible_repeat", "possible_repeat"]'
+  chain_gives 'select id from shop.notes' 1 1
 }
 
 scenario other_encodings_are_refused_by_name sqlite

@@ -502,10 +502,9 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_table(builder, table);
   if (planned.receivers.empty() && !state.position.empty()) plan_end_of_receiving(builder);
   link_tables(planned);
-  // The merger of topics cannot tell the transactions of a table that it does not read.
   const auto sends = [](const table_binding& binding) { return binding.settings.sends(); };
   planned.can_send = std::ranges::none_of(planned.blocked, sends)
-                     || (std::ranges::any_of(planned.tables, sends) && !file.reads_kafka());
+                     || std::ranges::any_of(planned.tables, sends);
   if (file.reads_kafka()) {
     plan_topics(builder);
   } else if (file.reads_log()) {

@@ -64,6 +64,35 @@ logged_change delete_of_event(const table_binding& binding, const value_map& key
   return with_some_key(std::move(change));
 }
 
+void drop_misplaced_values(const table_binding& binding, debezium::event& change) {
+  const auto name_of = [](const debezium::event_column& column) -> auto& {
+    return column.described.name;
+  };
+  const auto& planned = binding.table.columns;
+  if (!change.table
+      || std::ranges::equal(planned, change.table->columns, {}, &local_column::name, name_of))
+    return;
+  std::vector<std::string> then, now; // the columns that both have
+  for (const auto& column : change.table->columns)
+    if (binding.table.find(name_of(column)) != nullptr) then.push_back(name_of(column));
+  for (const auto& column : planned)
+    if (std::ranges::count(then, column.name) > 0) now.push_back(column.name);
+  const auto local = binding.local_columns(binding.table);
+  for (std::size_t i = 0; i < now.size(); ++i)
+    if (then[i] != now[i] && std::ranges::count(local, now[i]) > 0)
+      for (auto* row : {&change.key, &change.old_key, &change.after})
+        std::erase_if(*row, [&](const auto& column) { return column.first == then[i]; });
+}
+
+logged_change change_of_blocked_table(const table_binding& binding, const value_map& columns) {
+  logged_change change{.table = &binding.rules,
+                       .key = {binding.rules.chain, "!"},
+                       .treatment = streaming::treatment::repair};
+  if (!columns.empty() && !binding.fields.empty())
+    change.request.arguments = kafka::image_of(binding, columns).values;
+  return change;
+}
+
 std::optional<logged_change> store_of_held(const table_binding& binding, const row_key& key,
                                            const streaming::held_row& row) {
   const auto* version = row.version();

@@ -2,6 +2,7 @@
 // because Kafka cannot be asked for a row again (K7). Pure; any thread.
 #pragma once
 
+#include "tools/sync/debezium/decoder.hpp"
 #include "tools/sync/sources/changes.hpp"
 
 namespace tallymesh::tally::sync {
@@ -15,6 +16,15 @@ streaming::logged_change store_of_event(const table_binding& binding, value_map 
                                         bool is_insert, const value_map& old_key,
                                         const std::string& row_id);
 streaming::logged_change delete_of_event(const table_binding& binding, const value_map& key);
+
+/// R3.1: an event can be older than the plan, and columns can have swapped their names since.
+/// This removes the values that it has in the place of a column that is not shared.
+void drop_misplaced_values(const table_binding& binding, debezium::event& change);
+
+/// K12: it stands for all events of a table that is or was blocked, so their transactions are
+/// held as one group. It is never sent. `columns` only tell what refers to the row (R7.2).
+streaming::logged_change change_of_blocked_table(const table_binding& binding,
+                                                 const value_map& columns);
 
 /// As change_source::read_held wants it. Nothing if the row is gone.
 std::optional<streaming::logged_change>

@@ -18,13 +18,16 @@ result<unsent_range> unsent_range_of(const plan& planned, kafka::cluster& broker
                                      chain_view& chain, const kafka::partition_list& partitions,
                                      std::uint64_t height) {
   unsent_range range;
-  TALLYMESH_TRY(auto texts, positions_on_chain(chain, height));
-  TALLYMESH_TRY(const auto progress, progress_in(std::move(texts), planned, partitions));
+  TALLYMESH_TRY(const auto texts, positions_on_chain(chain, height));
+  TALLYMESH_TRY(const auto progress, progress_in(texts, planned, partitions));
   TALLYMESH_TRY(range.first, brokers.first_offsets(partitions));
   TALLYMESH_TRY(range.ends, brokers.end_offsets(partitions));
-  for (std::size_t i = 0; i < partitions.size(); ++i)
-    if (progress[i] && progress[i]->next_offset <= range.ends[i])
-      range.first[i] = std::max(range.first[i], progress[i]->next_offset);
+  for (std::size_t i = 0; i < partitions.size(); ++i) {
+    const auto blocked = blocked_since(texts, planned, partitions[i]);
+    if (const auto& sent = blocked ? blocked : progress[i];
+        sent && sent->next_offset <= range.ends[i])
+      range.first[i] = std::max(range.first[i], sent->next_offset);
+  }
   for (const auto& passed : progress)
     range.skipped += passed ? passed->skipped : 0;
   return range;
@@ -35,6 +38,18 @@ result<unsent_range> unsent_range_of(const plan& planned, kafka::cluster& broker
 std::string stream_of(const plan& planned, const kafka::partition_name& partition) {
   return planned.log.slot + "/" + derived_name(partition.topic).substr(6) + "/"
          + std::to_string(partition.number);
+}
+
+std::string blocked_stream_of(const plan& planned, const kafka::partition_name& partition) {
+  return stream_of(planned, partition) + "/blocked";
+}
+
+std::optional<debezium::partition_progress>
+blocked_since(const streaming::positions& texts, const plan& planned,
+              const kafka::partition_name& partition) {
+  const auto found = texts.find(blocked_stream_of(planned, partition));
+  return found == texts.end() ? std::nullopt
+                              : debezium::partition_progress::from_text(found->second);
 }
 
 result<std::vector<std::optional<debezium::partition_progress>>>

@@ -12,6 +12,14 @@ namespace tallymesh::tally::sync {
 /// The name of its row in distribution.positions.
 std::string stream_of(const plan& planned, const kafka::partition_name& partition);
 
+/// K12: the name of a second row. It says from where the partition must be read again, because
+/// its table was blocked. Otherwise it is missing, or has `not_blocked`.
+std::string blocked_stream_of(const plan& planned, const kafka::partition_name& partition);
+inline const std::string not_blocked = "-";
+std::optional<debezium::partition_progress>
+blocked_since(const streaming::positions& texts, const plan& planned,
+              const kafka::partition_name& partition);
+
 /// For each partition; none if it has never been read.
 result<std::vector<std::optional<debezium::partition_progress>>>
 progress_in(streaming::positions texts, const plan& planned,

@@ -1,6 +1,7 @@
 #include "tools/sync/sources/topics/topic_source.hpp"
 
 #include "messages/base/clock.hpp"
+#include "tools/sync/debezium/large_values.hpp"
 #include "tools/sync/kafka/topic_samples.hpp"
 #include "tools/sync/model/table_diff.hpp"
 #include "tools/sync/sources/topics/deferred_keys.hpp"
@@ -39,7 +40,11 @@ public:
   topic_source(const settings& file, const plan& planned, local_database& local,
                chain_view& chain)
       : file_(file), plan_(planned), local_(local), chain_(chain), catalog_(local.topics()),
-        partition_finder_(catalog_) {}
+        partition_finder_(catalog_) {
+    for (const auto* tables : {&planned.tables, &planned.blocked})
+      for (const auto& binding : *tables)
+        bindings_.push_back(&binding);
+  }
 
   result<std::size_t> open(const start& from) override {
     TALLYMESH_CHECK(list_partitions());
@@ -70,9 +75,19 @@ public:
         local_.set_state({{state_key::has_read_log, "yes"},
                           {state_key::promoted_at, has_moved ? known->second : ""}}));
     if (!has_sent || has_moved) passed_[streaming::main_stream] = cluster;
-    TALLYMESH_CHECK(start_reading(has_moved, from.is_in_transaction, earlier));
+    TALLYMESH_CHECK(start_reading(from, has_moved, earlier));
     TALLYMESH_CHECK(look_for_partitions());
-    return partitions_.size() + 1;
+    const auto is_blocked_stream = [&](const kafka::partition_name& partition) {
+      return passed_.contains(blocked_stream_of(plan_, partition));
+    };
+    const auto streams =
+        partitions_.size() + std::ranges::count_if(partitions_, is_blocked_stream);
+    if (streams <= max_partitions) return streams + 1;
+    return make_error(
+        errc::bad_config,
+        "the topics have " + grouped(streams)
+            + " partitions if those of blocked tables count twice, and one file can "
+              "read 500");
   }
 
   result<sending::end_round> read(transaction_sink& sink) override {
@@ -129,7 +144,7 @@ public:
     return 0;
   }
   result<bool> has_unsent(std::uint64_t, bool) override {
-    return records_before(goal_) > 0 || barrier_ || has_lost_rows_
+    return records_before(goal_) > 0 || barrier_ || has_lost_rows_ || !unblocked_.empty()
            || (!snapshots_.empty() && !merger_->awaited().empty());
   }
   std::uint64_t changes_to_load() const override { return records_before(first_ends_); }
@@ -187,17 +202,17 @@ public:
   }
 
 private:
-  std::size_t tables() const { return plan_.tables.size(); }
+  std::size_t tables() const { return bindings_.size(); }
   const kafka::partition_list& partitions_of(std::size_t table) const {
     return catalog_.partitions_of(
         table == merger::markers ? file_.kafka->transaction_topic
-                                 : file_.kafka->topic_of(plan_.tables[table].settings.local));
+                                 : file_.kafka->topic_of(bindings_[table]->settings.local));
   }
 
   /// K6
   result<void> suspect(std::size_t table, const std::string& cause) {
     if (std::exchange(last_causes_[table], cause) == cause) return {};
-    return held_store(plan_, local_).suspect(plan_.tables[table].settings.local, cause);
+    return held_store(plan_, local_).suspect(bindings_[table]->settings.local, cause);
   }
 
   result<void> store_catalog() {
@@ -216,7 +231,8 @@ private:
       for (std::size_t i = 0; i < on_chain_.size(); ++i)
         has_changes |=
             table_of_[i] == table && on_chain_[i] && on_chain_[i]->last_change.log != 0;
-      if (!has_changes) unchanged.push_back(plan_.tables[table].settings.local);
+      if (!has_changes && !bindings_[table]->is_blocked)
+        unchanged.push_back(bindings_[table]->settings.local);
     }
     TALLYMESH_TRY(const auto found, partition_finder_.find(unchanged));
     for (const auto& [table, topics] : found) {
@@ -256,7 +272,7 @@ private:
     table_of_.resize(partitions_.size(), merger::markers);
     for (const auto& partition : partitions_)
       streams_.push_back(stream_of(plan_, partition));
-    decoders_.resize(tables() + 1);
+    decoders_.resize(tables() + 1, debezium::decoder(file_.kafka->placeholder));
     schemas_.resize(tables());
     if (partitions_.size() <= max_partitions) return {};
     return make_error(errc::bad_config,
@@ -293,8 +309,40 @@ private:
     return all;
   }
 
+  /// K12. The events of a blocked table are read, so that their transactions wait, but their
+  /// values cannot be trusted to fit its plan. So the chain notes where that began, and when
+  /// the table goes on, its partitions are read again from there.
+  ///
+  /// `unheld`: from where this partition has events that neither the chain nor tally_held has.
+  /// Returns where to begin instead of `reached`, if anywhere.
+  result<std::optional<partition_progress>> follow_blocking(std::size_t partition,
+                                                            const partition_progress& reached,
+                                                            const partition_progress& unheld,
+                                                            std::int64_t first_offset) {
+    const auto table = table_of_[partition];
+    const auto stream = blocked_stream_of(plan_, partitions_[partition]);
+    passed_[streams_[partition]] = reached.to_text();
+    auto start = unheld;
+    start.open_offsets = 0;
+    if (bindings_[table]->is_blocked) {
+      passed_[stream] = start.to_text();
+      return std::nullopt;
+    }
+    passed_[stream] = not_blocked;
+    unblocked_.insert(table);
+    if (start.next_offset < first_offset) {
+      TALLYMESH_CHECK(suspect(table, "Kafka has deleted records of "
+                                         + partitions_[partition].to_text()
+                                         + " while it was blocked"));
+      start.next_offset = first_offset;
+    }
+    start.joined_ms =
+        std::max(start.joined_ms, reached.written_ms); // their markers have passed
+    return start.next_offset < reached.next_offset ? std::optional(start) : std::nullopt;
+  }
+
   /// `has_moved`: the offsets on the chain are those of another cluster.
-  result<void> start_reading(bool has_moved, bool is_in_transaction,
+  result<void> start_reading(const start& from, bool has_moved,
                              const progress_list& to_replay) {
     TALLYMESH_TRY(auto offsets, catalog_.brokers().first_offsets(partitions_));
     const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
@@ -306,6 +354,7 @@ private:
     }
     deferred_keys_.emplace(held_store(plan_, local_), chain_, resumed_ms);
     std::vector<merger::partition_start> starts;
+    progress_list blocked;
     bool has_gap = false;
     for (std::size_t i = 0; i < partitions_.size(); ++i) {
       auto progress = on_chain_[i].value_or(partition_progress::joining_after(read_ms));
@@ -316,14 +365,25 @@ private:
       has_gap = has_gap || !gap.empty();
       if (!gap.empty() && offsets[i] < ends_[i]) after_gaps_.emplace(i, offsets[i]);
       starts.push_back({table_of_[i], progress});
+      auto& since = blocked.emplace_back(blocked_since(from.on_chain, plan_, partitions_[i]));
+      const bool is_blocked =
+          table_of_[i] != merger::markers && bindings_[table_of_[i]]->is_blocked;
+      if (since ? !gap.empty() : is_blocked) since = progress;
     }
     for (std::size_t i = 0; i < starts.size(); ++i) {
       auto& progress = starts[i].progress;
       if (has_gap) progress.open_offsets = 0;
       if (progress != on_chain_[i]) passed_[streams_[i]] = progress.to_text();
       is_in_transaction_ = is_in_transaction_ || progress.open_offsets > 0;
-      if (!to_replay.empty()) {
-        const auto reached = std::exchange(progress, *to_replay[i]).next_offset;
+      auto earlier = to_replay.empty() ? std::nullopt : to_replay[i];
+      if (blocked[i]) {
+        const auto& unheld =
+            earlier && earlier->next_offset < blocked[i]->next_offset ? *earlier : *blocked[i];
+        TALLYMESH_TRY(const auto again, follow_blocking(i, progress, unheld, offsets[i]));
+        if (again && (!earlier || again->next_offset < earlier->next_offset)) earlier = again;
+      }
+      if (earlier) {
+        const auto reached = std::exchange(progress, *earlier).next_offset;
         if (table_of_[i] != merger::markers && progress.next_offset < reached)
           replay_ends_[i] = reached;
       }
@@ -333,13 +393,13 @@ private:
     needs_start_ = has_passed_tables_ = !passed_.empty();
     is_replaying_ = !replay_ends_.empty();
     // The rest of an open transaction may never come.
-    ends_transaction_ =
-        !is_replaying_ && !is_in_transaction_ && (is_in_transaction || has_lost_rows_);
+    ends_transaction_ = !is_replaying_ && !is_in_transaction_
+                        && (from.is_in_transaction || has_lost_rows_ || !unblocked_.empty());
     is_in_transaction_ = is_in_transaction_ || is_replaying_ || ends_transaction_;
     std::vector<std::string> collections;
-    for (const auto& binding : plan_.tables) {
-      TALLYMESH_CHECK(catalog_.describe(binding.settings.local));
-      collections.push_back(catalog_.collection_of(binding.settings.local));
+    for (const auto* binding : bindings_) {
+      TALLYMESH_CHECK(catalog_.describe(binding->settings.local));
+      collections.push_back(catalog_.collection_of(binding->settings.local));
     }
     merger_.emplace(std::move(collections), starts);
     merger_->note_ends(ends_, now_ms);
@@ -364,6 +424,21 @@ private:
           merger_->recall(i, received, decoders_[table_of_[i]].decode(received));
           return result<void>();
         });
+  }
+
+  /// K2: see debezium::change_reader.
+  result<bool> read_changes(std::size_t partition, std::int64_t first, std::int64_t end,
+                            const std::function<void(const debezium::event&)>& visit) {
+    const kafka::partition_list one{partitions_[partition]};
+    TALLYMESH_TRY(const auto lowest, catalog_.brokers().first_offsets(one));
+    debezium::decoder decoder(file_.kafka->placeholder);
+    TALLYMESH_CHECK(catalog_.brokers().read_range(
+        one, std::array{std::max(first, lowest.front())}, std::array{end},
+        [&](std::size_t, const kafka::record& received) {
+          visit(decoder.decode(received));
+          return result<void>();
+        }));
+    return first > lowest.front();
   }
 
   // --- Offsets (K1)
@@ -428,7 +503,9 @@ private:
         if (table < tables()) TALLYMESH_CHECK(note_schema(table, decoded));
         if (table < tables() && is_in_transaction_ && !is_replaying_ && on_chain_[i]
             && item->content->offset < on_chain_[i]->next_offset)
-          TALLYMESH_CHECK(yield_as_sent(plan_.tables[table], decoded, sink));
+          TALLYMESH_CHECK(yield_as_sent(*bindings_[table], decoded, sink));
+        TALLYMESH_CHECK(merger_->look_back(
+            i, *item->content, decoded, std::bind_front(&topic_source::read_changes, this, i)));
         merger_->add(i, *item->content, std::move(decoded));
         if (records_read_ >= limit) break;
       }
@@ -438,17 +515,37 @@ private:
   /// K3: the chain has this part of the transaction. If the rest must wait, so must its row.
   static result<void> yield_as_sent(const table_binding& binding, const debezium::event& event,
                                     transaction_sink& sink) {
-    auto key = kafka::image_of(binding, event.key).key;
+    auto key = binding.is_blocked ? row_key() : kafka::image_of(binding, event.key).key;
     if (key.empty()) return {};
     return sink.add({.table = &binding.rules,
                      .key = std::move(key),
                      .treatment = streaming::treatment::skip});
   }
 
+  /// R3.1. Columns are read by name, so the planner must judge new ones before a value is sent.
+  /// Errors: expired.
+  result<void> check_columns(const table_binding& binding,
+                             const debezium::table_description& seen) {
+    const auto& planned = binding.table.columns;
+    const auto name_of = [](const debezium::event_column& column) {
+      return column.described.name;
+    };
+    if (binding.is_blocked
+        || std::ranges::equal(planned, seen.columns, {}, &local_column::name, name_of))
+      return {};
+    TALLYMESH_TRY(const auto now, catalog_.describe_anew(binding.settings.local));
+    if (std::ranges::equal(planned, now.columns, {}, &local_column::name, &local_column::name))
+      return {}; // the event is older than the plan
+    return make_error(errc::expired,
+                      "the columns of " + binding.settings.local + " have changed");
+  }
+
   /// The transaction topic is created with the first transaction, before its events.
   result<void> note_schema(std::size_t table, const debezium::event& decoded) {
-    if (decoded.table && std::exchange(schemas_[table], decoded.table) != decoded.table)
+    if (decoded.table && std::exchange(schemas_[table], decoded.table) != decoded.table) {
       catalog_.note_new_schema();
+      TALLYMESH_CHECK(check_columns(*bindings_[table], *decoded.table));
+    }
     if (decoded.transaction.empty() || std::exchange(has_seen_transaction_, true)) return {};
     TALLYMESH_CHECK(catalog_.refresh());
     if (current_partitions() == partitions_) return {};
@@ -485,6 +582,9 @@ private:
                                 .key = {rules.chain, unreadable_key},
                                 .treatment = streaming::treatment::repair}));
     }
+    for (const auto table : std::exchange(unblocked_, {})) {
+      TALLYMESH_CHECK(sink.add(change_of_blocked_table(*bindings_[table], {})));
+    }
     is_in_transaction_ = is_replaying_ = false;
     return sink.commit({.reached = take_moves(), .time_ms = commit_ms_});
   }
@@ -493,7 +593,7 @@ private:
   result<void> report_doubts(const merged_event& merged) {
     const auto& content = merged.content;
     if (merged.is_of_shard) {
-      auto& observed = catalog_.observed(plan_.tables[merged.table].settings.local);
+      auto& observed = catalog_.observed(bindings_[merged.table]->settings.local);
       if (!std::exchange(observed.has_shards, true)) {
         TALLYMESH_CHECK(store_catalog());
         catalog_.note_new_schema();
@@ -504,12 +604,23 @@ private:
     if (content.is_untested())
       return suspect(merged.table,
                      "it has events of the untested producer " + content.table->producer);
-    if (!merged.may_be_repeat || plan_.tables[merged.table].rules.is_keyless) return {};
+    if (!merged.may_be_repeat || bindings_[merged.table]->rules.is_keyless) return {};
     return suspect(merged.table, "events were applied that could be repeats, or out of order");
+  }
+
+  /// K12. All else about the event is found out when it is read again.
+  result<void> take_blocked(const merged_event& merged, transaction_sink& sink) {
+    using enum merged_event::kind;
+    note_moves(merged);
+    if (merged.type == doubt) return suspect(merged.table, merged.content.problem);
+    if (merged.type != change && merged.type != truncate) return {};
+    return yield(change_of_blocked_table(*bindings_[merged.table], merged.content.after), sink);
   }
 
   result<void> take(merged_event merged, transaction_sink& sink) {
     using enum merged_event::kind;
+    if (merged.type != commit && bindings_[merged.table]->is_blocked)
+      return take_blocked(merged, sink);
     if (merged.type == snapshot_began || merged.type == snapshot_ended) {
       if (is_replaying_
           || (merged.type == snapshot_ended && !snapshots_.contains(merged.table)))
@@ -518,7 +629,7 @@ private:
       return is_in_transaction_ ? end_transaction(sink) : result<void>();
     }
     if (merged.type == change && !sink.is_drained()
-        && deferred_keys_->needs_chain(plan_.tables[merged.table], merged.content)) {
+        && deferred_keys_->needs_chain(*bindings_[merged.table], merged.content)) {
       barrier_ = std::move(merged);
       return {};
     }
@@ -530,7 +641,7 @@ private:
     if (merged.type == doubt) return suspect(merged.table, merged.content.problem);
     if (merged.type == change) return take_change(std::move(merged), sink);
     if (merged.type == truncate) {
-      const auto& binding = plan_.tables[merged.table];
+      const auto& binding = *bindings_[merged.table];
       return binding.rules.is_keyless
                  ? suspect(merged.table, "it has no key, so its TRUNCATE is not shared")
                  : yield_with_key(merged, change_of_all_rows(binding, true), sink);
@@ -542,7 +653,7 @@ private:
 
   /// Nothing if it has no effect on the chain.
   result<std::optional<streaming::logged_change>> change_without_key(merged_event& merged) {
-    const auto& binding = plan_.tables[merged.table];
+    const auto& binding = *bindings_[merged.table];
     auto& content = merged.content;
     const auto snapshot = snapshots_.find(merged.table);
     const auto cause = content.type == event_kind::unreadable
@@ -571,7 +682,7 @@ private:
   }
 
   streaming::logged_change change_with_key(merged_event& merged) const {
-    const auto& binding = plan_.tables[merged.table];
+    const auto& binding = *bindings_[merged.table];
     auto& content = merged.content;
     if (content.type == event_kind::remove || content.type == event_kind::tombstone)
       return delete_of_event(binding, content.key);
@@ -590,19 +701,62 @@ private:
     return change;
   }
 
+  /// K7. Returns a shared column whose NULL may be a number; empty if there is none. Errors:
+  /// expired, if the table must wait until the file names the placeholder.
+  result<std::string> check_large_values(const table_binding& binding,
+                                         const debezium::event& content) {
+    using evidence = kafka::topic_catalog::placeholder_evidence;
+    auto& observed = catalog_.observed(binding.settings.local);
+    const auto before = std::pair(observed.large_columns.size(), observed.placeholder);
+    const auto first_shared = [&](const std::vector<std::string>& names) {
+      for (const auto& name : names)
+        if (binding.column_names_of(binding.shared_fields()).contains(name)) return name;
+      return std::string();
+    };
+    debezium::note_large_columns(content, observed.large_columns);
+    const bool is_unknown =
+        file_.kafka->placeholder.empty() && observed.placeholder != evidence::is_default;
+    if (is_unknown
+        && std::ranges::count(content.after, streaming::unavailable_value,
+                              &value_map::value_type::second)
+               > 0)
+      observed.placeholder = evidence::is_default;
+    else if (is_unknown
+             && !first_shared(debezium::possible_placeholders(content, observed.large_columns))
+                     .empty())
+      observed.placeholder = evidence::may_be_another;
+    if (before != std::pair(observed.large_columns.size(), observed.placeholder))
+      TALLYMESH_CHECK(store_catalog());
+    if (is_unknown && observed.placeholder == evidence::may_be_another)
+      return make_error(errc::expired,
+                        "an event of " + binding.settings.local + " may have a placeholder");
+    return first_shared(debezium::possibly_lost_numbers(content, observed.large_columns));
+  }
+
   result<void> take_change(merged_event merged, transaction_sink& sink) {
     if (merged.content.type == event_kind::read && snapshots_.contains(merged.table)
         && after_gaps_.contains({merged.progress.front().first, merged.content.offset}))
       snapshots_.at(merged.table).is_cut = true;
-    const auto& binding = plan_.tables[merged.table];
+    const auto& binding = *bindings_[merged.table];
+    drop_misplaced_values(binding, merged.content);
     for (const auto& shared : binding.fields)
       if (merged.content.has_row() && !shared.column.name.empty()
           && kafka::value_for(shared, merged.content.after) == nullptr)
         TALLYMESH_CHECK(suspect(merged.table, "events lack its column " + shared.column.name));
+    TALLYMESH_TRY(const auto lost_column, binding.rules.is_keyless
+                                              ? std::string()
+                                              : check_large_values(binding, merged.content));
     TALLYMESH_TRY(auto change, binding.rules.is_keyless
                                    ? change_without_key(merged)
                                    : std::optional(change_with_key(merged)));
     if (!change) return {};
+    if (!lost_column.empty() && !change->problem)
+      change->problem =
+          error{errc::malformed,
+                "the producer writes NULL also for a very long number that has not "
+                "changed. If "
+                    + lost_column + " is NULL in this row, retry it",
+                "possibly_lost_number"};
     if (change->key.hex == unreadable_key)
       TALLYMESH_CHECK(suspect(merged.table, "the key of an event cannot be read"));
     if (const auto snapshot = snapshots_.find(merged.table); snapshot != snapshots_.end())
@@ -614,7 +768,7 @@ private:
   result<void> yield_with_key(const merged_event& merged, streaming::logged_change change,
                               transaction_sink& sink) {
     TALLYMESH_TRY(const bool is_exact,
-                  deferred_keys_->follow(plan_.tables[merged.table], merged.content, change,
+                  deferred_keys_->follow(*bindings_[merged.table], merged.content, change,
                                          is_replaying_));
     if (!is_exact)
       TALLYMESH_CHECK(suspect(merged.table,
@@ -664,7 +818,7 @@ private:
   }
 
   result<void> begin_snapshot(std::size_t table) {
-    const auto& binding = plan_.tables[table];
+    const auto& binding = *bindings_[table];
     last_causes_.erase(table);
     TALLYMESH_CHECK(suspect(table, "a new snapshot has not shown yet which rows are gone"));
     TALLYMESH_CHECK(
@@ -682,7 +836,7 @@ private:
     const auto snapshot = std::move(snapshots_.extract(table).mapped());
     if (snapshot.is_cut) return suspect(table, "Kafka has deleted a part of its last snapshot");
     return local_.change_table(
-        plan_.tables[table].settings.local,
+        bindings_[table]->settings.local,
         table_events::comparison_ended{.differences = snapshot.unmatched.size(),
                                        .now_ms = static_cast<std::uint64_t>(wall_clock_ms())});
   }
@@ -693,9 +847,9 @@ private:
     const auto table = barrier_->table;
     if (barrier_->type == snapshot_ended) {
       auto& snapshot = snapshots_.at(table);
-      if (!snapshot.is_cut && !plan_.tables[table].rules.is_keyless
+      if (!snapshot.is_cut && !bindings_[table]->rules.is_keyless
           && !std::exchange(snapshot.has_yielded_deletes, true))
-        TALLYMESH_CHECK(yield_deletes(plan_.tables[table], snapshot.keys, sink));
+        TALLYMESH_CHECK(yield_deletes(*bindings_[table], snapshot.keys, sink));
       if (!sink.is_drained()) return {};
     }
     auto passed = *std::exchange(barrier_, std::nullopt);
@@ -720,11 +874,13 @@ private:
   std::vector<std::int64_t> ends_, first_ends_, goal_;
   std::set<std::pair<std::size_t, std::int64_t>> after_gaps_; ///< the first offset behind one
 
-  // By table:
+  // By table. The blocked ones are the last.
+  std::vector<const table_binding*> bindings_;
   std::vector<debezium::decoder> decoders_; ///< and one for the transaction topic
   std::vector<std::shared_ptr<const debezium::table_description>> schemas_;
   std::map<std::size_t, later_snapshot> snapshots_;
   std::map<std::size_t, std::string> last_causes_;
+  std::set<std::size_t> unblocked_; ///< K12: until their events have been read again
 
   std::optional<kafka::reader> reader_;
   std::optional<merger> merger_;
