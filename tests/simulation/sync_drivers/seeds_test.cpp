@@ -448,12 +448,16 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
     BOOST_TEST(reached[situation] > 0u, situation << " was never reached");
 }
 
-/// Not each turn has such a seed. When the drivers' statements change, so do the seeds.
+/// Not each turn has such a seed. When the drivers' statements change, so do the seeds, and the
+/// search takes longer until its start is moved to the one that it names.
 BOOST_AUTO_TEST_CASE(rare_situations_violate_no_rule) {
-  for (const auto& [seed, situation] : {std::pair{178u, "takes back"}, {295u, "doubts"}}) {
+  for (const auto& [first, situation] : {std::pair{202u, "takes back"}, {295u, "doubts"}}) {
     situations reached;
-    run(seed, reached).play();
-    BOOST_TEST(reached[situation] > 0u, "find another seed that " << situation);
+    auto seed = first;
+    for (; reached[situation] == 0 && seed < first + 1000; ++seed)
+      BOOST_TEST_CONTEXT("seed " << seed) { run(seed, reached).play(); }
+    BOOST_TEST_MESSAGE("the seed " << seed - 1 << " " << situation);
+    BOOST_TEST(reached[situation] > 0u, "no seed " << situation);
   }
 }
 

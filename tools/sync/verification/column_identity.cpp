@@ -226,7 +226,8 @@ result<void> confirm_definitions(const plan& planned, local_database& local, cha
     TALLYMESH_CHECK(local.settle_definition(binding.table));
     if (!known.is_loaded_into(binding.settings.chain)) continue; // the plan records it
     std::optional<doubt> found;
-    if (!known.definition.starts_with(present)) {
+    // Without a record, it has got its first local column only now.
+    if (!known.definition.empty() && !known.definition.starts_with(present)) {
       TALLYMESH_TRY(found, column_examiner(binding, state, local, chain, report).run(planned));
     }
     // R3.1: `accept` sends only what was captured under a definition that is recorded.
