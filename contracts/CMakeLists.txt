@@ -59,9 +59,11 @@ add_library(tallymesh_contracts STATIC
   execution/transaction_host.cpp
   builtin/audit.cpp
   builtin/builtins.cpp
+  builtin/copies.cpp
   builtin/distribution.cpp
   builtin/encryption.cpp
   builtin/erasure.cpp
+  builtin/erasure_places.cpp
   builtin/mesh/accounts.cpp
   builtin/mesh/checkpoints.cpp
   builtin/mesh/lifecycle.cpp

@@ -84,6 +84,7 @@ add_library(tallymesh_gateway STATIC
   rest/deliveries.cpp
   rest/discrepancies.cpp
   rest/encryption.cpp
+  rest/erasures.cpp
   rest/events.cpp
   rest/forms.cpp
   rest/import.cpp

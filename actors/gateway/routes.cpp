@@ -111,6 +111,8 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "proveOperation", "A proof of an operation, which anyone can verify"},
       {"POST", "/v1/proofs", {}, reading(programs), as_read, page, post_proofs,
        "proveOwnOperations", "One proof of many operations of the account in one block"},
+      {"GET", "/v1/operations/{id}/erasure", {"author"}, readers, as_read, bulk, get_erasure,
+       "getErasure", "How far the erasure by an operation has come, and its certificate"},
 
       {"GET", "/v1/tables", {}, readers, metadata, quick, get_tables,
        "listTables", "Tables that the account may read or change"},

@@ -2,6 +2,8 @@
 
 #include "actors/audit/log.hpp"
 #include "actors/runtime/inspection/inspected.hpp"
+#include "actors/runtime/tables/erasure_reader.hpp"
+#include "contracts/execution/builtin_rows.hpp"
 
 #include <fstream>
 #include <unistd.h>
@@ -149,6 +151,30 @@ static std::vector<std::string> contradicting_nodes(const node::context& context
   return names;
 }
 
+static std::vector<open_erasure_report> open_erasures(const node::context& context) {
+  using contracts::erasure::place_state;
+  constexpr std::size_t max_reports = 10, max_names_bytes = 2000;
+  const auto open =
+      node::erasure_reader(*context.ledger, context.in_force.look()).open_operations();
+  std::vector<open_erasure_report> reports;
+  if (!open) return reports;
+  for (const auto& operation : *open) {
+    const auto names = [&](place_state state) {
+      const auto all = operation.places.names(state);
+      return all.size() <= max_names_bytes ? all : contracts::clipped(all, max_names_bytes) + "…";
+    };
+    const open_erasure_report report{
+        operation.id.hex(), names(place_state::waiting), names(place_state::excepted),
+        std::max<std::int64_t>(node::now().wall_ms - operation.ordered_ms, 0)};
+    const auto is_alike = [&](const open_erasure_report& other) {
+      return other.waiting == report.waiting && other.excepted == report.excepted;
+    };
+    if (reports.size() < max_reports && std::ranges::none_of(reports, is_alike))
+      reports.push_back(report);
+  }
+  return reports;
+}
+
 tree_report tree(const node::context& context) {
   tree_report out;
   const auto registry = context.registry.look();
@@ -180,6 +206,7 @@ tree_report tree(const node::context& context) {
            count(sync.rejected), count(sync.unverified)});
   out.encryption = keys_at_risk(context);
   out.erasure = context.reports.erasures.get();
+  out.open_erasures = open_erasures(context);
   out.upgrade = context.upgrade();
   out.audit_problem = context.audit->problem();
   out.usage = usage(context);

@@ -106,6 +106,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has too little disk space to complete an erasure"
           description: Free disk space; `why` in `tally shell` says how much.
+      - alert: TallymeshErasureWaits
+        expr: max by (kind, place) (tallymesh_erasure_waiting_seconds) > 6 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "An erasure has been waiting for the {{ $labels.kind }} {{ $labels.place }} for more than six hours"
+          description: "`why` in `tally shell` names the erasure. For a copy, see `tally sync status` there."
       - alert: TallymeshBudgetLow
         expr: tallymesh_budget_left_bytes < tallymesh_budget_bytes / 10
         for: 5m

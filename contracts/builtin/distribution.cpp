@@ -347,84 +347,26 @@ std::string tables_text(const std::set<std::string>& names) {
   return text.size() <= max_bytes ? text : "*";
 }
 
-static constexpr char earlier_syncs[] = "*";
-
-/// Certificates must go on saying that a database of the account may have these tables.
-static result<void, refusal> merge_into_earlier_syncs(transaction& tx, value_map gone) {
-  const value party = text_in(gone, "party"), account = text_in(gone, "account");
-  TALLYMESH_TRY(const auto earlier, tx.get(syncs_table, {party, account, earlier_syncs}));
-  const auto listed = text_in(gone, "tables") + " " + text_in(gone, "kept") + " "
-                      + (earlier ? text_in(*earlier, "kept") : "");
-  TALLYMESH_CHECK(tx.charge(prices.comparison * 8 * listed.size())); // sorts the names twice
-  std::set<std::string> names;
-  for (auto& name : names_listed_in(listed))
-    if (!name.empty()) names.insert(std::move(name));
-  TALLYMESH_CHECK(tx.remove(syncs_table, {party, account, text_in(gone, "name")}));
-  put(gone, "name", earlier_syncs);
-  put(gone, "state", "removed");
-  put(gone, "kept", tables_text(names));
-  put(gone, "signed_off_by", value());
-  for (const auto* field : {"contracts", "tables", "instance"})
-    put(gone, field, "");
-  return tx.put(syncs_table, gone);
-}
-
 static result<void, refusal> report_sync(transaction& tx, value_map row) {
   const auto& facts = tx.facts();
   if (!facts.caller.empty()) return refuse(outcome::forbidden, "report_sync");
   const value party = std::string(facts.author.party),
               account = std::string(facts.author.account);
-  const auto name = text_in(row, "name"), kept = text_in(row, "kept");
+  const auto name = text_in(row, "name");
   if (!is_name(name, true)) return refuse(outcome::out_of_range, "name");
-  const bool is_removed = *find(row, "state") == value("removed");
-  if (is_removed && text_in(row, "tables").empty() && kept.empty()) // its target has no rows
-    return tx.remove(syncs_table, {party, account, name});
+  if (text_in(row, "state") == "removed") return tx.remove(syncs_table, {party, account, name});
   constexpr std::size_t max_syncs = 8; // of an account; every synchronisation reads them all
-  TALLYMESH_TRY(auto others, tx.range(syncs_table, {party, account}, max_syncs + 1));
-  std::erase_if(others, [&](const auto& other) {
-    return text_in(other, "name") == name || text_in(other, "name") == earlier_syncs;
-  });
+  TALLYMESH_TRY(auto others, tx.range(syncs_table, {party, account}, max_syncs));
+  std::erase_if(others, [&](const auto& other) { return text_in(other, "name") == name; });
   if (others.size() == max_syncs) {
-    const auto gone =
-        std::ranges::find_if(others, [](const auto& other) { // no erasure waits for it
-          return find(other, "signed_off_by") != nullptr
-                 || (text_in(other, "state") == "removed" && text_in(other, "tables").empty());
-        });
-    if (gone == others.end()) return refuse(outcome::refused_by_contract, "too_many");
-    TALLYMESH_CHECK(merge_into_earlier_syncs(tx, std::move(*gone)));
+    const auto& oldest = *std::ranges::min_element(
+        others, {}, [](const auto& other) { return number_in(other, "time_ms"); });
+    TALLYMESH_CHECK(tx.remove(syncs_table, {party, account, text_in(oldest, "name")}));
   }
-  put(row, "kept", kept);
   put(row, "party", party);
   put(row, "account", account);
   put(row, "time_ms", facts.time_ms);
-  put(row, "signed_off_by", is_removed && facts.author.is_admin ? account : value());
   return tx.put(syncs_table, row);
-}
-
-/// Erasures wait for the synchronisations of hosted parties, so those who attest must be able
-/// to end that: the host, and any voter if the party cannot act.
-static bool may_sign_off(const mesh_facts& mesh, std::string_view author,
-                         std::string_view party) {
-  const auto home = mesh.index_of(party);
-  if (!home || party == author) return home.has_value();
-  const auto host = mesh.parties[*home].host;
-  return host
-         && (mesh.can_act(*home) ? mesh.parties[*host].name == author : is_voter(mesh, author));
-}
-
-static result<void, refusal> sign_off_sync(transaction& tx, const value_map& arguments) {
-  const auto& facts = tx.facts();
-  const std::string own(facts.author.party);
-  const auto& party = find(arguments, "party") ? text_in(arguments, "party") : own;
-  if (!facts.caller.empty() || !facts.author.is_admin
-      || !may_sign_off(tx.rules().mesh(), own, party))
-    return refuse(outcome::forbidden, "sign_off_sync");
-  TALLYMESH_TRY(auto row, tx.get(syncs_table, {party, text_in(arguments, "account"),
-                                               text_in(arguments, "name")}));
-  if (!row) return refuse(outcome::not_found, "syncs");
-  put(*row, "signed_off_by",
-      party == own ? std::string(facts.author.account) : full_name(facts.author));
-  return tx.put(syncs_table, *row);
 }
 
 bool reads_table(std::string_view tables, std::string_view table) {
@@ -443,7 +385,6 @@ static result<void, refusal> perform(transaction& tx, std::string_view action,
     return open_transactions::set_deadline(tx, arguments);
   if (action == "move_position") return move_position(tx, arguments);
   if (action == "report_sync") return report_sync(tx, arguments);
-  if (action == "sign_off_sync") return sign_off_sync(tx, arguments);
   return refuse(outcome::unknown_action, action);
 }
 

@@ -66,8 +66,6 @@ constexpr std::string_view syncs_table = "distribution.syncs";
 bool reads_table(std::string_view tables, std::string_view table);
 /// For such a row. If the names are too long, it has their contracts, or else "*".
 std::string tables_text(const std::set<std::string>& names);
-/// In an attestation, it follows the name of a synchronisation that has the table in `kept`.
-constexpr std::string_view kept_mark = "*kept";
 
 builtin contract();
 

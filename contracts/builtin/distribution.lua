@@ -6,7 +6,6 @@ local party = text{max=64, min=1}
 local number = int64{min=0}
 local stream, position = text{max=64, min=1}, text{max=4096, min=1}
 local contracts, tables = text{max=4096}, text{max=8192} -- names, with spaces between them
-local instance = text{max=64}
 local id, seconds = bytes{max=16, min=16}, int64{min=1, max=600}
 local sync_state = one_of{"running", "paused", "stopped", "removed"}
 
@@ -68,26 +67,17 @@ return {
       fields = { party = party, account = text{max=64}, stream = stream, position = position },
       read = { party_in("party") },
     },
-    -- What the processes of `tally sync` have last said about themselves. The name "*" has what
-    -- those of the account have kept that are gone, and have made room for others.
+    -- What the processes of `tally sync` have last said about themselves, for their partners.
     syncs = {
       key = { "party", "account", "name" },
       fields = { party = party, account = text{max=64}, name = stream, state = sync_state, time_ms = number,
                  contracts = contracts, -- that it writes to
-                 tables = tables, -- that it reads; the name of a contract stands for all of its tables, "*" for all
-                 kept = tables, -- whose rows it may have, but whose erasures it does not carry out
-                 instance = instance, -- tells databases or folders with the same name apart
-                 erased_through = number, -- it has carried out the erasures up to this height
-                 signed_off_by = optional(text{max=130}) }, -- the administrator who has said that it is gone
+                 tables = tables }, -- that it reads; the name of a contract stands for all of its tables, "*" for all
       read = everyone,
     },
   },
   actions = {
-    report_sync = { may = everyone, params = {
-      name = stream, contracts = contracts, tables = tables, state = sync_state, instance = instance, erased_through = number,
-      kept = optional(tables) } },
-    -- By an administrator of its party or host. Until it reports again, no erasure waits for it.
-    sign_off_sync = { may = everyone, params = { party = optional(party), account = text{max=64}, name = stream } },
+    report_sync = { may = everyone, params = { name = stream, contracts = contracts, tables = tables, state = sync_state } },
     -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.
     move_position = { may = everyone, params = { stream = stream, from = optional(position), to = position } },
     -- After all operations with this id in part_of have their outcome. An administrator can name another account of its party.

@@ -1,5 +1,6 @@
 #include "contracts/builtin/erasure.hpp"
 
+#include "contracts/builtin/copies.hpp"
 #include "contracts/builtin/reconciliation.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/engine.hpp"
@@ -332,57 +333,51 @@ std::vector<tallymesh::erasure> orders_in(const execution& block) {
 // --- confirmation by the nodes
 
 block_height last_order_awaited_by_all(const mesh_facts& mesh, node_index party) {
-  const bool is_suspended = mesh.parties[party].host && !mesh.can_act(party);
-  return is_suspended ? UINT64_MAX : mesh.parties[party].moved_height;
+  return mesh.can_act(party) ? mesh.parties[party].moved_height : UINT64_MAX;
 }
 
-/// Whether a removed node may have been the only one that waited for a party's
-/// synchronisations. An attestation can be older than that removal, so it does not end the
-/// order. `finish` does, which a node sends when it has seen these synchronisations erase.
-static bool may_have_lost_host(const mesh_facts& mesh, block_height order) {
-  if (std::ranges::count(mesh.parties, node_role::retired, &mesh_facts::party::role) == 0)
-    return false;
-  for (node_index party = 0; party < mesh.parties.size(); ++party)
-    if (order <= last_order_awaited_by_all(mesh, party)) return true;
-  return false;
+std::int64_t removed_nodes(const mesh_facts& mesh) {
+  return std::ranges::count(mesh.parties, node_role::retired, &mesh_facts::party::role);
 }
 
-/// Ends the order if all present nodes have confirmed it.
-static result<bool, refusal> finish_if_all(transaction& tx, const value_list& key) {
-  for (const auto& each : tx.rules().mesh().parties) {
+/// A removed node may have been the only one that waited for some copies, and the certificate
+/// must name it. So attestations from before its removal do not end an order.
+static result<bool, refusal> have_all_attested(transaction& tx, const value_list& order) {
+  const auto& mesh = tx.rules().mesh();
+  const auto removed = removed_nodes(mesh);
+  for (const auto& each : mesh.parties) {
     if (!each.runs_node()) continue;
     TALLYMESH_TRY(const auto attested,
-                  tx.get(attestations_table, {key[0], key[1], key[2], each.name}));
-    if (!attested) return false;
+                  tx.get(attestations_table, {order[0], order[1], order[2], each.name}));
+    if (!attested || number_in(*attested, "removed_nodes") != removed) return false;
   }
-  TALLYMESH_CHECK(tx.put(
-      orders_table,
-      make_row({{"id", key[0]}, {"node", key[1]}, {"number", key[2]}, {"state", "done"}})));
   return true;
 }
 
-/// `attest` and `finish`. A signature is not verified here, but by whoever checks the erasure
-/// certificate.
-static result<void, refusal> act(transaction& tx, std::string_view action,
-                                 const value_map& arguments) {
+/// The signature is not verified here, but by whoever checks the erasure certificate.
+static result<void, refusal> store_attestation(transaction& tx, value_map row) {
   const auto& facts = tx.facts();
   if (facts.author.account != node_account || !facts.caller.empty())
-    return refuse(outcome::forbidden, action);
-  const value_list key{*find(arguments, "id"), *find(arguments, "node"),
-                       *find(arguments, "number")};
+    return refuse(outcome::forbidden, "attest");
+  const value_list key{*find(row, "id"), *find(row, "node"), *find(row, "number")};
   TALLYMESH_TRY(const auto ordered, tx.get(orders_table, key));
   if (!ordered) return refuse(outcome::not_found, "erasures");
-  if (action == "attest") {
-    auto row = arguments;
-    put(row, "by", std::string(facts.author.party));
-    put(row, "attested_ms", facts.time_ms);
-    TALLYMESH_CHECK(tx.put(attestations_table, row));
-    const auto height = static_cast<block_height>(number_in(*ordered, "height"));
-    if (may_have_lost_host(tx.rules().mesh(), height)) return {};
-  }
-  TALLYMESH_TRY(const auto finished, finish_if_all(tx, key));
-  if (action == "finish" && !finished) return refuse(outcome::wrong_state, "erasures");
-  return {};
+  if (text_in(*ordered, "state") == "done") return {}; // its certificate is final
+  if (find(row, "places") == nullptr) put(row, "places", value());
+  put(row, "by", std::string(facts.author.party));
+  put(row, "attested_ms", facts.time_ms);
+  TALLYMESH_CHECK(tx.put(attestations_table, row));
+  TALLYMESH_TRY(const bool is_done, have_all_attested(tx, key));
+  if (!is_done) return {};
+  return tx.put(
+      orders_table,
+      make_row({{"id", key[0]}, {"node", key[1]}, {"number", key[2]}, {"state", "done"}}));
+}
+
+static result<void, refusal> act(transaction& tx, std::string_view action,
+                                 const value_map& arguments) {
+  return action == "attest" ? store_attestation(tx, arguments)
+                            : act_on_copy(tx, action, arguments);
 }
 
 builtin contract() { return {.name = "erasure", .source = erasure_source, .perform = act}; }

@@ -34,12 +34,14 @@ tallymesh::erasure order_of(const value_map& row);
 /// The orders that a block has given.
 std::vector<tallymesh::erasure> orders_in(const execution& block);
 
-/// All nodes wait for the synchronisations of this party, for the orders up to the result.
+/// All nodes wait for the copies of this party, for the orders up to the result.
 ///
 /// A host answers for its parties. But a party can move from a host that has not confirmed an
 /// order to one that has, and a suspended party has no host that could confirm. Then nobody
 /// would wait for it, and the order would be done while its database has the row.
 block_height last_order_awaited_by_all(const mesh_facts& mesh, node_index party);
+/// A node attests an open order again when this number has changed.
+std::int64_t removed_nodes(const mesh_facts& mesh);
 
 builtin contract();
 

@@ -6,7 +6,9 @@ local name = text{max=64, min=1}
 local number = int64{min=0}
 local order = { id = bytes{max=16, min=16}, node = name, number = number }
 local fields = text{max=32768, min=1} -- names, with spaces between them
-local syncs = text{max=4096, min=1} -- a line for each synchronisation that the node has waited for
+local places = text{max=65536, min=1} -- a line for each former member, and each copy that the node has waited for
+local contracts, tables = text{max=4096, min=1}, text{max=65536} -- with spaces between them
+local copy_kind, outcome = one_of{"database", "files", "topics"}, one_of{"erased", "kept"}
 
 return {
   contract = "erasure", version = 1,
@@ -32,9 +34,33 @@ return {
     attestations = {
       key = { "id", "node", "number", "by" },
       fields = { id = order.id, node = order.node, number = order.number, by = name,
-                 signature = bytes{max=64, min=64}, attested_ms = number, syncs = optional(syncs) },
+                 signature = bytes{max=64, min=64}, attested_ms = number, places = optional(places),
+                 removed_nodes = number }, -- how many the node knew of
       index = { {"id"} },
       read = everyone,
+    },
+    -- The databases, files and topics that `tally sync` connects to the chain.
+    copies = {
+      key = { "party", "name" },
+      fields = { party = name, name = name, account = name, kind = copy_kind, contracts = contracts,
+                 -- Its account sets these. The instance tells databases with the same file apart.
+                 instance = optional(name), tables = optional(tables), -- each as TABLE:HEIGHT, since when it has it
+                 state = one_of{"active", "ended", "removed"}, -- removed: ended by `tally sync remove`
+                 ended_by = optional(text{max=130}) },
+      index = { {"party"} },
+      read = everyone,
+    },
+    -- What a copy has done about the orders of the operation at this place.
+    confirmations = {
+      key = { "party", "name", "height", "position" },
+      fields = { party = name, name = name, height = number, position = number, result = outcome, why = text{max=100} },
+      read = everyone,
+    },
+    -- It shows the nodes when they must look again at the orders that wait for a party.
+    confirmation_counts = {
+      key = { "party" },
+      fields = { party = name, count = number },
+      read = {},
     },
     -- The last erasure of each row, by a digest of its table and key.
     erased_rows = {
@@ -60,11 +86,20 @@ return {
     },
   },
   actions = {
-    -- By a node itself, once it and its synchronisations have erased. Done when every voter and observer has.
+    -- By a node itself, once it and its copies have erased, and again if a node is removed meanwhile.
+    -- Done when every voter and observer has.
     attest = { may = everyone, params = {
       id = order.id, node = order.node, number = order.number,
-      signature = bytes{max=64, min=64}, syncs = optional(syncs) } },
-    -- By a voter, when the last node that had not confirmed was removed.
-    finish = { may = everyone, params = { id = order.id, node = order.node, number = order.number } },
+      signature = bytes{max=64, min=64}, places = optional(places), removed_nodes = number } },
+    -- By an administrator of the party, or of its host. Certificates name an ended copy, but not a destroyed one.
+    register_copy = { may = everyone, params = {
+      party = optional(name), name = name, account = name, kind = copy_kind, contracts = contracts } },
+    end_copy = { may = everyone, params = { party = optional(name), name = name, state = one_of{"ended", "removed", "destroyed"} } },
+    -- By the account of a copy, before it reads or sends a row of these tables.
+    start_copy = { may = everyone, params = { name = name, instance = name, tables = tables } },
+    -- By the account of a copy. Each order stands for all orders of its operation.
+    confirm = { may = everyone, params = { name = name, instance = name, erasures = list{
+      record{ id = order.id, node = order.node, number = order.number, result = outcome, why = optional(text{max=100}) },
+      min=1, max=200 } } },
   },
 }

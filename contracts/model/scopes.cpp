@@ -105,6 +105,7 @@ account_scope scope_of_action(std::string_view contract, std::string_view action
   // These concern rows of other contracts, and check the scope for those.
   if (contract == "reconciliation") return {action == "certify" ? read : write};
   if (contract == "distribution") return {action == "report_sync" ? read : write};
+  if (contract == "erasure" && (action == "start_copy" || action == "confirm")) return {read};
   return {write, std::string(contract)};
 }
 

@@ -198,6 +198,13 @@ BOOST_DESCRIBE_STRUCT(erasure_report, (),
                       (rows, files, is_rewriting, awaits_backup, awaits_archive, copied_percent,
                        lack_of_space))
 
+/// An erasure whose certificate waits. The places are named as the certificate does.
+struct open_erasure_report {
+  std::string operation, waiting, excepted;
+  std::int64_t age_ms = 0;
+};
+BOOST_DESCRIBE_STRUCT(open_erasure_report, (), (operation, waiting, excepted, age_ms))
+
 /// What a change of the mesh version needs from a node.
 struct upgrade_report {
   struct peer {
@@ -247,6 +254,7 @@ struct tree_report {
   std::vector<sync_report> syncs;
   std::vector<encrypted_field_report> encryption; ///< only what needs attention
   erasure_report erasure;
+  std::vector<open_erasure_report> open_erasures; ///< the oldest one for each list of places
   upgrade_report upgrade;
   std::string audit_problem; ///< why the audit log cannot be written; empty if it can
   std::vector<usage_report> usage;
@@ -257,7 +265,7 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, stale_tokens, syncs, encryption, erasure, upgrade,
+                       expiring, stale_tokens, syncs, encryption, erasure, open_erasures, upgrade,
                        audit_problem, usage, contradicting, process, actors))
 
 // --- links

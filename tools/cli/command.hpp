@@ -18,6 +18,7 @@ enum class exit_code : int {
   ok = 0,
   differs = 1, ///< copies differ, the mesh refused something, or there is no such row
   failed = 2,  ///< the command could not be completed; stderr says why
+  partial = 3, ///< an erasure is complete, except for places that it cannot reach
   usage = 64,  ///< invalid command line
 };
 

@@ -62,6 +62,7 @@ add_library(tallymesh_sync STATIC
   adoption/table_drafts.cpp
   chain.cpp
   chain_reports.cpp
+  copy_registration.cpp
   feed.cpp
   local_database.cpp
   operation_text.cpp

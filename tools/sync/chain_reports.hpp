@@ -1,8 +1,9 @@
-// What synchronisations say about themselves on the chain: writers for the status of their
-// partners, and readers for the certificates of erasures. Reports to a gateway would not reach
-// other nodes. Errors are those of the gateway. One thread.
+// What synchronisations say about themselves on the chain, for the status of their partners and
+// for a hand-over. Reports to a gateway would not reach other nodes. Errors are those of the
+// gateway. One thread.
 #pragma once
 
+#include "tools/sync/copy_registration.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {
@@ -18,35 +19,24 @@ std::set<std::string> received_tables(const settings& file);
 /// Writes to the chain only if something has changed; for a writer also every ten minutes.
 class chain_reporter {
 public:
-  /// `instance`: of the database or the folder, since two can have files with the same name.
-  explicit chain_reporter(std::string instance = {}) : instance_(std::move(instance)) {}
+  /// `name`: of the copy, since two databases can have files with the same name.
+  explicit chain_reporter(std::string name) : name_(std::move(name)) {}
 
-  /// Makes a reader known before it gets a row. It does not wait long for a mesh that is down.
-  /// Errors: only bad_config, if the chain refuses to know it.
-  result<void> announce(const settings& file, chain_view& chain);
-  /// `erased_through`: the target has carried out all erasures up to this height. Without a
-  /// state, it stays what it was.
-  result<void> report(const settings& file, chain_view& chain,
-                      std::optional<writer_state> state, std::uint64_t erased_through = 0);
-  /// `keeps_rows`: the target still has those of the tables that it has received.
-  result<void> report_removal(const settings& file, chain_view& chain, bool keeps_rows);
+  /// It does not wait long for a mesh that is down.
+  result<void> report(const settings& file, chain_view& chain, writer_state state);
 
 private:
-  result<void> read_last_report(const settings& file, chain_view& chain);
-  result<bool> has_new_erasures(chain_view& chain, std::uint64_t through);
+  result<void> read_last_report(chain_view& chain);
 
-  std::string instance_, name_;
-  std::optional<writer_state> state_; ///< removed: the chain has no report of one that exists
-  std::string contracts_, tables_, kept_;
-  bool is_signed_off_ = false, has_dropped_rows_ = false;
+  std::string name_;
+  std::optional<writer_state> state_; ///< removed: the chain has no report
+  std::string contracts_, tables_;
   std::int64_t time_ms_ = 0;
-  std::uint64_t erased_through_ = 0, checked_through_ = 0;
 };
 
-/// Tells the gateway and the chain, as far as they answer. `keeps_rows`: the target stays, so
-/// erasures wait for it until an administrator signs it off.
-void report_removal(const settings& file, client::connection node, std::string instance,
-                    bool keeps_rows);
+/// Tells the gateway and the chain, and ends the copy. Returns a note for the user, or nothing.
+std::string report_removal(const settings& file, client::connection node,
+                           const std::string& instance, remains left);
 
 /// By account, what is wrong with the writers of the tables that receive.
 result<std::map<std::string, std::string>> idle_writers(const plan& planned, chain_view& chain);

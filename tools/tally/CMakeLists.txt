@@ -19,12 +19,14 @@ target_link_libraries(tallymesh_tally
 add_executable(tally
   commands/admin/account.cpp
   commands/admin/console.cpp
+  commands/admin/copy.cpp
   commands/admin/encryption.cpp
   commands/admin/status.cpp
   commands/audit/audit.cpp
   commands/audit/certificate.cpp
   commands/audit/compare.cpp
   commands/audit/discrepancies.cpp
+  commands/audit/erasure_certificate.cpp
   commands/audit/proof.cpp
   commands/audit/reconcile.cpp
   commands/contract/contract.cpp

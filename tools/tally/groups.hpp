@@ -15,6 +15,7 @@ void add_changes(command& program);
 void add_compare(command& program);
 void add_console(command& program);
 void add_contract(command& program);
+void add_copy(command& program);
 void add_deliveries(command& program);
 void add_discrepancies(command& program);
 void add_encryption(command& program);

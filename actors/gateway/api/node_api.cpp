@@ -34,10 +34,11 @@ result<void> check_role(const backend& node,
   return make_error(errc::unavailable, "this node is leaving the mesh; use another node");
 }
 
-/// An auditor can only order certificates, and make its own copies known to them.
+/// An auditor can only order certificates, and run a synchronisation that receives.
 bool is_open_to_auditors(std::string_view contract, std::string_view action) {
   return (contract == "reconciliation" && action == "certify")
-         || (contract == "distribution" && action == "report_sync");
+         || (contract == "distribution" && action == "report_sync")
+         || (contract == "erasure" && (action == "start_copy" || action == "confirm"));
 }
 
 /// An administrator could take the role off anyway.

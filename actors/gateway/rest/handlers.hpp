@@ -5,6 +5,7 @@
 #include "actors/gateway/routing/route.hpp"
 #include "messages/api/accounts.hpp"
 #include "messages/api/chain.hpp"
+#include "messages/api/erasures.hpp"
 #include "messages/api/events.hpp"
 #include "messages/api/local_data.hpp"
 #include "messages/api/node.hpp"
@@ -44,6 +45,9 @@ sync_handler<api::block> get_block;
 sync_handler<api::block_page> get_blocks;
 sync_handler<api::epoch_page> get_epochs;
 sync_handler<api::trace> get_trace;
+
+// erasures.cpp
+sync_handler<api::erasure_certificate> get_erasure;
 
 // proofs.cpp
 sync_handler<api::proof_text> get_operation_proof, get_row_proof;

@@ -1,5 +1,6 @@
 // Metrics in the text format of Prometheus 0.0.4.
 #include "actors/gateway/routing/route.hpp"
+#include "actors/runtime/tables/erasure_reader.hpp"
 #include "messages/base/clock.hpp"
 
 #include <cstdio>
@@ -49,6 +50,25 @@ std::string cpu_seconds() {
 }
 
 } // namespace
+
+static void write_awaited_places(metric_writer& out, const backend& node) {
+  using contracts::erasure::place_state;
+  const auto open = node::erasure_reader(node.ledger, node.rules()).open_operations();
+  if (!open) return;
+  std::map<std::string, std::int64_t> oldest_ms; // by labels
+  for (const auto& operation : *open)
+    for (const auto& place : operation.places.places())
+      if (place.state == place_state::waiting)
+        oldest_ms.emplace("kind=\"" + std::string(to_string(place.kind)) + "\",place=\""
+                              + place.name + "\"",
+                          operation.ordered_ms);
+  out.family("erasure_waiting_seconds", "gauge",
+             "Age of the oldest erasure that waits for this node or copy.");
+  for (const auto& [labels, ordered_ms] : oldest_ms)
+    out.sample("erasure_waiting_seconds",
+               std::to_string(std::max<std::int64_t>(wall_clock_ms() - ordered_ms, 0) / 1000),
+               labels);
+}
 
 static void write_comparisons(metric_writer& out, const std::vector<api::comparison>& all) {
   const auto family = [&](std::string_view name, std::string_view help, auto amount_of) {
@@ -221,6 +241,7 @@ result<response> get_metrics(const call& handled) {
   write_comparisons(out, visible(node.comparisons->all()));
   write_syncs(out, visible(node.syncs->all()));
   write_usage(out, node.usage());
+  write_awaited_places(out, node);
   if (!caller.is_hosted()) write_expiries(out, node.expiries());
   if (const auto entries = node.ledger.unmerged_entries())
     out.gauge("unmerged_index_entries", *entries,

@@ -51,6 +51,7 @@ public:
     for (const auto& each : nodes_)
       each.is_voter ? look_at(each) : look_at_observer(each);
     look_at_usage();
+    look_at_open_erasures();
     look_at_history();
     look_at_fences();
     look_at_links();
@@ -166,6 +167,20 @@ private:
           {{"percent", now.copied_percent}, {"files", now.files}});
     else if (now.files > 0 && now.rows == 0)
       add(weight::note, x.name, "erasure_waits", {});
+  }
+
+  /// All nodes read them from the same tables, so the newest report is enough.
+  void look_at_open_erasures() {
+    const auto newest = std::ranges::max_element(
+        nodes_, {}, [](const node_facts& x) { return x.tree.height; });
+    if (newest == nodes_.end()) return;
+    for (const auto& open : newest->tree.open_erasures) {
+      add(weight::note, "", "erasure_open",
+          {{"operation", open.operation}, {"places", open.waiting}, {"for_ms", open.age_ms}});
+      if (!open.excepted.empty())
+        add(weight::note, "", "erasure_excepts",
+            {{"operation", open.operation}, {"places", open.excepted}});
+    }
   }
 
   void look_at_upgrade(const node_facts& x) {

@@ -98,6 +98,11 @@ constexpr wording wordings[] = {
      "it again"},
     {"erasure_awaits_archive",
      "is removing erased data from its archive, unless a backup runs"},
+    {"erasure_open", "the erasure {operation} has been waiting for {for_ms} for {places}",
+     "nodes continue by themselves. For a copy, see `tally sync status` there; if it is gone, "
+     "an administrator of its party runs `tally copy end PARTY/NAME`"},
+    {"erasure_excepts", "the erasure {operation} will not reach {places}",
+     "`tally erase --certificate {operation}` says why"},
     {"erasure_rows", "is erasing the history of rows: {rows} left"},
     {"erasure_waits", "collects erasures for the next rewrite of its files",
      "it confirms them afterwards; `erasure.rewrite_interval_ms` sets the pause"},

@@ -2,7 +2,7 @@
 
 #include "actors/contract_executor/erasure_index.hpp"
 #include "actors/maintenance/stores/erasure_round.hpp"
-#include "contracts/builtin/distribution.hpp"
+#include "actors/runtime/tables/erasure_reader.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/members.hpp"
 #include "messages/results/erasure_place.hpp"
@@ -102,13 +102,7 @@ struct order {
   erasure request;
 };
 
-/// If not 0, this node finishes the orders that all present nodes have attested.
-std::ptrdiff_t removed_nodes(const contracts::mesh_facts& mesh) {
-  return std::ranges::count(mesh.parties, contracts::node_role::retired,
-                            &contracts::mesh_facts::party::role);
-}
-
-/// The height of the last order for which `self` waits for the synchronisations of a party.
+/// The height of the last order for which `self` waits for the copies of a party.
 block_height last_awaited_order(const contracts::mesh_facts& mesh, node_index self,
                                 node_index party) {
   return mesh.host_of(party) == self
@@ -116,75 +110,23 @@ block_height last_awaited_order(const contracts::mesh_facts& mesh, node_index se
              : contracts::erasure::last_order_awaited_by_all(mesh, party);
 }
 
-/// `row`: of distribution.syncs.
-local_sync sync_of(const contracts::row_view& row, bool is_own) {
-  const auto at_party = is_own ? "" : "@" + std::string(row.text("party"));
-  local_sync sync{.name = std::string(row.text("account")) + at_party + "/"
-                          + std::string(row.text("name")),
-                  .tables = std::string(row.text("tables")),
-                  .kept = std::string(row.text("kept")),
-                  .signed_off_by = std::string(row.text("signed_off_by")),
-                  .erased_through = static_cast<block_height>(row.number("erased_through"))};
-  if (auto& by = sync.signed_off_by; !by.empty() && by.find('@') == by.npos) by += at_party;
-  return sync;
-}
-
-std::vector<local_sync> local_syncs(const node::context& context) {
+result<awaited_copies> read_awaited_copies(const node::context& context) {
   const auto rules = context.in_force.look();
   const auto& mesh = rules->mesh();
-  const auto& table = *rules->find_table(contracts::distribution::syncs_table);
-  std::vector<local_sync> syncs;
+  const node::erasure_reader reader(*context.ledger, rules);
+  awaited_copies awaited{.removed_nodes = contracts::erasure::removed_nodes(mesh)};
   for (node_index party = 0; party < mesh.parties.size(); ++party) {
     const auto last_order = last_awaited_order(mesh, context.self(), party);
     if (last_order == 0) continue;
-    const auto add = [&](bytes_view, const storage::stored_row& stored) {
-      if (!stored.row) return true;
-      auto sync = sync_of(contracts::row_view(*stored.row), party == context.self());
-      sync.last_order = last_order;
-      sync.has_left = party != context.self() && mesh.parties[party].has_left();
-      if (!sync.kept.empty() || (!sync.tables.empty() && sync.erased_through < last_order))
-        syncs.push_back(std::move(sync));
-      return true;
-    };
-    const value name = mesh.parties[party].name;
-    const auto keys = contracts::keys_with(contracts::encode_key(table, table.key, {&name, 1}));
-    if (const auto read =
-            context.ledger->tables.walk_rows(table.full_name, {keys.from, keys.to}, add);
-        !read)
-      node::end_process(read.error(), "ledger");
+    const auto& name = mesh.parties[party].name;
+    TALLYMESH_TRY(auto copies, reader.copies(name));
+    for (auto& copy : copies)
+      awaited.copies.push_back({std::move(copy), last_order, mesh.parties[party].has_left()});
+    TALLYMESH_TRY(const auto counted,
+                  reader.row(contracts::erasure::confirmation_counts_table, {name}));
+    if (counted) awaited.confirmations += contracts::number_in(*counted, "count");
   }
-  // If the list of an attestation is cut, it must still have these.
-  std::stable_partition(syncs.begin(), syncs.end(), [](const local_sync& sync) {
-    return !sync.signed_off_by.empty() || !sync.kept.empty() || sync.has_left;
-  });
-  return syncs;
-}
-
-/// A line for each one that has the table. Nothing while one has not carried out the order.
-std::optional<std::string> syncs_text(std::span<const local_sync> syncs, const erasure& order) {
-  using contracts::distribution::kept_mark, contracts::distribution::reads_table;
-  constexpr std::size_t max_text_bytes = 3700; // erasure.lua, less the longest line
-  const auto keeps = " " + std::string(kept_mark);
-  std::string text, state_of_rest;
-  std::size_t left_out = 0;
-  for (const auto& sync : syncs) {
-    const bool reads = reads_table(sync.tables, order.table),
-               has_kept = reads_table(sync.kept, order.table);
-    if ((!reads && !has_kept) || order.height > sync.last_order) continue;
-    const bool is_behind = reads && sync.erased_through < order.height;
-    const bool is_signed_off = is_behind && !sync.signed_off_by.empty();
-    if (is_behind && !is_signed_off && !sync.has_left) return std::nullopt;
-    const auto state = is_signed_off           ? " " + sync.signed_off_by
-                       : is_behind || has_kept ? keeps
-                                               : "";
-    if (text.size() <= max_text_bytes) {
-      text += sync.name + state + "\n";
-      continue;
-    }
-    ++left_out;
-    if (!state.empty()) state_of_rest = keeps;
-  }
-  return left_out == 0 ? text : text + "+" + std::to_string(left_out) + state_of_rest + "\n";
+  return awaited;
 }
 
 /// Finds the orders that this node cannot confirm yet, because its files have an operation that
@@ -240,17 +182,15 @@ public:
   /// It keeps the key of an order in `postponed` from when deferred writes delay it, until
   /// this node has confirmed it.
   confirmer(const node::context& context, block_height cleared_through,
-            std::set<bytes>& postponed, std::span<const local_sync> syncs)
+            std::set<bytes>& postponed, const awaited_copies& awaited)
       : context_(context), ledger_(*context.ledger), rules_(context.in_force.look()),
         self_(context.config.node),
         orders_(*rules_->find_table(contracts::erasure::orders_table)),
-        attestations_(*rules_->find_table(contracts::erasure::attestations_table)),
-        deferred_(ledger_, cleared_through), postponed_(postponed), syncs_(syncs) {}
+        reader_(ledger_, rules_),
+        deferred_(ledger_, cleared_through), postponed_(postponed), awaited_(awaited) {}
 
-  /// For the orders that this node has not confirmed yet, and those that wait only for removed
-  /// nodes.
+  /// For the orders that this node has not confirmed, or not since a node was removed.
   result<std::vector<owed>> unattested(const std::vector<bytes>& page) {
-    const bool may_finish = removed_nodes(rules_->mesh()) > 0;
     TALLYMESH_TRY(const bool has_unsearched, // S41.4
                   page.empty() ? false : context_.batches->has_batch_without_block());
     std::vector<owed> found;
@@ -261,22 +201,17 @@ public:
       const bool was_postponed = postponed_.erase(key) > 0;
       if (contracts::text_in(order.row, "state") != "ordered") continue;
       order.request = contracts::erasure::order_of(order.row);
-      TALLYMESH_TRY(const auto mine, has_attested(order, self_));
-      if (!mine) {
-        const auto syncs = syncs_text(syncs_, order.request);
-        if (!syncs) continue; // their next report begins a new search
-        const auto remain = deferred_.remain_of(order.request);
-        if (!remain && !storage::is_archived(remain.error())) return remain.error();
-        const bool must_wait = has_unsearched || !remain || *remain;
-        if (must_wait || was_postponed) postponed_.insert(key);
-        if (must_wait) continue;
-        TALLYMESH_TRY(auto attestation, attestation_of(order, *syncs));
-        found.push_back(std::move(attestation));
-      }
-      if (mine && may_finish && syncs_text(syncs_, order.request)) {
-        TALLYMESH_TRY(const auto complete, have_all_attested(order));
-        if (complete) found.push_back(operation_on(order, "finish"));
-      }
+      TALLYMESH_TRY(const auto mine, has_attested(order));
+      if (mine) continue;
+      TALLYMESH_TRY(const auto places, places_text(order.request));
+      if (!places) continue; // the next confirmation begins a new search
+      const auto remain = deferred_.remain_of(order.request);
+      if (!remain && !storage::is_archived(remain.error())) return remain.error();
+      const bool must_wait = has_unsearched || !remain || *remain;
+      if (must_wait || was_postponed) postponed_.insert(key);
+      if (must_wait) continue;
+      TALLYMESH_TRY(auto attestation, attestation_of(order, *places));
+      found.push_back(std::move(attestation));
     }
     return found;
   }
@@ -292,29 +227,28 @@ private:
     return std::move(*key);
   }
 
-  result<bool> has_attested(const order& x, const std::string& node) const {
+  result<bool> has_attested(const order& x) const {
     auto key = identity(x);
-    key.emplace_back(node);
-    TALLYMESH_TRY(const auto held,
-                  ledger_.tables.row(attestations_.full_name, encoded(attestations_, key)));
-    return held.row.has_value();
+    key.emplace_back(self_);
+    TALLYMESH_TRY(const auto row, reader_.row(contracts::erasure::attestations_table, key));
+    return row && contracts::number_in(*row, "removed_nodes") == awaited_.removed_nodes;
   }
 
-  result<bool> have_all_attested(const order& x) {
-    const auto& nodes = rules_->mesh().parties;
-    for (std::size_t i = 0; i < nodes.size(); ++i, awaited_ = (awaited_ + 1) % nodes.size()) {
-      if (!nodes[awaited_].runs_node()) continue;
-      TALLYMESH_TRY(const auto attested, has_attested(x, nodes[awaited_].name));
-      if (!attested) return false;
+  /// What the attestation names. Nothing while a copy has still to confirm the order.
+  result<std::optional<std::string>> places_text(const erasure& order) const {
+    using contracts::erasure::place_kind, contracts::erasure::place_state;
+    std::vector<contracts::erasure::place> places;
+    for (const auto& party : rules_->mesh().parties)
+      if (party.role == contracts::node_role::retired)
+        places.push_back({place_kind::former_member, party.name, place_state::excepted,
+                          "its node was removed, and no erasure reaches its disks"});
+    for (const auto& entry : awaited_.copies) {
+      if (order.height > entry.last_order) continue;
+      TALLYMESH_TRY(auto found, reader_.place_of(entry.copy, order));
+      if (found && found->state == place_state::waiting) return std::optional<std::string>();
+      if (found) places.push_back(std::move(*found));
     }
-    return true;
-  }
-
-  owed operation_on(const order& x, const char* action) const {
-    const auto key = identity(x);
-    return {"erasure", action,
-            contracts::make_row({{"id", key[0]}, {"node", key[1]}, {"number", key[2]}}),
-            to_hex(encoded(orders_, key))};
+    return std::optional(contracts::erasure::to_text(std::move(places)));
   }
 
   /// Whether the same operation has ordered the erasure with this number.
@@ -329,30 +263,32 @@ private:
     return other.height == x.request.height && other.position == x.request.position;
   }
 
-  result<owed> attestation_of(const order& x, const std::string& syncs) const {
+  result<owed> attestation_of(const order& x, const std::string& places) const {
     const auto number = contracts::number_in(x.row, "number");
     TALLYMESH_TRY(const auto has_previous, has_sibling(x, number - 1));
     TALLYMESH_TRY(const auto has_next, has_sibling(x, number + 1));
-    const auto* fields = find(x.row, "fields");
-    const erasure_place place{number, !has_previous, !has_next, fields ? fields->to_text() : "",
-                              syncs};
-    const auto keys = place.bind(signer_for(context_, x.row));
-    auto out = operation_on(x, "attest");
-    if (!syncs.empty()) put(out.arguments, "syncs", syncs);
-    put(out.arguments, "signature", contracts::raw_value(attest(keys, x.request).signed_by));
-    return out;
+    const erasure_place place{number, !has_previous, !has_next, places};
+    const auto signed_by = attest(place.bind(signer_for(context_, x.row)), x.request).signed_by;
+    const auto key = identity(x);
+    return owed{"erasure", "attest",
+                contracts::make_row({{"id", key[0]},
+                                     {"node", key[1]},
+                                     {"number", key[2]},
+                                     {"places", places.empty() ? value() : value(places)},
+                                     {"removed_nodes", awaited_.removed_nodes},
+                                     {"signature", contracts::raw_value(signed_by)}}),
+                to_hex(encoded(orders_, key)) + " " + std::to_string(awaited_.removed_nodes)};
   }
 
   const node::context& context_;
   storage::ledger& ledger_;
-  contracts::contract_set_ptr rules_; ///< holds the two tables below
+  contracts::contract_set_ptr rules_; ///< holds the table below
   const std::string& self_;
   const contracts::table& orders_;
-  const contracts::table& attestations_;
+  const node::erasure_reader reader_;
   deferred_writes deferred_;
   std::set<bytes>& postponed_;
-  const std::span<const local_sync> syncs_;
-  std::size_t awaited_ = 0; ///< checked first, because most orders wait for the same node
+  const awaited_copies& awaited_;
 };
 
 } // namespace
@@ -360,33 +296,48 @@ private:
 erasure_confirmations::erasure_confirmations() : open_(std::make_unique<open_orders>()) {}
 erasure_confirmations::~erasure_confirmations() = default;
 
-bool erasure_confirmations::is_searching(const node::context& context,
-                                         block_height cleared_through) const {
-  return searched_through_ != cleared_through || syncs_ != local_syncs(context)
-         || removed_nodes_ != removed_nodes(context.in_force.look()->mesh());
+bool erasure_confirmations::is_searching(block_height cleared_through) const {
+  return searched_through_ != cleared_through || again_ || awaited_ != awaited_before_;
+}
+
+// An order that waits for a copy is passed over, and must be visited again after that copy has
+// confirmed. If each confirmation restarted the search, one busy copy could keep the node from
+// ever reaching the later orders. So a second search runs beside the first one, and always to
+// its end.
+result<void> erasure_confirmations::turn_page(const node::context& context,
+                                              block_height cleared_through, std::size_t limit) {
+  if (!again_ && awaited_ != awaited_before_) {
+    again_ = std::make_unique<open_orders>();
+    again_through_ = cleared_through;
+    awaited_before_ = awaited_;
+  }
+  const auto share = std::max<std::size_t>(again_ ? limit / 2 : limit, 1);
+  TALLYMESH_TRY(page_, open_->next_page(context, cleared_through, share));
+  if (page_.empty()) searched_through_ = cleared_through;
+  if (!again_) return {};
+  TALLYMESH_TRY(const auto repeated,
+                again_->next_page(context, std::min(again_through_, cleared_through), share));
+  if (repeated.empty()) again_.reset();
+  for (const auto& key : repeated)
+    if (std::ranges::count(page_, key) == 0) page_.push_back(key);
+  return {};
 }
 
 result<std::vector<owed>> erasure_confirmations::due(const node::context& context,
                                                      block_height cleared_through,
                                                      std::size_t limit) {
-  const auto removed = removed_nodes(context.in_force.look()->mesh());
-  if (auto syncs = local_syncs(context); removed != removed_nodes_ || syncs != syncs_) {
-    removed_nodes_ = removed;
-    syncs_ = std::move(syncs);
-    *open_ = {};
-    searched_through_.reset();
-  }
+  TALLYMESH_TRY(awaited_, read_awaited_copies(context));
+  if (!awaited_before_) awaited_before_ = awaited_;
   if (limit == 0) return std::vector<owed>{};
-  confirmer orders(context, cleared_through, postponed_, syncs_);
+  confirmer orders(context, cleared_through, postponed_, *awaited_);
   TALLYMESH_TRY(auto found,
                 orders.unattested(std::vector<bytes>(postponed_.begin(), postponed_.end())));
   if (found.size() > limit / 2) found.erase(std::next(found.begin(), limit / 2), found.end());
-  if (!found.empty() || !is_searching(context, cleared_through)) return found;
+  if (!found.empty() || !is_searching(cleared_through)) return found;
   TALLYMESH_TRY(found, orders.unattested(page_));
   if (!found.empty()) return found;
   // All duties share the limit of operations that are under way.
-  TALLYMESH_TRY(page_, open_->next_page(context, cleared_through, limit / 2));
-  if (page_.empty()) searched_through_ = cleared_through;
+  TALLYMESH_CHECK(turn_page(context, cleared_through, limit / 2));
   return orders.unattested(page_);
 }
 

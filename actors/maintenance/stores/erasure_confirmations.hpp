@@ -3,19 +3,24 @@
 #pragma once
 
 #include "actors/maintenance/duty.hpp"
+#include "contracts/builtin/copies.hpp"
 
 #include <set>
 
 namespace tallymesh::maintenance {
 
-/// If this synchronisation reads a table, the node confirms an erasure after it.
-struct local_sync {
-  std::string name; ///< "erp/sync" of the node itself, "erp@mall/sync" of another party
-  std::string tables, kept, signed_off_by;
-  block_height erased_through = 0;
-  block_height last_order = UINT64_MAX; ///< later orders are up to the party's present host
-  bool has_left = false;                ///< it cannot report, so it is named but not awaited
-  bool operator==(const local_sync&) const = default;
+/// All that can let a node attest an order that has waited for others.
+struct awaited_copies {
+  struct entry {
+    contracts::erasure::copy copy;
+    block_height last_order = 0; ///< later orders are up to the party's present host
+    bool has_left = false;
+    bool operator==(const entry&) const = default;
+  };
+  std::vector<entry> copies{};
+  std::int64_t confirmations = 0; ///< of their parties, ever
+  std::int64_t removed_nodes = 0;
+  bool operator==(const awaited_copies&) const = default;
 };
 
 class erasure_confirmations {
@@ -26,21 +31,24 @@ public:
   /// As duty::look, for the orders up to `cleared_through`.
   result<std::vector<owed>> due(const node::context& context, block_height cleared_through,
                                 std::size_t limit);
-  /// True until all open orders were checked since the last rewrite, or change of nodes or of
-  /// the synchronisations that this node waits for.
-  bool is_searching(const node::context& context, block_height cleared_through) const;
+  /// True until all open orders were checked since the last rewrite, and since the last change
+  /// of `awaited_copies` that `due` has seen.
+  bool is_searching(block_height cleared_through) const;
   /// Some orders wait for deferred operations, and so for a later rewrite.
   bool has_postponed() const { return !postponed_.empty(); }
 
 private:
   class open_orders;
-  std::unique_ptr<open_orders> open_;
+  result<void> turn_page(const node::context& context, block_height cleared_through,
+                         std::size_t limit);
+
+  std::unique_ptr<open_orders> open_;            ///< visits each order once
   std::vector<bytes> page_;                      ///< the orders that are being confirmed
   std::set<bytes> postponed_;                    ///< of earlier pages
   std::optional<block_height> searched_through_; ///< `open_` has no more up to this height
-  // When `open_` began:
-  std::ptrdiff_t removed_nodes_ = 0;
-  std::vector<local_sync> syncs_;
+  std::unique_ptr<open_orders> again_;           ///< visits those that have waited; can be null
+  block_height again_through_ = 0;
+  std::optional<awaited_copies> awaited_, awaited_before_; ///< now, and when `again_` began
 };
 
 } // namespace tallymesh::maintenance

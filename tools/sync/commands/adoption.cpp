@@ -7,6 +7,7 @@
 #include "tools/sync/adoption/generators.hpp"
 #include "tools/sync/adoption/next_version.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/copy_registration.hpp"
 #include "tools/sync/kafka/topic_samples.hpp"
 #include "tools/sync/planning/column_fit.hpp"
 #include "tools/sync/planning/created_tables.hpp"
@@ -184,9 +185,10 @@ struct first_options : file_options {
   }
 
   result<void> write(examined& both, findings& found) {
-    TALLYMESH_TRY(const auto note, account.establish(file, both.chain, both.planned.tables));
-    if (!note.empty()) found.notes.push_back(note);
     TALLYMESH_TRY(const auto state, both.local.state());
+    TALLYMESH_TRY(const auto notes,
+                  account.establish(file, both.chain, state.instance, both.planned.tables));
+    append(found.notes, notes);
     for (auto& table : file.tables) // R3.1
       if (const auto* binding = both.planned.of_local(table.local);
           binding != nullptr && state.table(table.local).columns.empty()) {
@@ -1068,6 +1070,8 @@ outcome accept(settings file, const accept_options& options, const invocation& a
         configs::replace_file(file.path + ".old", old_text)); // it can have comments
     TALLYMESH_CHECK(write_file(file));
     found.written = {file.path};
+    TALLYMESH_TRY(const auto note, register_copy(file, both.chain, state.instance));
+    if (!note.empty()) found.notes.push_back(note);
     return {};
   };
   const auto record = [&](const auto& events) -> result<void> {

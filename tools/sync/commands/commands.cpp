@@ -181,8 +181,10 @@ outcome init(init_options options, const invocation& args) {
     TALLYMESH_CHECK(propose_columns(table, both.local, both.chain));
   }
   if (file.kafka) file.kafka->transaction_topic = both.local.topics().usual_transaction_topic();
-  TALLYMESH_TRY(const auto note, options.account.establish(file, both.chain));
-  if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
+  TALLYMESH_TRY(const auto state, both.local.state());
+  TALLYMESH_TRY(const auto notes, options.account.establish(file, both.chain, state.instance));
+  for (const auto& note : args.json() ? std::vector<std::string>() : notes)
+    std::cout << printable(note) << '\n';
   TALLYMESH_TRY(const auto written, write_file(file));
   if (!args.json()) std::cout << "wrote " << printable(file.path) << "\n\n";
   TALLYMESH_TRY(const auto ready, examined::open(written));
@@ -972,13 +974,12 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   std::error_code absent;
   for (const auto* suffix : {"", "-wal", "-shm", "-tally"})
     if (file.has_state_file()) std::filesystem::remove(file.state_path() += suffix, absent);
-  const bool keeps_rows = std::ranges::any_of(file.tables, [&](const table_settings& table) {
-    return table.receives() && !(table.is_mirror() && options.with_mirrors);
-  });
-  if (has_report) report_removal(file, std::move(*node), state.instance, keeps_rows);
-  if (has_report && keeps_rows && !args.json())
-    std::cout << "the database keeps the rows that it has received, so erasures wait until an "
-                 "administrator runs `tally erase --sign-off ACCOUNT/NAME`\n";
+  const bool drops_all =
+      options.with_mirrors && std::ranges::all_of(file.tables, &table_settings::is_mirror);
+  const auto note = has_report ? report_removal(file, std::move(*node), state.instance,
+                                                drops_all ? remains::nothing : remains::rows)
+                               : "";
+  if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   if (args.json()) print_json(json::object{{"steps", done}});
   return exit_code::ok;
 }

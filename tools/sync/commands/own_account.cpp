@@ -3,6 +3,7 @@
 #include "tools/client/declaration.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/sync/commands/screens.hpp"
+#include "tools/sync/copy_registration.hpp"
 
 #include <algorithm>
 
@@ -89,7 +90,17 @@ result<void> own_account::prepare(const place& administrator, const std::string&
   return {};
 }
 
-result<std::string> own_account::establish(settings& file, chain_view& chain,
+result<std::vector<std::string>>
+own_account::establish(settings& file, chain_view& chain, const std::string& instance,
+                       std::span<const table_binding> planned) const {
+  std::vector<std::string> notes(2);
+  TALLYMESH_TRY(notes[0], grant(file, chain, planned));
+  TALLYMESH_TRY(notes[1], register_copy(file, chain, instance, administrator_));
+  std::erase(notes, "");
+  return notes;
+}
+
+result<std::string> own_account::grant(settings& file, chain_view& chain,
                                            std::span<const table_binding> planned) const {
   if (!administrator_) return std::string();
   TALLYMESH_TRY(const auto needed, needed_scopes(file, chain, planned));

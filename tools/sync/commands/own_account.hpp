@@ -16,13 +16,17 @@ public:
   result<void> prepare(const place& administrator, const std::string& new_name,
                        chain_view& chain);
 
-  /// Adds the account or grants the missing scopes, and puts a new token into `file`. Returns a
-  /// note for the user; empty if nothing was done. `planned`: if known, it tells which fields
-  /// are shared. Errors: refused, and those of a connection.
-  result<std::string> establish(settings& file, chain_view& chain,
-                                std::span<const table_binding> planned = {}) const;
+  /// Adds the account or grants the missing scopes, puts a new token into `file`, and registers
+  /// the copy. Returns notes for the user. `instance`: see register_copy. `planned`: if known,
+  /// it tells which fields are shared. Errors: refused, and those of a connection.
+  result<std::vector<std::string>> establish(settings& file, chain_view& chain,
+                                             const std::string& instance,
+                                             std::span<const table_binding> planned = {}) const;
 
 private:
+  result<std::string> grant(settings& file, chain_view& chain,
+                            std::span<const table_binding> planned) const;
+
   std::optional<client::http_target> administrator_;
   std::string name_;
   std::optional<contracts::scope_set> present_scopes_; ///< none if the account is new

@@ -89,6 +89,9 @@ public:
       log_line("the mesh was recovered after height " + std::to_string(recovered->kept_height)
                + (recovered->lossless ? ", without a loss" : "; sending lost changes again"));
     TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
+    TALLYMESH_TRY(const auto set_up_state, local_.state());
+    TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, set_up_state.instance));
+    reporter_.emplace(copy_->name());
     TALLYMESH_CHECK(look_for_lost_rows());
 
     newest_plan_ = plan_;
@@ -96,8 +99,6 @@ public:
     TALLYMESH_TRY(source_, open_source(file_, plan_, local_, chain_));
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
-    reporter_.emplace(state.instance);
-    TALLYMESH_CHECK(reporter_->announce(file_, chain_));
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
 
     TALLYMESH_CHECK(send_initial_load());
@@ -273,17 +274,24 @@ private:
     if (!reporter_) { // the start has failed
       const auto stored = local_.state();
       if (!stored || !stored->is_set_up()) return;
-      reporter_.emplace(stored->instance);
+      const auto copy = copy_registration::find(file_, chain_, stored->instance);
+      if (!copy || !*copy) return;
+      reporter_.emplace((*copy)->name());
     }
     const bool is_paused =
         last_status_.holds_local_changes() || !plan_.can_send
         || std::ranges::any_of(plan_.blocked, &table_settings::sends, &table_binding::settings);
-    const auto erased_through = erased_height();
     std::ignore = reporter_->report(file_, chain_,
                                     is_paused                         ? writer_state::paused
                                     : state == process_state::stopped ? writer_state::stopped
-                                                                      : writer_state::running,
-                                    erased_through ? *erased_through : 0);
+                                                                      : writer_state::running);
+    std::ignore = confirm_erasures();
+  }
+
+  result<void> confirm_erasures() {
+    if (!copy_) return {};
+    TALLYMESH_TRY(const auto height, erased_height());
+    return copy_->confirm_through(chain_, height);
   }
 
   /// The height up to which the database has carried out all erasures; 0 if it is unknown.
@@ -557,6 +565,7 @@ private:
   std::vector<api::sync_report::outcome> outcomes_; ///< for the next report
   std::optional<progress> load_bar_;
   std::string loading_, delay_, last_news_;
+  std::optional<copy_registration> copy_;
   std::optional<chain_reporter> reporter_; ///< once the database is set up
   bool is_continuous_ = false;
   std::string surveyed_version_;

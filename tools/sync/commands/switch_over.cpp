@@ -107,8 +107,10 @@ struct rehearsal {
   }
 
   result<void> grant_scopes(settings& file, name_list& notes) {
-    TALLYMESH_TRY(const auto note, account.establish(file, both.chain, both.planned.tables));
-    if (!note.empty()) notes.push_back(note);
+    TALLYMESH_TRY(const auto state, both.local.state());
+    TALLYMESH_TRY(const auto added,
+                  account.establish(file, both.chain, state.instance, both.planned.tables));
+    append(notes, added);
     return {};
   }
 };
@@ -225,9 +227,7 @@ result<std::string> find_successor(const std::string& name, const contract_set& 
   const auto visit = [&](const client::row& sync) {
     const auto account = sync.text("account") + "@" + sync.text("party");
     bool is_fit = (account == name || sync.text("party") == name)
-                  && account != chain.self.account
-                  && sync.text("state") != name_of(writer_state::removed)
-                  && sync.text("signed_off_by").empty();
+                  && account != chain.self.account;
     for (const auto& [contract_name, contract] : contracts)
       for (const auto& declared : contract->tables)
         is_fit = is_fit
@@ -319,9 +319,14 @@ result<void> remove_log(settings file) {
   result<void> removed;
   poll_until(30s, poll_interval, [&] { return (removed = remove()).has_value(); });
   if (!removed || !file.has_state_file()) return removed;
-  std::erase_if(file.tables, std::mem_fn(&table_settings::receives));
   TALLYMESH_CHECK(both.chain.refresh());
-  TALLYMESH_CHECK(chain_reporter(state.instance).report_removal(file, both.chain, false));
+  // The database goes on as another copy, which has its state in it.
+  TALLYMESH_TRY(const auto copy, copy_registration::find(file, both.chain, state.instance));
+  if (copy) {
+    TALLYMESH_CHECK(chain_reporter(copy->name()).report(file, both.chain, writer_state::removed));
+    TALLYMESH_TRY(const auto note, end_copy(file, both.chain, state.instance, remains::nothing));
+    if (!note.empty()) std::cerr << printable(note) << '\n';
+  }
   for (const auto* suffix : {"-wal", "-shm", "-tally", ""})
     std::filesystem::remove(file.state_path() += suffix, absent);
   return {};

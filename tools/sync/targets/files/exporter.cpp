@@ -1,6 +1,6 @@
 #include "tools/sync/targets/files/exporter.hpp"
 
-#include "tools/sync/chain_reports.hpp"
+#include "tools/sync/copy_registration.hpp"
 
 namespace tallymesh::tally::sync::files {
 
@@ -76,7 +76,7 @@ private:
     TALLYMESH_TRY(rules_, rules_version(chain_, file_.files->tables));
     TALLYMESH_TRY(const auto names, store_.reader().list(""));
     TALLYMESH_CHECK(check_target(file_, chain_, store_.reader(), names));
-    TALLYMESH_CHECK(reporter_.announce(file_, chain_));
+    TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, instance_of_export(file_)));
     for (const auto& table : file_.files->tables) {
       TALLYMESH_TRY(const auto contract, chain_.contract_of(table));
       auto& writer = writers_.emplace_back(*file_.files, store_, table,
@@ -140,9 +140,7 @@ private:
     const bool misses_erasures = std::ranges::any_of(writers_, [](const table_writer& writer) {
       return !writer.is_readable() && writer.has_lost_changes();
     });
-    std::ignore =
-        reporter_.report(file_, chain_, std::nullopt, misses_erasures ? 0 : lowest_height());
-    return {};
+    return copy_->confirm_through(chain_, misses_erasures ? 0 : lowest_height());
   }
 
   /// One page for each table, so a table that is written again does not hold up the others.
@@ -188,7 +186,7 @@ private:
   const export_options& options_;
   chain_view chain_;
   change_feed feed_{chain_};
-  chain_reporter reporter_{derived_name(file_.files->location.url)};
+  std::optional<copy_registration> copy_;
   leased_store store_;
   std::deque<table_writer> writers_;
   std::vector<table_writer*> readable_;

@@ -2,7 +2,7 @@
 
 #include "messages/base/clock.hpp"
 #include "messages/encoding/encoding.hpp"
-#include "tools/sync/chain_reports.hpp"
+#include "tools/sync/copy_registration.hpp"
 #include "tools/sync/debezium/encoder.hpp"
 #include "tools/sync/feed.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
@@ -177,7 +177,7 @@ public:
           "their changes: "
               + joined(lost) + ". Save what you need, and run `tally sync discard " + file_.path
               + " --lost`. Until then no change is sent, and no erasure");
-    TALLYMESH_CHECK(reporter_.announce(file_, chain_));
+    TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, instance_of_export(file_)));
     TALLYMESH_CHECK(open_writers());
     options_.on_started();
     for (auto& writer : writers_) {
@@ -365,9 +365,7 @@ private:
     TALLYMESH_CHECK(producer_.send(cursor_topic(file_), 1, "cursors", api::to_json(stored)));
     committed_ = steady::now();
     TALLYMESH_CHECK(producer_.commit());
-    if (!is_loading_)
-      std::ignore = reporter_.report(file_, chain_, std::nullopt, lowest_height());
-    return {};
+    return is_loading_ || !copy_ ? result<void>() : copy_->confirm_through(chain_, lowest_height());
   }
 
   /// Errors: also bad_config, for a topic of another producer.
@@ -464,7 +462,7 @@ private:
   const export_options& options_;
   std::vector<std::string> tables_;
   chain_view chain_;
-  chain_reporter reporter_;
+  std::optional<copy_registration> copy_;
   change_feed feed_{chain_};
   file_descriptor lock_;
   kafka::cluster brokers_;

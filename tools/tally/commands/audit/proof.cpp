@@ -289,7 +289,8 @@ void add_verify_file(command& program) {
       "Verify a proof or a certificate, without a node.\n"
       "The file is from `tally proof` or `tally erase --certificate`. The output says\n"
       "what is proven, and what you must still trust. The exit code is 2 if the file is\n"
-      "invalid or its signers are not trusted, and 1 if a certificate lacks signatures.",
+      "invalid or its signers are not trusted, and 1 if a certificate lacks signatures.\n"
+      "It is 3 if an erasure is complete except for the places that it names.",
       {"tally verify receipt.proof --trust mesh.trust",
        "tally verify orders.json --genesis genesis.toml --epochs epochs"});
   verify.argument("FILE", options->file, "The proof or certificate");

@@ -1,0 +1,303 @@
+#include "tools/sync/copy_registration.hpp"
+
+#include "contracts/builtin/copies.hpp"
+#include "contracts/builtin/erasure.hpp"
+#include "contracts/execution/builtin_rows.hpp"
+#include "tools/common/operations.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using contracts::erasure::copies_table;
+
+std::set<std::string> tables_of_copy(const settings& file) {
+  std::set<std::string> tables;
+  if (file.files) tables.insert(file.files->tables.begin(), file.files->tables.end());
+  for (const auto& table : file.tables)
+    tables.insert(table.chain);
+  return tables;
+}
+
+std::set<std::string> contracts_of_copy(const settings& file) {
+  std::set<std::string> names;
+  for (const auto& table : tables_of_copy(file))
+    names.insert(table.substr(0, table.find('.')));
+  return names;
+}
+
+const char* kind_of_copy(const settings& file) {
+  return file.files ? "files" : file.kafka ? "topics" : "database";
+}
+
+/// The place of a file in the register.
+struct register_entry {
+  std::string name;
+  json::value row{}; ///< null if the name is free
+
+  bool is_active() const { return text_at(row, "state") == "active"; }
+  bool covers(const settings& file) const {
+    return is_active()
+           && std::ranges::includes(words_in(text_at(row, "contracts")),
+                                    contracts_of_copy(file));
+  }
+};
+
+/// The copy of this account that has the instance. Otherwise the first of NAME, NAME-2, ...
+/// that is free, or that this account has and that has never run.
+result<register_entry> find_register_entry(const settings& file, chain_view& chain,
+                                           const std::string& instance) {
+  TALLYMESH_TRY(const auto rows,
+                list_table(chain.node, copies_table, {{"party", chain.self.home}}));
+  const auto is_own = [&](const json::value& row) {
+    return text_at(row, "account") == chain.self.name
+           && text_at(row, "kind") == kind_of_copy(file);
+  };
+  for (const auto& row : rows)
+    if (is_own(row) && !instance.empty() && text_at(row, "instance") == instance)
+      return register_entry{text_at(row, "name"), row};
+  std::optional<register_entry> unused;
+  for (std::size_t number = 1; number <= rows.size() + 1; ++number) {
+    const auto name =
+        number == 1 ? file.name : file.name.substr(0, 58) + "-" + std::to_string(number);
+    const auto row = std::ranges::find_if(
+        rows, [&](const json::value& each) { return text_at(each, "name") == name; });
+    if (row == rows.end() && !unused) unused = {name};
+    if (row != rows.end() && is_own(*row) && member(*row, "instance") == nullptr)
+      return register_entry{name, *row};
+  }
+  return *unused;
+}
+
+/// The file's account, or the one whose token `tally init` has saved beside the node.
+std::optional<client::connection> find_administrator(const settings& file, chain_view& chain) {
+  if (chain.self.admin)
+    if (auto own = connect_gateway(file)) return std::move(*own);
+  for (const auto& account : {"admin@" + chain.self.home, std::string("admin")}) {
+    const auto at =
+        find_gateway({.mesh = file.mesh.mesh, .node = file.mesh.node, .account = account});
+    if (!at) continue;
+    client::connection node(at->target);
+    const auto caller = node.whoami();
+    if (caller && caller->admin && caller->chain == chain.self.chain
+        && (caller->home == chain.self.home || account == "admin"))
+      return node;
+  }
+  return std::nullopt;
+}
+
+/// Calls an action of the contract `erasure`. Errors: refused, forbidden.
+result<void> call_register(client::connection& node, chain_view& chain, const char* action,
+                           json::object arguments) {
+  TALLYMESH_TRY(const auto receipt, node.submit({"erasure", action, std::move(arguments)}));
+  if (!receipt.ok)
+    return make_error(errc::refused,
+                      "the register of copies refuses this: " + receipt.explanation());
+  chain.node.read_after(static_cast<std::uint64_t>(receipt.height));
+  return {};
+}
+
+bool is_denied(const error& failure) {
+  return failure.code == errc::refused || failure.code == errc::forbidden;
+}
+
+/// Errors: bad_config, with the command for an administrator.
+result<void> add_to_register(const settings& file, chain_view& chain, const std::string& name,
+                             std::optional<client::connection> administrator) {
+  const auto names = contracts_of_copy(file);
+  std::string problem;
+  if (administrator) {
+    const auto done = call_register(*administrator, chain, "register_copy",
+                                    {{"party", chain.self.home},
+                                     {"name", name},
+                                     {"account", chain.self.name},
+                                     {"kind", kind_of_copy(file)},
+                                     {"contracts", join(names, std::identity(), " ")}});
+    if (done || !is_denied(done.error())) return done;
+    problem = " (" + done.error().context + ")";
+  }
+  return make_error(errc::bad_config,
+                    "this copy is not registered for its contracts, so erasures would miss it"
+                        + problem + ". An administrator of " + chain.self.home
+                        + " must run: tally copy register " + chain.self.home + "/" + name
+                        + " --account " + chain.self.name + " --kind " + kind_of_copy(file)
+                        + " --contracts " + join(names, std::identity(), ","));
+}
+
+} // namespace
+
+std::string instance_of_export(const settings& file) {
+  return derived_name(file.files ? file.files->location.url : file.kafka->topics);
+}
+
+result<std::string> register_copy(const settings& file, chain_view& chain,
+                                  const std::string& instance,
+                                  std::optional<client::http_target> administrator) {
+  if (contracts_of_copy(file).empty()) return std::string();
+  TALLYMESH_TRY(const auto entry, find_register_entry(file, chain, instance));
+  if (entry.covers(file)) return std::string();
+  const auto done =
+      add_to_register(file, chain, entry.name,
+                      administrator ? std::optional(client::connection(*administrator))
+                                    : find_administrator(file, chain));
+  if (!done && done.error().code == errc::bad_config) return done.error().context;
+  TALLYMESH_CHECK(done);
+  return "registered the copy " + chain.self.home + "/" + entry.name
+         + ", so that erasures reach it";
+}
+
+result<std::string> end_copy(const settings& file, chain_view& chain,
+                             const std::string& instance, remains left) {
+  TALLYMESH_TRY(const auto entry, find_register_entry(file, chain, instance));
+  if (entry.row.is_null()) return std::string();
+  const auto in_file = tables_of_copy(file);
+  const bool is_empty = std::ranges::all_of(
+      contracts::erasure::table_heights_in(text_at(entry.row, "tables")),
+      [&](const auto& table) { return left == remains::nothing && in_file.contains(table.first); });
+  const auto name = chain.self.home + "/" + entry.name;
+  auto administrator = find_administrator(file, chain);
+  const auto done = administrator ? call_register(*administrator, chain, "end_copy",
+                                                  {{"party", chain.self.home},
+                                                   {"name", entry.name},
+                                                   {"state", is_empty ? "destroyed" : "removed"}})
+                                  : make_error(errc::forbidden, "no administrator");
+  if (!done && !is_denied(done.error())) return done.error();
+  if (!done)
+    return "erasures wait for this copy until an administrator of " + chain.self.home
+           + " runs: tally copy end " + name + (is_empty ? " --destroyed" : "");
+  if (is_empty) return std::string();
+  return "the rows stay, so certificates of erasures will name the copy " + name
+         + ". When they are gone: tally copy end " + name + " --destroyed";
+}
+
+copy_registration::copy_registration(const settings& file, const json::value& row)
+    : name_(text_at(row, "name")), instance_(text_at(row, "instance")),
+      state_(text_at(row, "state")),
+      file_tables_(tables_of_copy(file)),
+      since_(contracts::erasure::table_heights_in(text_at(row, "tables"))) {}
+
+result<std::optional<copy_registration>>
+copy_registration::find(const settings& file, chain_view& chain, const std::string& instance) {
+  TALLYMESH_TRY(const auto entry, find_register_entry(file, chain, instance));
+  if (member(entry.row, "instance") == nullptr) return std::optional<copy_registration>();
+  return std::optional(copy_registration(file, entry.row));
+}
+
+result<copy_registration> copy_registration::start(const settings& file, chain_view& chain,
+                                                   const std::string& instance) {
+  const auto tables = tables_of_copy(file);
+  TALLYMESH_TRY(auto entry, find_register_entry(file, chain, instance));
+  if (tables.empty()) return copy_registration(file, entry.row);
+  if (!entry.covers(file)) {
+    // A restart must not undo the decision of a person who has ended the copy.
+    const bool was_ended = text_at(entry.row, "state") == "ended";
+    TALLYMESH_CHECK(add_to_register(file, chain, entry.name,
+                                    was_ended ? std::nullopt : find_administrator(file, chain)));
+  }
+  const auto known = contracts::erasure::table_heights_in(text_at(entry.row, "tables"));
+  if (std::ranges::all_of(tables, [&](const auto& table) { return known.contains(table); }))
+    return copy_registration(file, entry.row);
+  const auto started = call_register(chain.node, chain, "start_copy",
+                                     {{"name", entry.name},
+                                      {"instance", instance},
+                                      {"tables", join(tables, std::identity(), " ")}});
+  if (!started && is_denied(started.error()))
+    return make_error(errc::bad_config, started.error().context);
+  TALLYMESH_CHECK(started);
+  TALLYMESH_TRY(entry, find_register_entry(file, chain, instance));
+  return copy_registration(file, entry.row);
+}
+
+// Each order that this copy has not confirmed is in the state "ordered", because a node waits
+// for it. So the first call reads only those, however long the chain is.
+result<void> copy_registration::read_orders(chain_view& chain) {
+  TALLYMESH_TRY(const auto head, head_height(chain.node, false));
+  if (read_through_ >= head) return {};
+  chain.node.read_after(head);
+  TALLYMESH_TRY(const auto own, find_fields(chain.node, copies_table, {chain.self.home, name_}));
+  if (!own || text_at(*own, "instance") != instance_)
+    return make_error(errc::expired, "the copy " + name_ + " has left the register");
+  if (state_ != text_at(*own, "state")) read_through_.reset();
+  state_ = text_at(*own, "state");
+  std::map<place, open_erasure> found;
+  const auto add = [&](const client::row& order) {
+    const place at(number_at(order.fields, "height"), number_at(order.fields, "position"));
+    const auto since = since_.find(order.text("table"));
+    if (since != since_.end() && since->second <= at.first && at.first <= head)
+      found.try_emplace(at, open_erasure{at.first, at.second})
+          .first->second.orders.push_back(order.fields);
+    return true;
+  };
+  TALLYMESH_CHECK(chain.node.each_row(contracts::erasure::orders_table,
+                                      read_through_
+                                          ? client::parameters{{"height.gt", *read_through_}}
+                                          : client::parameters{{"state", "ordered"}},
+                                      add));
+  if (!read_through_ && !found.empty()) {
+    TALLYMESH_CHECK(chain.node.each_row(
+        contracts::erasure::confirmations_table,
+        {{"party", chain.self.home}, {"name", name_}, {"height.gte", found.begin()->first.first}},
+        [&](const client::row& confirmed) {
+          found.erase(place(number_at(confirmed.fields, "height"),
+                            number_at(confirmed.fields, "position")));
+          return true;
+        }));
+  }
+  open_.merge(found);
+  read_through_ = head;
+  return {};
+}
+
+result<std::vector<open_erasure>> copy_registration::open_erasures(chain_view& chain) {
+  if (!since_.empty()) TALLYMESH_CHECK(read_orders(chain));
+  std::vector<open_erasure> all;
+  for (const auto& [at, open] : open_)
+    all.push_back(open);
+  return all;
+}
+
+json::object copy_registration::confirmation_of(const open_erasure& open,
+                                                erasure_result done) const {
+  for (const auto& order : open.orders)
+    if (const auto table = text_at(order, "table"); !file_tables_.contains(table)) {
+      done.outcome = erasure_outcome::kept;
+      done.why = "it no longer synchronises " + table;
+    }
+  std::ranges::replace_if(done.why, [](unsigned char letter) { return letter < ' '; }, ' ');
+  const auto& first = open.orders.front();
+  return {{"id", text_at(first, "id")},
+          {"node", text_at(first, "node")},
+          {"number", number_at(first, "number")},
+          {"result", done.outcome == erasure_outcome::kept ? "kept" : "erased"},
+          {"why", contracts::clipped(valid_utf8(done.why), contracts::erasure::max_why_bytes)}};
+}
+
+result<void> copy_registration::confirm(chain_view& chain,
+                                        std::span<const erasure_result> results) {
+  while (!results.empty()) {
+    const auto batch =
+        results.first(std::min(results.size(), contracts::erasure::max_confirmations_at_once));
+    results = results.subspan(batch.size());
+    json::array erasures;
+    for (const auto& done : batch)
+      if (const auto open = open_.find({done.height, done.position}); open != open_.end())
+        erasures.push_back(confirmation_of(open->second, done));
+    if (!erasures.empty() && state_ == "active") // nothing waits for a copy that has ended
+      TALLYMESH_CHECK(call_register(
+          chain.node, chain, "confirm",
+          {{"name", name_}, {"instance", instance_}, {"erasures", std::move(erasures)}}));
+    for (const auto& done : batch)
+      open_.erase({done.height, done.position});
+  }
+  return {};
+}
+
+result<void> copy_registration::confirm_through(chain_view& chain, std::uint64_t height) {
+  TALLYMESH_TRY(const auto all, open_erasures(chain));
+  std::vector<erasure_result> results;
+  for (const auto& open : all)
+    if (open.height <= height) results.push_back({open.height, open.position});
+  return confirm(chain, results);
+}
+
+} // namespace tallymesh::tally::sync

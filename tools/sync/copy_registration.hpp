@@ -1,0 +1,78 @@
+// A file of `tally sync` as a copy in the chain's register (contracts/builtin/copies.hpp): how
+// it gets there and leaves, and the erasures that it must confirm. Errors are also those of the
+// gateway. One thread.
+#pragma once
+
+#include "tools/sync/chain.hpp"
+
+namespace tallymesh::tally::sync {
+
+/// One operation that has ordered erasures in tables of this copy.
+struct open_erasure {
+  std::uint64_t height = 0;
+  std::uint32_t position = 0;
+  /// Rows of erasure.erasures, only of this copy's tables. `row_key` can be hidden.
+  std::vector<json::value> orders{};
+};
+
+enum class erasure_outcome { erased, kept };
+struct erasure_result {
+  std::uint64_t height = 0;
+  std::uint32_t position = 0;
+  erasure_outcome outcome = erasure_outcome::erased;
+  std::string why{}; ///< if it is kept; certificates show its first 100 bytes
+};
+
+/// What tells the files or topics of a file from others. A database has sync_state::instance.
+std::string instance_of_export(const settings& file);
+
+/// Registers the copy for the contracts of the file, if that is needed. It acts as
+/// `administrator`, or else as the file's account or the saved one of its node, if that is an
+/// administrator. Returns a note for the user, which without any has the command for one.
+/// `instance`: empty if the database is not set up.
+result<std::string> register_copy(const settings& file, chain_view& chain,
+                                  const std::string& instance,
+                                  std::optional<client::http_target> administrator = {});
+
+/// What `tally sync remove` has left of the rows.
+enum class remains { rows, nothing };
+/// Ends the copy, with an administrator as above. Returns a note for the user, or nothing.
+result<std::string> end_copy(const settings& file, chain_view& chain,
+                             const std::string& instance, remains left);
+
+class copy_registration {
+public:
+  /// Makes erasures in the tables of the file wait for this copy. It must succeed before a row
+  /// is read or sent. Errors: bad_config, if the copy is not registered for them.
+  static result<copy_registration> start(const settings& file, chain_view& chain,
+                                         const std::string& instance);
+  /// Changes nothing. Nothing if this instance has never started.
+  static result<std::optional<copy_registration>> find(const settings& file, chain_view& chain,
+                                                       const std::string& instance);
+
+  const std::string& name() const { return name_; }
+
+  /// Those that it has not confirmed, oldest first. Only the first call reads old orders.
+  /// Errors: expired, if the copy has left the register; it must start again.
+  result<std::vector<open_erasure>> open_erasures(chain_view& chain);
+  /// What does not reach the chain stays open. An erasure in a table that has left the file
+  /// counts as kept.
+  result<void> confirm(chain_view& chain, std::span<const erasure_result> results);
+  /// For a target that carries out erasures in their order: confirms all up to this height.
+  result<void> confirm_through(chain_view& chain, std::uint64_t height);
+
+private:
+  using place = std::pair<std::uint64_t, std::uint32_t>; ///< of an operation
+
+  copy_registration(const settings& file, const json::value& row);
+  result<void> read_orders(chain_view& chain);
+  json::object confirmation_of(const open_erasure& open, erasure_result done) const;
+
+  std::string name_, instance_, state_;
+  std::set<std::string> file_tables_;
+  std::map<std::string, std::uint64_t, std::less<>> since_; ///< by table
+  std::map<place, open_erasure> open_;
+  std::optional<std::uint64_t> read_through_; ///< `open_` has the orders up to this height
+};
+
+} // namespace tallymesh::tally::sync
