@@ -364,6 +364,7 @@ static result<void, refusal> store_attestation(transaction& tx, value_map row) {
   if (!ordered) return refuse(outcome::not_found, "erasures");
   if (text_in(*ordered, "state") == "done") return {}; // its certificate is final
   if (find(row, "places") == nullptr) put(row, "places", value());
+  put(row, "removed_nodes", number_in(row, "removed_nodes"));
   put(row, "by", std::string(facts.author.party));
   put(row, "attested_ms", facts.time_ms);
   TALLYMESH_CHECK(tx.put(attestations_table, row));

@@ -90,7 +90,7 @@ return {
     -- Done when every voter and observer has.
     attest = { may = everyone, params = {
       id = order.id, node = order.node, number = order.number,
-      signature = bytes{max=64, min=64}, places = optional(places), removed_nodes = number } },
+      signature = bytes{max=64, min=64}, places = optional(places), removed_nodes = optional(number) } },
     -- By an administrator of the party, or of its host. Certificates name an ended copy, but not a destroyed one.
     register_copy = { may = everyone, params = {
       party = optional(name), name = name, account = name, kind = copy_kind, contracts = contracts } },

@@ -11,7 +11,7 @@ import collections, pathlib, re, shlex, sys
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 
 # These only say what happens by itself, or what to avoid meanwhile.
-NOTHING_TO_DO = """actor_down bootstrapping catching_up converting erasure_awaits_archive erasure_awaits_backup erasure_rewrites
+NOTHING_TO_DO = """actor_down bootstrapping catching_up converting erasure_awaits_archive erasure_awaits_backup erasure_excepts erasure_rewrites
     erasure_rows fetching fetching_history few_copies joining queue_full""".split()
 
 # By source in tools/sync and advised command: a function of tests/end_to_end/sync.

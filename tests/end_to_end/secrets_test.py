@@ -198,9 +198,9 @@ class Encryption(unittest.TestCase):
 
 
 class Erasure(unittest.TestCase):
-    def report(self, party, erased_through=0):
-        party.call("distribution.report_sync", name="db", contracts="", tables="desk.people", state="running",
-                   instance="00" * 16, erased_through=erased_through)
+    def add_copy(self, party):
+        party.call("erasure.register_copy", name="db", account="admin", kind="database", contracts="desk")
+        party.call("erasure.start_copy", name="db", instance="1", tables="desk.people")
 
     def erase(self, row_id):
         hq.call("desk.store", table="people", row={"id": row_id})
@@ -223,34 +223,34 @@ class Erasure(unittest.TestCase):
         return hq.tally("erase", "--certificate", self.order["id"]).stdout
 
     def test_a_host_waits_for_its_parties(self):
-        self.report(archive)
+        self.add_copy(archive)
         self.erase("a")
         self.assert_attesters(set(voters) - {"service"})
-        self.assertIn("admin@archive/db has not erased it yet", self.certificate())
-        self.report(archive, 2**62)
+        self.assertRegex(self.certificate(), "waiting for .*database archive/db")
+        archive.call("erasure.confirm", name="db", instance="1", erasures=[{"id": self.order["id"], "node": "hq", "number": 0, "result": "erased"}])
         self.assert_attesters(set(voters))
-        self.assertRegex(self.certificate(), "admin@archive/db has erased it(.|\n)*valid")
+        self.assertRegex(self.certificate(), "archive/db +has erased it(.|\n)*\ncomplete")
 
     def test_a_move_to_a_node_that_has_attested_completes_nothing(self):
-        self.report(runner)
+        self.add_copy(runner)
         self.erase("b")
         self.assert_attesters(set(voters) - {"service"})
         change(runner, host="platform")
         self.assert_attesters(set(voters) - {"service"})
-        self.assertIn("admin@runner/db has not erased it yet", self.certificate())
-        platform.call("distribution.sign_off_sync", party="runner", account="admin", name="db")
+        self.assertRegex(self.certificate(), "waiting for .*database runner/db")
+        platform.call("erasure.end_copy", party="runner", name="db", state="ended")
         self.assert_attesters(set(voters))
-        self.assertIn("admin@runner/db is gone, says admin@platform", self.certificate())
+        self.assertRegex(self.certificate(), "runner/db +may still have it: admin@platform has ended")
 
     def test_a_party_that_leaves_is_named_but_not_awaited(self):
-        self.report(leaver)
+        self.add_copy(leaver)
         self.erase("c")
         change(leaver, leave=True)
         self.assert_attesters(set(voters))
-        self.assertIn("admin@leaver/db may still have it", self.certificate())
+        self.assertRegex(self.certificate(), "leaver/db +may still have it: its party has left")
 
     def test_when_a_party_is_suspended_all_nodes_wait(self):
-        self.report(orphan)
+        self.add_copy(orphan)
         self.erase("earlier")
         self.assert_attesters(set(voters) - {"spare"})
         earlier = self.order
@@ -259,10 +259,10 @@ class Erasure(unittest.TestCase):
         self.erase("d")
         self.assert_attesters(set())
         self.assertEqual([self.state(earlier), self.state(self.order)], ["ordered", "ordered"])
-        self.assertIn("admin@orphan/db has not erased it yet", self.certificate())
-        coop.call("distribution.sign_off_sync", party="orphan", account="admin", name="db")
+        self.assertRegex(self.certificate(), "waiting for .*database orphan/db")
+        coop.call("erasure.end_copy", party="orphan", name="db", state="ended")
         self.assert_attesters(set(voters))
-        self.assertEqual(self.certificate().count("admin@orphan/db is gone, says admin@coop"), 1)
+        self.assertRegex(self.certificate(), "complete except for former member spare, .*database orphan/db")
         wait_for(lambda: self.state(earlier) == self.state(self.order) == "done", lambda: self.state(earlier))
 
 

@@ -45,7 +45,7 @@ target_compile_definitions(unit_contracts PRIVATE TALLYMESH_SOURCE_DIR="${CMAKE_
 
 tallymesh_test(unit_settlement LABEL unit SANITIZE LINK tallymesh_contracts
   SOURCES contracts/netting_test.cpp contracts/settlement_test.cpp contracts/settlement_history_test.cpp contracts/distribution_test.cpp
-  contracts/zero_sum_test.cpp contracts/erasure_test.cpp contracts/certify_test.cpp)
+  contracts/zero_sum_test.cpp contracts/erasure_test.cpp contracts/copies_test.cpp contracts/certify_test.cpp)
 
 tallymesh_test(unit_verification LABEL unit SANITIZE LINK tallymesh_verification
   SOURCES actors/verification_test.cpp actors/checkpoint_test.cpp)

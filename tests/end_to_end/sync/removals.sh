@@ -205,7 +205,7 @@ an_erasure_names_what_it_cannot_clear_and_cannot_be_discarded() {
   has_reported_the_erasure || fail 'the erasure is not reported'
 }
 has_reported_the_erasure() {
-  [ "$(on_chain 'select erased_through from distribution.syncs')" -ge "$(on_chain 'select max(height) from erasure.erasures')" ]
+  [ "$(on_chain 'select coalesce(max(height), 0) from erasure.confirmations')" -ge "$(on_chain 'select max(height) from erasure.erasures')" ]
 }
 
 scenario an_erased_row_can_stay_empty_for_its_invoices
@@ -255,8 +255,9 @@ the_text_of_a_problem_does_not_decide_about_a_retry() {
 
 # anonymise CONTRACT.TABLE KEY FIELDS: sets `erasure`.
 anonymise() { expect 0 "$tally" erase "$1" "$2" --anonymise "$3" --reason asked -o json && erasure=$(out_value .id); }
-certificate_is() { { "$tally" erase --certificate "$erasure" --to certificate -o json || true; } | json_satisfies ".[0] | $1"; }
-is_certified_with() { certificate_is ".missing == [] and .synchronisations == $1"; }
+certificate_is() { { "$tally" erase --certificate "$erasure" --to certificate -o json || true; } | json_satisfies "$1"; }
+# has_verdict VERDICT COPIES: such as '{"hq/sync": "erased"}'.
+has_verdict() { certificate_is ".verdict == \"$1\" and ([.places[] | select(.kind != \"node\") | {(.name): .state}] | add // {}) == $2"; }
 
 scenario a_customer_with_an_invoice_is_anonymised
 a_customer_with_an_invoice_is_anonymised() {
@@ -279,20 +280,23 @@ a_customer_with_an_invoice_is_anonymised() {
   err_has --anonymise
   anonymise app.people 2 name,phone
   anonymise app.people 1 name,phone,mail
-  soon certificate_is '.missing == ["hq"] and .anonymised == ["mail", "name", "phone"] and any(.synchronisations[]; .name == "partner/partner" and (.done | not))'
+  soon has_verdict waiting '{"hq/sync": "waiting", "hq/partner": "waiting"}'
+  certificate_is '.erasures[0].anonymised == ["mail", "name", "phone"]' || fail 'the certificate lacks the fields'
   expect 1 "$tally" erase --certificate "$erasure"
   out_has '(digits 1)'
-  out_lacks valid:
+  out_lacks complete
   at_partner once
   at_partner db_gives "select id, name, substr(phone, 1, 3), coalesce(mail, 'none'), city from people order by id" '1|***|***|none|new' '2|***|***|none|x'
   at_partner db_gives 'select id from bills' 7
   at_partner our_tables_lack SECRET
   once_any
-  soon certificate_is '.missing == [] and (.synchronisations | map([.name, .done, .keeps_values]) | sort)
-    == [["erp/sync", false, true], ["partner/partner", true, null]]' # erp only sends
+  soon has_verdict waiting '{"hq/sync": "waiting"}' # erp only sends, and its application has not erased yet
+  db "update people set name = '', phone = concat('***', id), mail = null"
+  once_any
+  soon has_verdict complete '{"hq/sync": "erased", "hq/partner": "erased"}'
   ! search_data -q SECRET "$mesh/hq/data" || fail 'the node still has the values'
   expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters
-  out_has 'partner/partner at hq has erased it'
+  out_has 'database hq/partner'
 }
 
 scenario anonymised_values_are_not_sent_again
@@ -310,7 +314,7 @@ anonymised_values_are_not_sent_again() {
   db 'update items set quantity = 2'
   once
   chain_has items '. == [{id: "1", quantity: "2"}]'
-  soon is_certified_with '[{node: "hq", name: "erp/sync", done: true}]'
+  soon erp_has_erased
 }
 
 share_a_secret() {
@@ -319,7 +323,7 @@ share_a_secret() {
   init 0 --both-ways items=trade.items "$@"
   once
 }
-erp_has_erased() { is_certified_with '[{node: "hq", name: "erp/sync", done: true}]'; }
+erp_has_erased() { has_verdict complete '{"hq/sync": "erased"}'; }
 
 scenario an_accepted_difference_leaves_no_digest_of_anonymised_values sqlite
 an_accepted_difference_leaves_no_digest_of_anonymised_values() {
@@ -416,88 +420,6 @@ anonymising_spares_a_new_row_with_the_same_key() {
   on 0 retry --all --yes
   once
   both_give 'select name, quantity from items where id = 2' 'another|2'
-}
-
-scenario a_synchronisation_that_is_gone_is_signed_off sqlite
-a_synchronisation_that_is_gone_is_signed_off() {
-  put items '{"id":1,"name":"SECRET"}'
-  init 0 --mirror trade.items
-  once
-  anonymise trade.items 1 name
-  expect 1 "$tally" erase --sign-off erp/sync --as erp
-  expect 0 "$tally" erase --sign-off erp/sync
-  soon is_certified_with '[{node: "hq", name: "erp/sync", done: false, signed_off_by: "admin"}]'
-  sed 's/ admin\\n/\\n/' certificate > forged
-  expect 2 "$tally" verify forged --mesh "$mesh/genesis.toml" --allow-few-voters
-  once
-  db_gives "select id, coalesce(name, 'none') from trade_items" '1|none'
-}
-
-scenario a_certificate_names_each_database_also_after_its_removal sqlite
-a_certificate_names_each_database_also_after_its_removal() {
-  put items '{"id":1,"name":"SECRET"}'
-  init 0 --mirror trade.items
-  once
-  mkdir other
-  new_database partner
-  expect 0 "$tally" sync init other/sync.toml --db "$(at_partner sqlite_target)" --as erp --mirror trade.items
-  file=other/sync.toml once
-  anonymise trade.items 1 name
-  once
-  soon certificate_is '.missing == ["hq"] and (.synchronisations | map(.done) | sort == [false, true])'
-  file=other/sync.toml on 0 remove
-  chain_gives 'select count(*), count(signed_off_by) from distribution.syncs' '2|0'
-  expect 0 "$tally" erase --sign-off "erp/$(on_chain "select name from distribution.syncs where state = 'removed'")"
-  soon certificate_is '.missing == [] and (.synchronisations | map(.signed_off_by) | sort == [null, "admin"])'
-}
-
-# is_certified_as_kept KEY: anonymises this item, and the saved certificate says that erp/sync may still have it.
-is_certified_as_kept() {
-  anonymise trade.items "$1" name
-  soon certificate_is '.missing == []'
-  expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters -o json
-  out_satisfies '.[0].synchronisations == [{node: "hq", name: "erp/sync", done: false, keeps_values: true}]'
-}
-
-scenario a_certificate_names_a_database_that_only_sends sqlite
-a_certificate_names_a_database_that_only_sends() {
-  create_items
-  share_items 2 --capture
-  is_certified_as_kept 1
-  expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters
-  out_has 'erp/sync at hq may still have it'
-  on 0 remove
-  is_certified_as_kept 2
-}
-
-scenario a_certificate_names_a_database_whose_file_has_lost_the_table sqlite
-a_certificate_names_a_database_whose_file_has_lost_the_table() {
-  create_items
-  create_orders
-  init 0 --both-ways orders=trade.orders
-  mv sync.toml without_items.toml
-  init 0 --both-ways orders=trade.orders --both-ways items=trade.items
-  put items '{"id":1,"name":"SECRET"}' '{"id":2}'
-  once
-  cp sync.toml with_items.toml
-  cp without_items.toml sync.toml
-  once
-  is_certified_as_kept 1
-  cp with_items.toml sync.toml
-  once_any
-  chain_gives 'select kept, tables from distribution.syncs' '|trade.items trade.orders'
-}
-
-scenario a_certificate_names_the_mirror_of_an_auditor sqlite
-a_certificate_names_the_mirror_of_an_auditor() {
-  put items '{"id":1,"name":"SECRET"}'
-  expect 0 "$tally" account grant erp auditor
-  init 0 --mirror trade.items
-  once
-  anonymise trade.items 1 name
-  once
-  soon certificate_is '.missing == []'
-  erp_has_erased || fail "the certificate lacks it: $(cat certificate)"
 }
 
 scenario an_erasure_does_not_pause

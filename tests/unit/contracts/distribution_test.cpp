@@ -68,41 +68,19 @@ BOOST_AUTO_TEST_CASE(a_tier_a_node_and_an_account_each_get_a_delivery) {
   BOOST_TEST(find(delivery("coop", 1), "account") == nullptr);
 }
 
-BOOST_AUTO_TEST_CASE(a_ninth_synchronisation_hides_no_table_of_an_earlier_one) {
-  const auto report = [&](const std::string& name, const char* state, const std::string& tables,
-                          const char* kept = "") {
+BOOST_AUTO_TEST_CASE(a_ninth_report_of_an_account_replaces_its_oldest) {
+  const auto report = [&](const std::string& name, const char* state) {
+    next_block();
     return act("distribution", "hq", "report_sync",
-               {{"name", name},
-                {"contracts", ""},
-                {"state", state},
-                {"tables", tables},
-                {"kept", kept},
-                {"instance", ""},
-                {"erased_through", n(0)}});
+               {{"name", name}, {"contracts", "shop"}, {"state", state}, {"tables", ""}});
   };
-  const auto kept_by_earlier_ones = [&] {
-    return text_in(row("distribution.syncs", {"hq", "clerk", "*"}), "kept");
-  };
-  for (const std::string name : {"a", "b", "c", "d", "e", "f", "g", "h"})
-    must(report(name, "running", "shop." + name));
+  for (const std::string name : {"h", "g", "f", "e", "d", "c", "b", "a", "i"})
+    must(report(name, "running"));
 
-  must(report("a", "removed", "shop.a")); // only an administrator can say that it is gone
-  BOOST_TEST_REQUIRE(why(report("i", "running", "shop.i")) == outcome::refused_by_contract);
-  auto administrator = facts("hq", "admin");
-  administrator.author.is_admin = true;
-  must(run(administrator, [&](transaction& tx) {
-    return rules()
-        ->find_entry("distribution")
-        ->native->perform(tx, "sign_off_sync", make_row({{"account", "clerk"}, {"name", "a"}}));
-  }));
-  must(report("i", "running", "shop.i"));
-  must(report("b", "removed", "", "shop.b"));
-  must(report("j", "running", "shop.j"));
-
-  BOOST_TEST(kept_by_earlier_ones() == "shop.a shop.b");
-  BOOST_TEST(rows("distribution.syncs").size() == 9u);
-  BOOST_TEST(why(report("k", "running", "shop.k")) == outcome::refused_by_contract);
-  BOOST_TEST(why(report("*", "removed", "")) == outcome::out_of_range);
+  BOOST_TEST(rows("distribution.syncs").size() == 8u);
+  BOOST_TEST(row("distribution.syncs", {"hq", "clerk", "h"}).empty());
+  must(report("a", "removed"));
+  BOOST_TEST(rows("distribution.syncs").size() == 7u);
 }
 
 BOOST_AUTO_TEST_CASE(a_list_of_tables_that_is_too_long_still_covers_them) {

@@ -381,9 +381,14 @@ BOOST_AUTO_TEST_CASE(deliveries_and_erasures_wait_only_for_present_nodes) {
   put(attestation, "signature", bytes(64));
   for (const node_index each : {a, b, c, d})
     run(each, make("node", "erasure.attest", attestation));
-  BOOST_TEST(run(a, make("node", "erasure.finish", order)) == "erasures");
   remove(e);
-  BOOST_TEST(run(a, make("node", "erasure.finish", order)) == "done");
+  // The certificate must name the removed node, so earlier attestations do not count.
+  run(a, make("node", "erasure.attest", attestation));
+  put(attestation, "removed_nodes", std::int64_t{1});
+  for (const node_index each : {a, b, c, d}) {
+    BOOST_TEST(text_in(rows("erasure.erasures").at(0), "state") == "ordered");
+    run(each, make("node", "erasure.attest", attestation));
+  }
   BOOST_TEST(text_in(rows("erasure.erasures").at(0), "state") == "done");
 }
 

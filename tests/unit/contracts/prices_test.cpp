@@ -275,24 +275,28 @@ void add_rows(priced_mesh& mesh, examples& all) {
       {{"name", "sync"},
        {"contracts", "shop"},
        {"state", "paused"},
-       {"tables", "shop.items"},
-       {"instance", ""},
-       {"erased_through", n(1)}});
-  mesh.act(0, "distribution.report_sync",
-           {{"name", "gone"},
-            {"contracts", ""},
-            {"state", "running"},
-            {"tables", "shop.items"},
-            {"instance", ""},
-            {"erased_through", n(1)}});
-  add(all, "distribution.sign_off_sync", {{"account", "admin"}, {"name", "gone"}});
+       {"tables", "shop.items"}});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "distribution.expire_transaction",
       {{"party", me}, {"account", "admin"}, {"slot", n(0)}, {"deadline_ms", n(1)}}, "node");
   add(all, "distribution.set_transaction_deadline", {{"seconds", n(5)}});
   add(all, "erasure.attest",
       {{"id", erased}, {"node", me}, {"number", n(0)}, {"signature", bytes(64, 1)}}, "node");
-  add(all, "erasure.finish", {{"id", erased}, {"node", me}, {"number", n(0)}}, "node");
+  std::string tables = "shop.items";
+  for (int i = 0; i < 2000; ++i)
+    tables += " shop.table" + std::to_string(i);
+  const auto copy = make_row(
+      {{"name", "erp"}, {"account", "admin"}, {"kind", "database"}, {"contracts", "shop"}});
+  const auto start = make_row({{"name", "erp"}, {"instance", "1"}, {"tables", tables}});
+  mesh.act(0, "erasure.register_copy", copy);
+  mesh.act(0, "erasure.start_copy", start);
+  add(all, "erasure.register_copy", copy);
+  add(all, "erasure.start_copy", start);
+  add(all, "erasure.end_copy", {{"name", "erp"}, {"state", "ended"}});
+  const auto confirmed =
+      make_row({{"id", erased}, {"node", me}, {"number", n(0)}, {"result", "erased"}});
+  add(all, "erasure.confirm",
+      {{"name", "erp"}, {"instance", "1"}, {"erasures", value_list(200, confirmed)}});
 }
 
 value_map discrepancy_with(std::size_t node) {

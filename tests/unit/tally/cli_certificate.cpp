@@ -16,10 +16,11 @@ namespace cli_certificate_tests {
 
 using namespace tallymesh;
 using namespace tallymesh::tally;
+using contracts::erasure::place_state;
 
 namespace {
 
-/// A mesh of three nodes, an erasure order, and its rows as a gateway returns them.
+/// A mesh of three nodes, an erasure order, and its certificate as a gateway writes it.
 struct erased_mesh : signing_mesh {
   erasure request;
 
@@ -35,33 +36,42 @@ struct erased_mesh : signing_mesh {
     request.time_ms = 1'000'000;
   }
 
-  json::value order() const {
-    return {{"id", to_hex(request.id.raw)},
-            {"node", request.node},
-            {"number", 0},
-            {"author", request.author},
-            {"table", request.table},
-            {"row_key", to_hex(request.key)},
-            {"reason", request.reason},
-            {"height", request.height},
-            {"position", request.position},
-            {"ordered_ms", request.time_ms},
-            {"signers", list_id().hex()}};
+  json::value attestation(std::uint8_t node, const std::string& places = "") const {
+    return attestation(node, node, places);
   }
-  json::value attestation(std::uint8_t node) const {
-    const auto keys = erasure_place{}.bind(signer(node, node));
-    return {{"id", to_hex(request.id.raw)},
-            {"node", request.node},
-            {"number", 0},
-            {"by", name_of(node)},
+  json::value attestation(std::uint8_t node, std::uint8_t key, const std::string& places) const {
+    const auto keys = erasure_place{.places = places}.bind(signer(node, key));
+    return {{"node", name_of(node)},
             {"signature", to_hex(attest(keys, request).signed_by.raw)},
-            {"attested_ms", 1'000'100}};
+            {"places", places}};
+  }
+  json::value certificate_with(const std::vector<json::value>& attestations) const {
+    const json::object order{{"id", to_hex(request.id.raw)},
+                             {"node", request.node},
+                             {"number", 0},
+                             {"author", request.author},
+                             {"table", request.table},
+                             {"row_key", to_hex(request.key)},
+                             {"reach", to_hex(encode(erasure_reach(request)))},
+                             {"reason", request.reason},
+                             {"height", request.height},
+                             {"position", request.position},
+                             {"ordered_ms", request.time_ms},
+                             {"signers", list_id().hex()},
+                             {"nodes", json::array(attestations.begin(), attestations.end())}};
+    return {{"kind", "tallymesh erasure certificate"},
+            {"chain", mesh.chain.hex()},
+            {"erasures", json::array(1, order)},
+            {"members", members()}};
   }
   json::value certificate(const std::vector<std::uint8_t>& nodes) const {
     std::vector<json::value> attestations;
     for (const auto node : nodes)
       attestations.push_back(attestation(node));
-    return certificate_of(anchor(), members(), {order()}, attestations).value();
+    return certificate_with(attestations);
+  }
+  std::string names(const json::value& file, place_state state) const {
+    return check_certificate(file, anchor()).value().places.names(state);
   }
   std::string refusal_of(const json::value& file) const {
     const auto checked = check_certificate(file, anchor());
@@ -96,15 +106,29 @@ BOOST_FIXTURE_TEST_SUITE(erasure_certificates, erased_mesh)
 BOOST_AUTO_TEST_CASE(a_certificate_lists_the_nodes_that_erased_and_the_missing_ones) {
   const auto some = check_certificate(certificate({2, 0}), anchor());
   BOOST_TEST_REQUIRE(some.has_value(), some.error().context);
-  BOOST_TEST_REQUIRE(some->size() == 1u);
-  BOOST_TEST(((*some)[0].order == request));
-  BOOST_TEST((*some)[0].erased_by == (std::vector<std::string>{"a", "c"}),
-             boost::test_tools::per_element());
-  BOOST_TEST((*some)[0].missing == std::vector<std::string>{"b"},
-             boost::test_tools::per_element());
+  BOOST_TEST_REQUIRE(some->erasures.size() == 1u);
+  BOOST_TEST((some->erasures[0].order == request));
+  BOOST_TEST(some->places.names(place_state::erased) == "a, c");
+  BOOST_TEST(some->places.names(place_state::waiting) == "b");
   const auto all = check_certificate(certificate({0, 1, 2}), anchor());
-  BOOST_TEST_REQUIRE(all.has_value());
-  BOOST_TEST((*all)[0].missing.empty());
+  BOOST_TEST(to_string(all.value().places.outcome()) == "complete");
+}
+
+BOOST_AUTO_TEST_CASE(no_exception_can_be_edited_out_of_a_certificate) {
+  request.spared = {{3, 0}};
+  const auto good = certificate_with(
+      {attestation(0), attestation(1, "topics b/out excepted Kafka\n"), attestation(2)});
+  BOOST_TEST(names(good, place_state::excepted) == "topics b/out, spared rows of shop.orders");
+
+  for (const auto* places : {"", "topics b/out erased\n"}) {
+    auto edited = good;
+    first_of(edited)["nodes"].at(1).at("places") = places;
+    BOOST_TEST(refusal_of(edited) == "bad_signature");
+  }
+  auto without_spared = good;
+  first_of(without_spared)["reach"] = to_hex(encode(erasure_reach()));
+  BOOST_TEST(refusal_of(without_spared) == "bad_signature");
+  BOOST_TEST(names(certificate({0, 2}), place_state::waiting) == "b");
 }
 
 BOOST_AUTO_TEST_CASE(every_change_of_a_certificate_is_detected) {
@@ -139,7 +163,7 @@ BOOST_AUTO_TEST_CASE(every_change_of_a_certificate_is_detected) {
 }
 
 BOOST_AUTO_TEST_CASE(nothing_is_accepted_without_a_signature) {
-  BOOST_TEST(refusal_of(certificate({})) == "not_found");
+  BOOST_TEST(names(certificate({}), place_state::waiting) == "a, b, c");
   auto dated = certificate({0, 1, 2});
   first_of(dated)["nodes"].at(0).get_object()["attested_ms"] = 5;
   BOOST_TEST(refusal_of(dated) == "malformed");
@@ -159,36 +183,26 @@ BOOST_AUTO_TEST_CASE(files_that_are_not_certificates_are_refused) {
   first_of(half).erase("row_key");
   first_of(half)["id"] = "01";
   BOOST_TEST(refusal_of(half) == "malformed");
-  BOOST_TEST((certificate_of(anchor(), members(), {}, {}).error().code == errc::not_found));
 }
 
 BOOST_AUTO_TEST_CASE(an_observer_is_awaited_and_cannot_be_dropped_from_the_list) {
   const auto without = *this;
   add_to_list(3);
-  BOOST_TEST(check_certificate(certificate({0, 1, 2, 3}), anchor()).value()[0].missing.empty());
+  BOOST_TEST(names(certificate({0, 1, 2, 3}), place_state::waiting) == "");
   auto file = certificate({0, 1, 2});
-  BOOST_TEST(check_certificate(file, anchor()).value()[0].missing.at(0) == "d");
+  BOOST_TEST(names(file, place_state::waiting) == "d");
   file.at("members") = without.members();
   first_of(file)["signers"] = without.list_id().hex();
   BOOST_TEST(refusal_of(file) == "bad_signature");
 }
 
 BOOST_AUTO_TEST_CASE(a_voter_that_was_rekeyed_after_the_order_signs_with_its_new_key) {
-  auto row = attestation(1);
-  row.at("signature") =
-      to_hex(attest(erasure_place{}.bind(signer(1, 9)), request).signed_by.raw);
-  const auto erased_by = [&] {
-    return check_certificate(
-               certificate_of(anchor(), members(), {order()}, {attestation(0), row}).value(),
-               anchor())
-        .value()[0]
-        .erased_by;
-  };
-  BOOST_TEST(erased_by().size() == 1u);
+  const std::vector attestations{attestation(0), attestation(1, 9, "")};
+  BOOST_TEST(refusal_of(certificate_with(attestations)) == "bad_signature");
   auto next = mesh.first_voter_set();
   next.voters[1].link_key = key_of(9).public_part();
   hand_over(next);
-  BOOST_TEST(erased_by().size() == 2u);
+  BOOST_TEST(names(certificate_with(attestations), place_state::erased) == "a, b");
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -24,10 +24,16 @@ export function findingsOf(node, why) {
   });
 }
 
-/** Lists {what, advice} for the keys of encrypted fields. These findings belong to no node. */
-export const keyFindings = (why) => (why?.findings ?? [])
-  .filter(({ code }) => ['keys_lost', 'only_reader', 'keys_missing'].includes(code))
-  .map(({ code, parameters }) => ({ what: t(`finding.${code}`, parameters), advice: withCode(t(`advice.${code}`, parameters)) }));
+/** Lists {what, advice} for the keys of encrypted fields, and for erasures that take long. These findings belong to no node. */
+export function meshFindings(why) {
+  const all = why?.findings ?? [];
+  const isLate = ({ operation }) => all.some(({ code, parameters }) => code === 'erasure_open' && parameters.operation === operation && parameters.for_ms > 60000);
+  return all
+    .filter(({ code, parameters }) => ['keys_lost', 'only_reader', 'keys_missing'].includes(code) || (['erasure_open', 'erasure_excepts'].includes(code) && isLate(parameters)))
+    .map(({ code, parameters }) => ({
+      what: t(`finding.${code}`, { ...parameters, time: duration(parameters.for_ms ?? 0) }), advice: withCode(t(`advice.${code}`, parameters)),
+    }));
+}
 
 /** Returns [tone, sentence]. */
 function verdictOf(mesh, sick) {

@@ -1,46 +1,37 @@
 // Anonymises a row, and shows who has carried that out.
-import { describeTable, get, rowPath, rowsOf } from '../api.js';
+import { describeTable, download, get, rowPath, rowsOf } from '../api.js';
 import { list, t, time } from '../format.js';
-import { live, useLive, useLoad } from '../live.js';
+import { useLoad } from '../live.js';
 import { Action } from '../parts/action.js';
-import { atThisNode, Shell, Warning } from '../parts/admin.js';
+import { Warning } from '../parts/admin.js';
 import { Badge, Card, Empty, Facts, Loaded, Page, withCode } from '../parts/basics.js';
-import { AccountName, loadParties, PartyName } from '../parts/party.js';
+import { AccountName, PartyName } from '../parts/party.js';
 import { Referrers } from '../parts/referrers.js';
 import { FieldValue, isolated, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
 const namesIn = (text) => text?.split(' ') ?? [];
-const covers = (names, table) => namesIn(names).some((name) => name === '*' || name === table || name === table.split('.')[0]);
 
-/** The last order that has anonymised the row, if `changes` of its history reach back to it. `orders` are all of that operation. */
+/** The last order that has anonymised the row, if `changes` of its history reach back to it. */
 export async function loadOrder(name, changes) {
   const place = changes.findIndex((change) => change.erased);
   // A row that was deleted and stored anew is another one.
   if (place < 0 || changes.slice(1, place).some((change) => !change.after)) return null;
   const orders = await rowsOf('erasure.erasures', { id: changes[place].operation }).catch((failure) => (failure.status === 403 ? [] : Promise.reject(failure)));
   const order = orders.find((found) => found.table === name && found.fields);
-  return order && { ...order, fields: namesIn(order.fields), orders };
+  return order && { ...order, fields: namesIn(order.fields) };
 }
 
-/** Adds who has confirmed the order, and who must. */
-async function withProgress(name, { orders, ...order }) {
-  const [attestations, syncs, parties] = await Promise.all([
-    rowsOf('erasure.attestations', { id: order.id, node: order.node }), rowsOf('distribution.syncs'), loadParties(),
-  ]);
-  const nodeOf = (sync) => parties.find(({ party }) => party === sync.party)?.host ?? sync.party;
-  const hasConfirmed = (node) => attestations.filter((signed) => signed.by === node).length >= orders.filter((other) => other.node === order.node).length;
-  return { ...order, hasConfirmed, nodeOf, syncs: syncs.filter((sync) => covers(sync.tables, name)),
-    sources: syncs.filter((sync) => covers(sync.kept, name)) };
-}
+/** Adds the verdict, the places and the certificate. */
+const withProgress = async (order) => ({ ...order, ...await get(`/v1/operations/${order.id}/erasure`, { author: `${order.author}@${order.node}` }) });
 
 async function load(name, key) {
   const path = rowPath(name, key);
   const [table, { changes }, contracts] = await Promise.all([describeTable(name), get(`${path}/history`, { limit: 100 }), get('/v1/contracts')]);
   const row = changes[0]?.after;
   const [order, access] = await Promise.all([loadOrder(name, changes), row && get(`${path}/access`)]);
-  return { table, row, order: order && await withProgress(name, order), contract: contracts.find((found) => found.tables.includes(name)),
+  return { table, row, order: order && await withProgress(order), contract: contracts.find((found) => found.tables.includes(name)),
     mayErase: access?.rights.some(({ right, given }) => right === 'erase' && given) };
 }
 
@@ -73,31 +64,27 @@ function Choice({ table, row, rowKey, contract, order, mayErase }) {
     <//>`;
 }
 
+const tones = { erased: 'good', excepted: 'warn', waiting: 'warn' };
+
+/** The chain has the reasons in English. Only that of a copy says more than its kind. */
+function placeLine({ kind, name, state, why }) {
+  const reason = state === 'excepted' && (kind === 'database' || kind === 'files' ? html`<bdi lang="en">${why}</bdi>` : t(`forget.why.${kind}`));
+  return [kind === 'node' ? html`<${PartyName} name=${name} />` : t(`forget.place.${kind}`, { name }),
+    html`<${Badge} tone=${tones[state]}>${t(`forget.state.${state}`)}<//> ${reason && html`<small>${reason}</small>`}`];
+}
+
 function Progress({ table, order }) {
-  const nodes = (useLive().mesh?.nodes ?? []).map(({ node }) => node);
-  const stateOf = (sync) => (Number(sync.erased_through) >= Number(order.height) ? 'done' : sync.signed_off_by ? 'gone' : 'waiting');
-  const badge = (state) => html`<${Badge} tone=${{ done: 'good', waiting: 'warn' }[state]}>${t(`forget.state.${state}`)}<//>`;
-  const syncLine = (sync) => [t('forget.sync', sync), badge(stateOf(sync))];
-  const linesOf = (node) => [
-    [html`<${PartyName} name=${node} />`, badge(order.hasConfirmed(node) ? 'done' : 'waiting')],
-    ...order.syncs.filter((sync) => order.nodeOf(sync) === node).map(syncLine),
-  ];
-  const awaited = order.state === 'done' ? [] : order.syncs.filter((sync) => stateOf(sync) === 'waiting');
+  const awaited = order.places.filter(({ kind, state }) => kind !== 'node' && state === 'waiting');
+  const save = () => download([order.certificate], 'erased.json', 'application/json');
   return html`
-    <${Card} title=${t(order.state === 'done' ? 'forget.finished' : 'forget.running')}>
+    <${Card} title=${t(`forget.verdict.${order.verdict}`)} actions=${html`<button onClick=${save}>${t('forget.certificate')}</button>`}>
       <${Facts} of=${[
         [t('forget.fields'), list(order.fields.map((name) => isolated(labelOf(table, name))))],
         [t('forget.ordered'), html`<${AccountName} name="${order.author}@${order.node}" /> ${time(Number(order.ordered_ms))}`],
         [t('forget.reason'), html`<bdi>${order.reason}</bdi>`],
-        ...nodes.flatMap(linesOf),
-        ...order.syncs.filter((sync) => !nodes.includes(order.nodeOf(sync))).map(syncLine)]} />
-      ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map((sync) => sync.party))]) })}<//></div>`}
-      ${order.sources.map((sync) => html`<div class="padded"><${Warning}>${t('forget.source', sync)}<//></div>`)}
-      <p class="padded">${t('forget.uncovered')}</p>
-      ${live.session.admin && html`
-        <details class="padded"><summary>${t('forget.certificate')}</summary>
-          <p>${withCode(t('forget.certificate.command'))}</p>
-          <${Shell} line=${atThisNode(`erase --certificate ${order.id} --to erased.json`)} /></details>`}
+        ...order.places.map(placeLine)]} />
+      ${awaited.length > 0 && html`<div class="padded"><${Warning}>${t('forget.awaited', { names: list([...new Set(awaited.map(({ name }) => name.split('/')[0]))]) })}<//></div>`}
+      <p class="padded">${t('forget.uncovered')} ${withCode(t('forget.certificate.verify'))}</p>
     <//>`;
 }
 

@@ -4,7 +4,7 @@ import { duration, list, number, t, time } from '../format.js';
 import { live, now, useLive, useLoad } from '../live.js';
 import { MustSign, SetDisplayName } from '../parts/admin.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Unknown, withCode } from '../parts/basics.js';
-import { findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
+import { findingsOf, meshFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Links, Load } from '../parts/network.js';
 import { DisplayName, presentIn } from '../parts/party.js';
 import { Usage } from '../parts/usage.js';
@@ -54,7 +54,7 @@ function briefly(node, mesh) {
 export function Mesh() {
   const { mesh, session, why } = useLive();
   const parties = useParties();
-  const keys = keyFindings(why);
+  const keys = meshFindings(why);
   const dense = mesh?.nodes.length > mostLargeTiles;
   return html`
     <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span><a class="button" href="#/proposals">${t('proposals')}</a>`}>
