@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 
 from browser import Browser
-from mesh import Mesh, run_tests
+from mesh import Mesh, run_tests, wait_for
 
 CONTRACT = """local all = { "anyone" }
 return { contract = "shop", version = 1, tables = {
@@ -51,7 +51,8 @@ class Forgetting(unittest.TestCase):
         self.assertIn("日志、空闲空间和备份", browser.find("main .card", "擦除已完成").text)
         self.assertRegex(browser.find("main .card", "擦除已完成").text, r"数据库 .?coop/crm.?\s+已擦除")
         browser.find("main button", "下载擦除证书").click()
-        self.assertRegex(mesh.tally("verify", browser.downloaded("erased.json")), "database coop/crm +has erased it")
+        wait_for((scratch / "erased.json").exists)
+        self.assertRegex(mesh.tally("verify", scratch / "erased.json"), "database coop/crm +has erased it")
         copy = sqlite3.connect(scratch / "crm.db")
         self.assertEqual(copy.execute("select name, phone, city from shop_customers").fetchall(), [("***", None, "杭州")])
         browser.go("record/shop.customers/1")

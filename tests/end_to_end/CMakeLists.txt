@@ -218,7 +218,7 @@ sync_groups(basics 0 basics process)
 sync_groups(level 1 level partners transparency)
 sync_groups(applying 2 chain_changes shared_columns copies values)
 sync_groups(side_effects 0 side_effects)
-sync_groups(removals 1 removals)
+sync_groups(removals 1 removals register)
 sync_groups(privileges 2 privileges deliveries)
 sync_groups(switch_over 0 switch_over)
 foreach(database postgresql mariadb sqlite) # each scenario has one of them

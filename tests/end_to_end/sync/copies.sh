@@ -1,104 +1,166 @@
-# shellcheck shell=bash disable=SC2154
-# The register of copies, and what certificates say about them.
+# shellcheck shell=bash disable=SC2154 # `run` and lib.sh set these variables
+# Rule 5.4: a copy of the database sends nothing, but a fail-over and a restore in place work.
 
-# erase_item KEY: sets `erasure`.
-erase_item() { expect 0 "$tally" erase trade.items "$1" --reason asked --yes -o json && erasure=$(out_value .id); }
-# without_administrator COMMAND...: its token is not in the mesh directory meanwhile.
-without_administrator() {
-  mv "$mesh/hq/admin.token" admin.token
-  "$@"
-  mv admin.token "$mesh/hq/admin.token"
+# back_up, restore_as NAME
+back_up() {
+  case $database in
+    postgresql) "$postgres_bin/pg_dump" -h "$scratch/pg" -U tally erp > backup.sql ;;
+    mariadb) mariadb-dump --no-defaults -S "$scratch/maria/socket" -u root erp > backup.sql ;;
+    sqlite) db '.backup backup.db' ;;
+  esac
 }
-verify_certificate() { expect "$1" "$tally" verify "${2:-certificate}" --mesh "$mesh/genesis.toml" --allow-few-voters; }
-metrics_have() { curl -sf "$(url_of hq)/metrics" -H "Authorization: Bearer $(token_of hq)" | grep -F "$1" > /dev/null; }
-
-scenario a_copy_runs_only_when_an_administrator_has_registered_it sqlite
-a_copy_runs_only_when_an_administrator_has_registered_it() {
-  put items '{"id":1,"name":"SECRET"}'
-  without_administrator init 0 --mirror trade.items
-  out_has 'tally copy register hq/sync --account erp --kind database --contracts trade'
-  without_administrator on 2 run --once
-  err_has 'tally copy register hq/sync'
-  db_gives 'select count(*) from trade_items' 0
-  expect 1 "$tally" copy register sync --account erp --contracts trade --as erp
-  expect 0 "$tally" copy register hq/sync --account erp --kind database --contracts trade
-  without_administrator once
-  db_gives 'select count(*) from trade_items' 1
-
-  without_administrator on 0 remove
-  out_has 'tally copy end hq/sync'
-  erase_item 1
-  soon has_verdict waiting '{"hq/sync": "waiting"}'
+restore_as() {
+  new_database "$1"
+  if is sqlite; then cp backup.db "$scratch/$1.db"; else db_name=$1 as_administrator "${database}_script" < backup.sql > /dev/null; fi
 }
+# write_copy_file: copy.toml names the database that `db` uses now.
+write_copy_file() { sed "s|^connection = .*|connection = \"$("${database}_target")\"|" sync.toml > copy.toml; }
 
-scenario an_administrator_ends_a_copy_that_is_gone sqlite
-an_administrator_ends_a_copy_that_is_gone() {
-  put items '{"id":1,"name":"SECRET"}' '{"id":2}'
-  init 0 --mirror trade.items
-  once
-  erase_item 1
-  advised erasure_open
-  file_has diagnosis 'for hq, database hq/sync'
-  metrics_have 'erasure_waiting_seconds{kind="database",place="hq/sync"}' || fail 'no metric names the copy'
-  expect 1 "$tally" copy end hq/sync --as erp
-  expect 0 "$tally" copy end hq/sync
-  ended erasure_open
-  soon has_verdict complete_except '{"hq/sync": "excepted"}'
-  verify_certificate 3
-  out_has 'complete except for database hq/sync'
-  sed 's/ excepted / erased /' certificate > forged
-  verify_certificate 2 forged
-  on 2 run --once # a restart does not undo the decision
-
-  expect 0 "$tally" copy end hq/sync --destroyed
-  erase_item 2
-  soon has_verdict complete '{}'
-}
-
-scenario a_certificate_names_each_database_also_after_its_removal sqlite
-a_certificate_names_each_database_also_after_its_removal() {
-  put items '{"id":1,"name":"SECRET"}' '{"id":2}'
-  init 0 --mirror trade.items
-  once
-  mkdir other
-  new_database partner
-  expect 0 "$tally" sync init other/sync.toml --db "$(at_partner sqlite_target)" --as erp --mirror trade.items
-  file=other/sync.toml once
-  erase_item 1
-  once
-  soon has_verdict waiting '{"hq/sync-2": "waiting"}'
-  file=other/sync.toml on 0 remove
-  soon has_verdict complete_except '{"hq/sync": "erased", "hq/sync-2": "excepted"}'
-  on 0 remove --mirrors --yes
-  erase_item 2
-  soon has_verdict complete_except '{"hq/sync-2": "excepted"}'
-}
-
-scenario a_certificate_names_a_database_whose_file_has_lost_the_table sqlite
-a_certificate_names_a_database_whose_file_has_lost_the_table() {
+make_a_test_copy() {
   create_items
-  create_orders
-  init 0 --both-ways orders=trade.orders
-  mv sync.toml without_items.toml
-  init 0 --both-ways orders=trade.orders --both-ways items=trade.items
-  put items '{"id":1,"name":"SECRET"}' '{"id":2}'
-  once
-  cp without_items.toml sync.toml
-  once
-  erase_item 1
-  once
-  soon has_verdict complete_except '{"hq/sync": "excepted"}'
-  verify_certificate 3
-  out_has 'it no longer synchronises trade.items'
+  share_items 1
+  back_up
+  restore_as copy
+  db_name=copy write_copy_file
+  db_name=copy db "update items set name = 'copy'"
 }
 
-scenario a_certificate_names_the_mirror_of_an_auditor sqlite
-a_certificate_names_the_mirror_of_an_auditor() {
-  put items '{"id":1,"name":"SECRET"}'
-  expect 0 "$tally" account grant erp auditor
-  init 0 --mirror trade.items
+scenario a_copy_sends_nothing
+a_copy_sends_nothing() {
+  make_a_test_copy
+  file=copy.toml sends_nothing 2
+  err_has promote
+  db 'update items set quantity = 2'
   once
-  erase_item 1
+  both_give 'select name, quantity from items' 'item|2'
+}
+
+scenario a_promoted_copy_takes_the_place_of_the_original
+a_promoted_copy_takes_the_place_of_the_original() {
+  make_a_test_copy
+  file=copy.toml on 2 promote
+  file=copy.toml sends_nothing 2
+  file=copy.toml on 0 promote --yes
+  put items '{"id":2,"name":"theirs"}'
+  file=copy.toml once
+  db_name=copy both_give 'select name from items order by id' copy theirs
+  db "update items set quantity = 2"
+  sends_nothing 2
+}
+
+scenario a_dump_on_another_server_sends_nothing postgresql
+a_dump_on_another_server_sends_nothing() {
+  create_items
+  share_items 1
+  back_up
+  postgresql_server=other db_user='' start_database
+  postgresql_server=other restore_as erp
+  postgresql_server=other write_copy_file
+  postgresql_server=other db "update items set name = 'copy'"
+  file=copy.toml sends_nothing 2
+  err_has promote
+}
+
+# clone_server NAME: a physical copy, which is not started yet.
+clone_server() {
+  server_directory "$1"
+  chmod 700 "$scratch/$1"
+  expect 0 "${as_server[@]}" "$postgres_bin/pg_basebackup" -h "$scratch/pg" -U tally -D "$scratch/$1" --checkpoint fast --no-sync --no-manifest
+  rm -f "$scratch/$1"/.s.PGSQL.*
+}
+
+scenario a_clone_beside_the_original_sends_nothing postgresql
+a_clone_beside_the_original_sends_nothing() {
+  create_items
+  share_items 1
+  clone_server clone
+  start
+  postgresql_server=clone start_postgresql
+  postgresql_server=clone write_copy_file
+  postgresql_server=clone db "update items set name = 'clone'"
+  soon reported '.[0].state == "running"' erp
+  file=copy.toml sends_nothing 2
+  err_has promote
+  db 'update items set quantity = 2'
+  soon chain_is items 'map([.name, .quantity]) == [["item", "2"]]'
+  stop
+}
+
+scenario a_standby_takes_over postgresql
+a_standby_takes_over() {
+  create_items
+  share_items 1
+  clone_server standby
+  db "insert into items values (2, 'late', 1, 0)"
   once
-  soon erp_has_erased
+  # shellcheck disable=SC2034 # database_servers.sh reads it
+  postgresql_server=standby
+  start_postgresql
+  write_copy_file
+  mv copy.toml sync.toml
+  db "insert into items values (3, 'after', 1, 0)"
+  once
+  both_give 'select name from items order by id' item late after
+}
+
+scenario a_database_that_is_restored_in_place_repeats_nothing
+a_database_that_is_restored_in_place_repeats_nothing() {
+  create_orders
+  db "insert into orders values ('a', 1, null, 0)"
+  init 0 --both-ways orders=trade.orders
+  once
+  db "insert into tally_outbox (target, action, arguments) values ('trade.charge', 'call', '{\"id\": \"a\", \"amount\": 1, \"paid\": 0}')"
+  back_up
+  db "insert into orders values ('b', 1, null, 0)"
+  once
+  restore_as erp
+  db "insert into orders values ('c', 1, null, 0)" # gets the number in the outbox that b had
+  once
+  both_give 'select id from orders order by id' a b c
+  chain_has orders '.[0].amount == "2.00"'
+}
+
+# All six changes went in one operation, and the chain has the old values of the first four again.
+scenario a_change_that_a_restore_could_repeat_waits_for_a_person postgresql mariadb
+a_change_that_a_restore_could_repeat_waits_for_a_person() {
+  local i
+  create_items
+  share_items 1
+  for i in {1..6}; do
+    db 'update items set quantity = 3 - quantity'
+    [ "$i" -ne 4 ] || back_up
+  done
+  once
+  restore_as erp
+  sends_nothing 1
+  out_satisfies '.entries[0].reason == "outcome_unknown"'
+}
+
+
+scenario a_restored_table_that_is_only_captured_is_reported
+a_restored_table_that_is_only_captured_is_reported() {
+  create_items
+  share_items 1 --capture
+  back_up
+  db 'update items set quantity = 2'
+  once
+  restore_as erp
+  sends_nothing 1
+  out_satisfies '.unverified | has("items")'
+}
+
+scenario a_running_process_follows_a_replaced_file sqlite
+a_running_process_follows_a_replaced_file() {
+  create_items
+  share_items 1
+  back_up
+  start
+  put items '{"id":2}'
+  soon db_is 'select count(*) from items' 2
+  rm -f "$scratch"/erp.db-{wal,shm}
+  mv backup.db "$scratch/erp.db"
+  db 'insert into items (id) values (3)'
+  soon chain_is items 'length == 3'
+  soon db_is 'select count(*) from items' 3
+  stop
 }

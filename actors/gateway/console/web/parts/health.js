@@ -24,16 +24,13 @@ export function findingsOf(node, why) {
   });
 }
 
-/** Lists {what, advice} for the keys of encrypted fields, and for erasures that take long. These findings belong to no node. */
-export function meshFindings(why) {
-  const all = why?.findings ?? [];
-  const isLate = ({ operation }) => all.some(({ code, parameters }) => code === 'erasure_open' && parameters.operation === operation && parameters.for_ms > 60000);
-  return all
-    .filter(({ code, parameters }) => ['keys_lost', 'only_reader', 'keys_missing'].includes(code) || (['erasure_open', 'erasure_excepts'].includes(code) && isLate(parameters)))
-    .map(({ code, parameters }) => ({
-      what: t(`finding.${code}`, { ...parameters, time: duration(parameters.for_ms ?? 0) }), advice: withCode(t(`advice.${code}`, parameters)),
-    }));
-}
+// These findings belong to no node. Each function lists {what, advice}.
+const worded = ({ code, parameters }) => ({
+  what: t(`finding.${code}`, { ...parameters, time: duration(parameters.for_ms ?? 0) }), advice: withCode(t(`advice.${code}`, parameters)),
+});
+const findingsWith = (codes) => (why) => (why?.findings ?? []).filter(({ code }) => codes.includes(code)).map(worded);
+export const keyFindings = findingsWith(['keys_lost', 'only_reader', 'keys_missing']);
+export const erasureFindings = findingsWith(['erasure_open', 'erasure_excepts']);
 
 /** Returns [tone, sentence]. */
 function verdictOf(mesh, sick) {

@@ -4,7 +4,7 @@ import { duration, list, number, t, time } from '../format.js';
 import { live, now, useLive, useLoad } from '../live.js';
 import { MustSign, SetDisplayName } from '../parts/admin.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Unknown, withCode } from '../parts/basics.js';
-import { findingsOf, meshFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
+import { erasureFindings, findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Links, Load } from '../parts/network.js';
 import { DisplayName, presentIn } from '../parts/party.js';
 import { Usage } from '../parts/usage.js';
@@ -51,10 +51,12 @@ function briefly(node, mesh) {
   return [t(node.node === mesh.node ? 'link.self' : 'link.connected'), ' · ', lagOf(node)];
 }
 
+const Findings = ({ title, of }) => of.length > 0 && html`
+  <${Card} title=${title}>${of.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`;
+
 export function Mesh() {
   const { mesh, session, why } = useLive();
   const parties = useParties();
-  const keys = meshFindings(why);
   const dense = mesh?.nodes.length > mostLargeTiles;
   return html`
     <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span><a class="button" href="#/proposals">${t('proposals')}</a>`}>
@@ -69,8 +71,8 @@ export function Mesh() {
             </a>`)}
         </div>`}
       ${mesh?.upgrade && html`<${Upgrade} of=${mesh} />`}
-      ${keys.length > 0 && html`
-        <${Card} title=${t('keys')}>${keys.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`}
+      <${Findings} title=${t('keys')} of=${keyFindings(why)} />
+      <${Findings} title=${t('open_erasures')} of=${erasureFindings(why)} />
       <${Loaded} from=${parties}>${(all) => html`<${OpenLists} ...${all} /><${HostedParties} parties=${presentIn(all)} />`}<//>
       <${Links} />
       <${Load} />

@@ -716,6 +716,7 @@ export default {
     '{node} 停留在视图 {view}，该视图由 {leader} 负责出块。'],
   'advice.waiting': ['Run `tally shell --all -c why` to ask all nodes.',
     '请运行 `tally shell --all -c why` 诊断所有节点。'],
+  'open_erasures': ['Erasures that are under way', '正在进行的擦除'],
   'keys': ['Keys of encrypted fields', '加密字段的密钥'],
   'finding.only_reader': ['Only {reader} can still read some values of {field} (data keys: {keys}).',
     '{field} 的部分值只有 {reader} 还能解密（数据密钥：{keys} 个）。'],
