@@ -161,7 +161,8 @@ static std::vector<open_erasure_report> open_erasures(const node::context& conte
   for (const auto& operation : *open) {
     const auto names = [&](place_state state) {
       const auto all = operation.places.names(state);
-      return all.size() <= max_names_bytes ? all : contracts::clipped(all, max_names_bytes) + "…";
+      return all.size() <= max_names_bytes ? all
+                                           : contracts::clipped(all, max_names_bytes) + "…";
     };
     const open_erasure_report report{
         operation.id.hex(), names(place_state::waiting), names(place_state::excepted),

@@ -135,7 +135,8 @@ void place_list::add_order(const tallymesh::erasure& order,
     add({place_kind::spared_rows, order.table, place_state::excepted,
          "rows that have left this key for another one keep their history under it"});
   for (const auto& omitted : order.omitted)
-    add({place_kind::other_owner, omitted.owner, place_state::excepted,
+    add({place_kind::other_owner, omitted.owner.empty() ? "further owners" : omitted.owner,
+         place_state::excepted,
          "the row has had keys of this owner, who must erase its history under them"});
 }
 

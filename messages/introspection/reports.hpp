@@ -265,8 +265,8 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, stale_tokens, syncs, encryption, erasure, open_erasures, upgrade,
-                       audit_problem, usage, contradicting, process, actors))
+                       expiring, stale_tokens, syncs, encryption, erasure, open_erasures,
+                       upgrade, audit_problem, usage, contradicting, process, actors))
 
 // --- links
 

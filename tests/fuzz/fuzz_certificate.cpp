@@ -40,7 +40,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       !check_proof(empty.substr(0, empty.find("index")) + std::string(text), anchor));
   if (const auto file = parse_json(text))
     if (const auto checked = check_certificate(*file, anchor))
-      TALLYMESH_INVARIANT(checked->places.names(contracts::erasure::place_state::erased).empty());
+      TALLYMESH_INVARIANT(
+          checked->places.names(contracts::erasure::place_state::erased).empty());
   const json::object list{{"epoch", 1}, {"nodes", text}};
   if (const auto read =
           read_signers({{"handovers", ""}, {"signers", json::array(1, list)}}, anchor))

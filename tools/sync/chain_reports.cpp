@@ -46,8 +46,8 @@ std::set<std::string> received_tables(const settings& file) {
 }
 
 result<void> chain_reporter::read_last_report(chain_view& chain) {
-  TALLYMESH_TRY(const auto stored,
-                find_fields(chain.node, syncs_table, {chain.self.home, chain.self.name, name_}));
+  TALLYMESH_TRY(const auto stored, find_fields(chain.node, syncs_table,
+                                               {chain.self.home, chain.self.name, name_}));
   state_ = writer_state::removed;
   if (!stored) return {};
   state_ = enum_named<writer_state>(text_at(*stored, "state"));
@@ -67,10 +67,11 @@ result<void> chain_reporter::report(const settings& file, chain_view& chain,
   if (state == writer_state::removed && state_ == state) return {};
   const bool is_old = !written.empty() && wall_clock_ms() >= time_ms_ + report_interval_ms;
   if (state == state_ && written == contracts_ && tables == tables_ && !is_old) return {};
-  const step call{
-      entry_action::call, "distribution.report_sync",
-      value_map{
-          {"contracts", written}, {"name", name_}, {"state", name_of(state)}, {"tables", tables}}};
+  const step call{entry_action::call, "distribution.report_sync",
+                  value_map{{"contracts", written},
+                            {"name", name_},
+                            {"state", name_of(state)},
+                            {"tables", tables}}};
   TALLYMESH_TRY(const auto responses,
                 submit_lines(chain.node, operation_text(client::new_operation_id(), {&call}), 1,
                              {{"wait", "finalized"}, {"timeout_ms", 2000}}));
@@ -92,7 +93,8 @@ std::string report_removal(const settings& file, client::connection node,
   const auto end = [&]() -> result<std::string> {
     TALLYMESH_CHECK(chain.refresh());
     TALLYMESH_TRY(const auto copy, copy_registration::find(file, chain, instance));
-    if (copy) std::ignore = chain_reporter(copy->name()).report(file, chain, writer_state::removed);
+    if (copy)
+      std::ignore = chain_reporter(copy->name()).report(file, chain, writer_state::removed);
     return end_copy(file, chain, instance, left);
   };
   const auto note = end();

@@ -151,16 +151,19 @@ result<std::string> end_copy(const settings& file, chain_view& chain,
   TALLYMESH_TRY(const auto entry, find_register_entry(file, chain, instance));
   if (entry.row.is_null()) return std::string();
   const auto in_file = tables_of_copy(file);
-  const bool is_empty = std::ranges::all_of(
-      contracts::erasure::table_heights_in(text_at(entry.row, "tables")),
-      [&](const auto& table) { return left == remains::nothing && in_file.contains(table.first); });
+  const bool is_empty =
+      std::ranges::all_of(contracts::erasure::table_heights_in(text_at(entry.row, "tables")),
+                          [&](const auto& table) {
+                            return left == remains::nothing && in_file.contains(table.first);
+                          });
   const auto name = chain.self.home + "/" + entry.name;
   auto administrator = find_administrator(file, chain);
-  const auto done = administrator ? call_register(*administrator, chain, "end_copy",
-                                                  {{"party", chain.self.home},
-                                                   {"name", entry.name},
-                                                   {"state", is_empty ? "destroyed" : "removed"}})
-                                  : make_error(errc::forbidden, "no administrator");
+  const auto done = administrator
+                        ? call_register(*administrator, chain, "end_copy",
+                                        {{"party", chain.self.home},
+                                         {"name", entry.name},
+                                         {"state", is_empty ? "destroyed" : "removed"}})
+                        : make_error(errc::forbidden, "no administrator");
   if (!done && !is_denied(done.error())) return done.error();
   if (!done)
     return "erasures wait for this copy until an administrator of " + chain.self.home
@@ -172,8 +175,7 @@ result<std::string> end_copy(const settings& file, chain_view& chain,
 
 copy_registration::copy_registration(const settings& file, const json::value& row)
     : name_(text_at(row, "name")), instance_(text_at(row, "instance")),
-      state_(text_at(row, "state")),
-      file_tables_(tables_of_copy(file)),
+      state_(text_at(row, "state")), file_tables_(tables_of_copy(file)),
       since_(contracts::erasure::table_heights_in(text_at(row, "tables"))) {}
 
 result<std::optional<copy_registration>>
@@ -191,8 +193,8 @@ result<copy_registration> copy_registration::start(const settings& file, chain_v
   if (!entry.covers(file)) {
     // A restart must not undo the decision of a person who has ended the copy.
     const bool was_ended = text_at(entry.row, "state") == "ended";
-    TALLYMESH_CHECK(add_to_register(file, chain, entry.name,
-                                    was_ended ? std::nullopt : find_administrator(file, chain)));
+    TALLYMESH_CHECK(add_to_register(
+        file, chain, entry.name, was_ended ? std::nullopt : find_administrator(file, chain)));
   }
   const auto known = contracts::erasure::table_heights_in(text_at(entry.row, "tables"));
   if (std::ranges::all_of(tables, [&](const auto& table) { return known.contains(table); }))
@@ -214,7 +216,8 @@ result<void> copy_registration::read_orders(chain_view& chain) {
   TALLYMESH_TRY(const auto head, head_height(chain.node, false));
   if (read_through_ >= head) return {};
   chain.node.read_after(head);
-  TALLYMESH_TRY(const auto own, find_fields(chain.node, copies_table, {chain.self.home, name_}));
+  TALLYMESH_TRY(const auto own,
+                find_fields(chain.node, copies_table, {chain.self.home, name_}));
   if (!own || text_at(*own, "instance") != instance_)
     return make_error(errc::expired, "the copy " + name_ + " has left the register");
   if (state_ != text_at(*own, "state")) read_through_.reset();
@@ -234,14 +237,16 @@ result<void> copy_registration::read_orders(chain_view& chain) {
                                           : client::parameters{{"state", "ordered"}},
                                       add));
   if (!read_through_ && !found.empty()) {
-    TALLYMESH_CHECK(chain.node.each_row(
-        contracts::erasure::confirmations_table,
-        {{"party", chain.self.home}, {"name", name_}, {"height.gte", found.begin()->first.first}},
-        [&](const client::row& confirmed) {
-          found.erase(place(number_at(confirmed.fields, "height"),
-                            number_at(confirmed.fields, "position")));
-          return true;
-        }));
+    TALLYMESH_CHECK(chain.node.each_row(contracts::erasure::confirmations_table,
+                                        {{"party", chain.self.home},
+                                         {"name", name_},
+                                         {"height.gte", found.begin()->first.first}},
+                                        [&](const client::row& confirmed) {
+                                          found.erase(
+                                              place(number_at(confirmed.fields, "height"),
+                                                    number_at(confirmed.fields, "position")));
+                                          return true;
+                                        }));
   }
   open_.merge(found);
   read_through_ = head;
@@ -263,7 +268,8 @@ json::object copy_registration::confirmation_of(const open_erasure& open,
       done.outcome = erasure_outcome::kept;
       done.why = "it no longer synchronises " + table;
     }
-  std::ranges::replace_if(done.why, [](unsigned char letter) { return letter < ' '; }, ' ');
+  std::ranges::replace_if(
+      done.why, [](unsigned char letter) { return letter < ' '; }, ' ');
   const auto& first = open.orders.front();
   return {{"id", text_at(first, "id")},
           {"node", text_at(first, "node")},

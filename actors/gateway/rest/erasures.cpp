@@ -53,8 +53,8 @@ bool is_next_order(const value_map& earlier, const value_map& later) {
 class certificate_writer {
 public:
   certificate_writer(const query_context& context, std::vector<handover> handovers)
-      : chain_(context.node.chain), first_voters_(context.node.first_voter_set), handovers_(std::move(handovers)),
-        reader_(context.node.ledger, context.rules) {}
+      : chain_(context.node.chain), first_voters_(context.node.first_voter_set),
+        handovers_(std::move(handovers)), reader_(context.node.ledger, context.rules) {}
 
   result<void> add(std::span<const value_map> orders, std::size_t index) {
     const auto& row = orders[index];
@@ -78,7 +78,8 @@ public:
 
   /// Errors: unavailable, in the few blocks between the sealing of an epoch and its handover.
   result<api::erasure_certificate> finish() && {
-    const auto last_epoch = handovers_.empty() ? first_voters_.epoch : handovers_.back().next.epoch;
+    const auto last_epoch =
+        handovers_.empty() ? first_voters_.epoch : handovers_.back().next.epoch;
     boost::json::array lists;
     for (const auto& [id, list] : lists_) {
       if (list.epoch > last_epoch)
@@ -94,7 +95,8 @@ public:
     api::erasure_certificate answer{
         to_string(places_.outcome()), {}, boost::json::serialize(file) + "\n"};
     for (const auto& each : places_.places())
-      answer.places.push_back({to_string(each.kind), each.name, to_string(each.state), each.why});
+      answer.places.push_back(
+          {to_string(each.kind), each.name, to_string(each.state), each.why});
     return answer;
   }
 

@@ -171,8 +171,8 @@ private:
 
   /// All nodes read them from the same tables, so the newest report is enough.
   void look_at_open_erasures() {
-    const auto newest = std::ranges::max_element(
-        nodes_, {}, [](const node_facts& x) { return x.tree.height; });
+    const auto newest =
+        std::ranges::max_element(nodes_, {}, [](const node_facts& x) { return x.tree.height; });
     if (newest == nodes_.end()) return;
     for (const auto& open : newest->tree.open_erasures) {
       add(weight::note, "", "erasure_open",

@@ -44,8 +44,7 @@ public:
     if (const auto at_ms = machine_.wake_at_ms()) resume_by(*at_ms);
     if (is_erasing_) resume_by(0);
     if (rewrite_) resume_by(progress_.now == stage::awaits_backup ? began_ms + poll_ms : 0);
-    if (limit > 0 && due.empty() && confirmations_.is_searching(cleared_through))
-      resume_by(0);
+    if (limit > 0 && due.empty() && confirmations_.is_searching(cleared_through)) resume_by(0);
     if (limit > 0 && confirmations_.has_postponed()) resume_by(began_ms + postponed_retry_ms);
     // No table changes when the epoch of a new version begins.
     if (context_.mesh()->newest.vm.number() > context_.version_in_force())
@@ -245,7 +244,8 @@ duty background_work(node::context& context) {
       .tables = {std::string(erasure::orders_table), std::string(erasure::attestations_table),
                  std::string(contracts::members_table), std::string(contracts::epochs_table),
                  std::string(contracts::parties_table), std::string(contracts::horizon_table),
-                 std::string(erasure::copies_table), std::string(erasure::confirmation_counts_table)},
+                 std::string(erasure::copies_table),
+                 std::string(erasure::confirmation_counts_table)},
       .look = std::bind_front(&background_driver::look, state),
       .resume_at_ms = std::bind_front(&background_driver::resume_at_ms, state),
       .has_local_work = true,

@@ -186,8 +186,8 @@ public:
       : context_(context), ledger_(*context.ledger), rules_(context.in_force.look()),
         self_(context.config.node),
         orders_(*rules_->find_table(contracts::erasure::orders_table)),
-        reader_(ledger_, rules_),
-        deferred_(ledger_, cleared_through), postponed_(postponed), awaited_(awaited) {}
+        reader_(ledger_, rules_), deferred_(ledger_, cleared_through), postponed_(postponed),
+        awaited_(awaited) {}
 
   /// For the orders that this node has not confirmed, or not since a node was removed.
   result<std::vector<owed>> unattested(const std::vector<bytes>& page) {

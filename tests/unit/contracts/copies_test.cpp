@@ -58,11 +58,13 @@ struct mesh_with_copy : mesh_in_memory {
   }
   /// In a block of its own. All such operations have the same id.
   tallymesh::erasure erase_an_order() {
-    run(facts("hq", "clerk"),
-        [&](transaction& tx) { return tx.put("shop.orders", make_row({{"id", "A1"}})); });
+    run(facts("hq", "clerk"), [&](transaction& tx) {
+      return tx.put("shop.orders", make_row({{"id", "A1"}}));
+    });
     next_block();
     run(facts("coop", "clerk"), [&](transaction& tx) {
-      return contracts::erasure::erase(tx, *rules()->find_table("shop.orders"), {"A1"}, "asked");
+      return contracts::erasure::erase(tx, *rules()->find_table("shop.orders"), {"A1"},
+                                       "asked");
     });
     next_block();
     return contracts::erasure::order_of(rows("erasure.erasures").back());
@@ -91,7 +93,8 @@ place_list list_of(const attested_places& attested, const tallymesh::erasure& or
 BOOST_FIXTURE_TEST_SUITE(copies, mesh_with_copy)
 
 BOOST_AUTO_TEST_CASE(only_an_administrator_registers_and_ends_a_copy) {
-  BOOST_TEST(call(facts("hq", "clerk"), "register_copy", registration("x")) == outcome::forbidden);
+  BOOST_TEST(call(facts("hq", "clerk"), "register_copy", registration("x"))
+             == outcome::forbidden);
   BOOST_TEST(as_admin("coop", "register_copy", registration("x")) == outcome::forbidden);
   for (const auto* state : {"ended", "removed", "destroyed"}) {
     BOOST_TEST(call(facts("hq", "clerk"), "end_copy", ending(state)) == outcome::forbidden);
@@ -143,7 +146,8 @@ BOOST_AUTO_TEST_CASE(a_confirmation_covers_no_later_operation_with_the_same_id) 
 BOOST_AUTO_TEST_CASE(a_party_has_a_limited_number_of_copies) {
   for (int i = 1; i < 256; ++i)
     as_admin("hq", "register_copy", registration(("c" + std::to_string(i)).c_str()));
-  BOOST_TEST(as_admin("hq", "register_copy", registration("x")) == outcome::refused_by_contract);
+  BOOST_TEST(as_admin("hq", "register_copy", registration("x"))
+             == outcome::refused_by_contract);
   BOOST_TEST(as_admin("hq", "register_copy", registration()) == outcome::done);
 }
 
@@ -194,7 +198,8 @@ BOOST_AUTO_TEST_CASE(a_list_that_is_too_long_keeps_its_exceptions) {
   for (int i = 0; i < 5000; ++i)
     places.push_back({place_kind::database, "a/erp" + std::to_string(i),
                       i == 4000 ? place_state::excepted : place_state::erased});
-  BOOST_TEST(contracts::erasure::to_text(places) == "database a/* excepted\nfiles b/* excepted\n");
+  BOOST_TEST(contracts::erasure::to_text(places)
+             == "database a/* excepted\nfiles b/* excepted\n");
   BOOST_TEST(!contracts::erasure::places_in("node b erased\n"));
 }
 

@@ -272,10 +272,7 @@ void add_rows(priced_mesh& mesh, examples& all) {
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
   add(all, "distribution.move_position", {{"stream", "log"}, {"to", "1"}});
   add(all, "distribution.report_sync",
-      {{"name", "sync"},
-       {"contracts", "shop"},
-       {"state", "paused"},
-       {"tables", "shop.items"}});
+      {{"name", "sync"}, {"contracts", "shop"}, {"state", "paused"}, {"tables", "shop.items"}});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "distribution.expire_transaction",
       {{"party", me}, {"account", "admin"}, {"slot", n(0)}, {"deadline_ms", n(1)}}, "node");

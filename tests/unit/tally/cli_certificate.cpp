@@ -39,7 +39,8 @@ struct erased_mesh : signing_mesh {
   json::value attestation(std::uint8_t node, const std::string& places = "") const {
     return attestation(node, node, places);
   }
-  json::value attestation(std::uint8_t node, std::uint8_t key, const std::string& places) const {
+  json::value attestation(std::uint8_t node, std::uint8_t key,
+                          const std::string& places) const {
     const auto keys = erasure_place{.places = places}.bind(signer(node, key));
     return {{"node", name_of(node)},
             {"signature", to_hex(attest(keys, request).signed_by.raw)},

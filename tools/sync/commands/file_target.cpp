@@ -59,7 +59,8 @@ outcome init_files(file_target_options options, const invocation& args) {
   TALLYMESH_CHECK(chain.refresh());
   TALLYMESH_CHECK(options.prepare_account(file.name, chain));
   TALLYMESH_CHECK(check_file_target(file, chain));
-  TALLYMESH_TRY(const auto notes, options.account.establish(file, chain, instance_of_export(file)));
+  TALLYMESH_TRY(const auto notes,
+                options.account.establish(file, chain, instance_of_export(file)));
   for (const auto& note : args.json() ? std::vector<std::string>() : notes)
     std::cout << printable(note) << '\n';
   TALLYMESH_TRY(const auto written, write_file(file));
@@ -219,7 +220,8 @@ outcome remove_files(const settings& file, bool is_confirmed, const invocation& 
   }
   auto node = connect_gateway(file);
   const auto note =
-      node ? report_removal(file, std::move(*node), instance_of_export(file), remains::nothing) : "";
+      node ? report_removal(file, std::move(*node), instance_of_export(file), remains::nothing)
+           : "";
   if (!args.json() && !note.empty()) std::cout << printable(note) << '\n';
   if (args.json())
     print_json(json::object{{"files", written.size()}});

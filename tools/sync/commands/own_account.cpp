@@ -101,7 +101,7 @@ own_account::establish(settings& file, chain_view& chain, const std::string& ins
 }
 
 result<std::string> own_account::grant(settings& file, chain_view& chain,
-                                           std::span<const table_binding> planned) const {
+                                       std::span<const table_binding> planned) const {
   if (!administrator_) return std::string();
   TALLYMESH_TRY(const auto needed, needed_scopes(file, chain, planned));
   auto scopes = present_scopes_.value_or(contracts::scope_set());

@@ -226,8 +226,8 @@ result<std::string> find_successor(const std::string& name, const contract_set& 
   std::size_t rows = 0;
   const auto visit = [&](const client::row& sync) {
     const auto account = sync.text("account") + "@" + sync.text("party");
-    bool is_fit = (account == name || sync.text("party") == name)
-                  && account != chain.self.account;
+    bool is_fit =
+        (account == name || sync.text("party") == name) && account != chain.self.account;
     for (const auto& [contract_name, contract] : contracts)
       for (const auto& declared : contract->tables)
         is_fit = is_fit
@@ -323,8 +323,10 @@ result<void> remove_log(settings file) {
   // The database goes on as another copy, which has its state in it.
   TALLYMESH_TRY(const auto copy, copy_registration::find(file, both.chain, state.instance));
   if (copy) {
-    TALLYMESH_CHECK(chain_reporter(copy->name()).report(file, both.chain, writer_state::removed));
-    TALLYMESH_TRY(const auto note, end_copy(file, both.chain, state.instance, remains::nothing));
+    TALLYMESH_CHECK(
+        chain_reporter(copy->name()).report(file, both.chain, writer_state::removed));
+    TALLYMESH_TRY(const auto note,
+                  end_copy(file, both.chain, state.instance, remains::nothing));
     if (!note.empty()) std::cerr << printable(note) << '\n';
   }
   for (const auto* suffix : {"-wal", "-shm", "-tally", ""})

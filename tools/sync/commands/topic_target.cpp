@@ -53,7 +53,8 @@ outcome init_topics(file_options& options, const invocation& args) {
   TALLYMESH_CHECK(chain.refresh());
   TALLYMESH_CHECK(options.prepare_account(file.name, chain));
   TALLYMESH_CHECK(examine_topics(file, chain));
-  TALLYMESH_TRY(const auto notes, options.account.establish(file, chain, instance_of_export(file)));
+  TALLYMESH_TRY(const auto notes,
+                options.account.establish(file, chain, instance_of_export(file)));
   for (const auto& note : args.json() ? std::vector<std::string>() : notes)
     std::cout << printable(note) << '\n';
   TALLYMESH_TRY(const auto written, write_file(file));
@@ -126,7 +127,8 @@ outcome discard_lost_events(const settings& file, bool is_confirmed, const invoc
 /// Others consume the topics, so only an administrator of Kafka deletes them.
 outcome remove_topics(const settings& file, const invocation& args) {
   TALLYMESH_TRY(auto node, connect_gateway(file));
-  const auto note = report_removal(file, std::move(node), instance_of_export(file), remains::rows);
+  const auto note =
+      report_removal(file, std::move(node), instance_of_export(file), remains::rows);
   auto topics = topics_of(file);
   topics.push_back(publishing::cursor_topic(file));
   if (args.json())

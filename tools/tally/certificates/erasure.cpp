@@ -80,7 +80,8 @@ json::value file_json(const trust_anchor& anchor, json::array erasures,
 /// Only the members that signatures cover.
 json::value signed_part(const json::value& order) {
   json::object out;
-  for (const auto* text : {"id", "node", "author", "table", "row_key", "reach", "reason", "signers"})
+  for (const auto* text :
+       {"id", "node", "author", "table", "row_key", "reach", "reason", "signers"})
     out[text] = text_at(order, text);
   for (const auto* number : {"number", "height", "position", "ordered_ms"})
     out[number] = number_at(order, number);
@@ -108,7 +109,8 @@ result<void> add_proven(const json::value& document, const erasure_place& place,
   }
   const auto basis = asked->basis(all, erasure.height, erasure.time_ms);
   if (!basis && basis.error().code != errc::not_found) return basis.error();
-  std::erase_if(attested, [&](const auto& each) { return !basis || !basis->counts(each.first); });
+  std::erase_if(attested,
+                [&](const auto& each) { return !basis || !basis->counts(each.first); });
   std::vector<std::string> names;
   for (const auto& each : asked->nodes)
     names.push_back(each.name);

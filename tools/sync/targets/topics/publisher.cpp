@@ -365,7 +365,8 @@ private:
     TALLYMESH_CHECK(producer_.send(cursor_topic(file_), 1, "cursors", api::to_json(stored)));
     committed_ = steady::now();
     TALLYMESH_CHECK(producer_.commit());
-    return is_loading_ || !copy_ ? result<void>() : copy_->confirm_through(chain_, lowest_height());
+    return is_loading_ || !copy_ ? result<void>()
+                                 : copy_->confirm_through(chain_, lowest_height());
   }
 
   /// Errors: also bad_config, for a topic of another producer.

@@ -46,7 +46,8 @@ exit_code list_copies(const copy_options& options, const invocation& args) {
                        {"contracts", json::value_from(listed)},
                        {"tables", json::object()},
                        {"state", text_at(row, "state")}};
-    for (const auto& [table, since] : contracts::erasure::table_heights_in(text_at(row, "tables")))
+    for (const auto& [table, since] :
+         contracts::erasure::table_heights_in(text_at(row, "tables")))
       entry["tables"].get_object()[table] = since;
     if (member(row, "ended_by") != nullptr) entry["ended_by"] = text_at(row, "ended_by");
     all.push_back(std::move(entry));

@@ -80,8 +80,9 @@ void print_erasure(const proven_erasure& proven) {
     lines.push_back({"spared", counted(order.spared.size(), "row", "rows")
                                    + " that had this key, and got another one"});
   for (const auto& omitted : order.omitted)
-    lines.push_back({"omitted", counted(omitted.count, "earlier key", "earlier keys") + " of "
-                                    + omitted.owner});
+    lines.push_back(
+        {"omitted", counted(omitted.count, "earlier key", "earlier keys") + " of "
+                        + (omitted.owner.empty() ? "further owners" : omitted.owner)});
   lines.push_back({"reason", order.reason});
   lines.push_back({"ordered by", order.author + "@" + order.node + " at height "
                                      + std::to_string(order.height) + ", "
