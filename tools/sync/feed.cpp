@@ -1,7 +1,5 @@
 #include "tools/sync/feed.hpp"
 
-#include "contracts/rows/row.hpp"
-
 namespace tallymesh::tally::sync {
 
 using namespace std::chrono_literals;
@@ -74,10 +72,12 @@ result<chain_event> change_feed::event_of(client::event received) {
               .author = erased.author,
               .operation = erased.operation,
               .time_ms = erased.time_ms};
-    event.is_earlier_key = erased.earlier_key.has_value();
     if (erased.earlier_key) change.key.json = erased.earlier_key->json;
-    if (erased.earlier_key || erased.spares_rows) TALLYMESH_CHECK(find_erased_changes(event));
-    if (erased.anonymised) mark_anonymised(event, *erased.anonymised);
+    event.scope = {erased.identity.value_or(""), erased.earlier_key.has_value()};
+    if (erased.spared) event.scope.spared = {erased.spared->begin(), erased.spared->end()};
+    if (erased.anonymised)
+      event.scope.fields = {erased.anonymised->begin(), erased.anonymised->end()};
+    if (event.removes_row()) mark_delete_of(event);
   } else if (event.kind == "contract") {
     TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));
     event.contract = installed.contract;
@@ -86,51 +86,14 @@ result<chain_event> change_feed::event_of(client::event received) {
   return event;
 }
 
-/// Its two changes are the last ones of the row, and the same block has them.
-void change_feed::mark_anonymised(chain_event& erasure,
-                                  const std::vector<std::string>& fields) {
-  erasure.spares_row = true; // also if a later erasure has covered the new row
-  std::size_t marked = 0;
+void change_feed::mark_delete_of(const chain_event& erasure) {
   for (auto event = unfinished_.rbegin();
-       event != unfinished_.rend() && event->height() == erasure.height() && marked < 2;
-       ++event)
-    if (event->kind == "change" && event->operation == erasure.operation
-        && event->table == erasure.table && event->key.json == erasure.key.json) {
-      event->anonymised_fields = {fields.begin(), fields.end()};
-      ++marked;
+       event != unfinished_.rend() && event->operation == erasure.operation; ++event)
+    if (event->table == erasure.table && event->key.json == erasure.key.json) {
+      event->is_of_erasure = event->kind == "change" && event->action == "delete"
+                             && event->identity == erasure.scope.identity;
+      return;
     }
-}
-
-/// The history of the key names the blocks. Only their events have places.
-result<void> change_feed::find_erased_changes(chain_event& erasure) {
-  const auto key = client::texts_of(erasure.key.json);
-  std::set<std::uint64_t> heights;
-  bool is_newest = true;
-  TALLYMESH_CHECK(each_change(chain_.node, erasure.table, key, erasure.height(),
-                              [&](const api::row_change& change) {
-                                const bool is_erased = change.erased.value_or(false);
-                                if (std::exchange(is_newest, false))
-                                  erasure.spares_row = !is_erased;
-                                if (is_erased) heights.insert(change.height);
-                                return true;
-                              }));
-  auto& places = erasure.only_changes.emplace();
-  client::event_filter filter{.table = erasure.table, .kinds = "change"};
-  for (const auto& part : key)
-    contracts::append_key_part(filter.record, &part == key.data(), part);
-  std::uint64_t reached = 0;
-  for (const auto height : heights) {
-    if (reached < height) filter.after = id_after(chain_.self, height - 1);
-    while (reached < height) {
-      TALLYMESH_TRY(const auto page, chain_.node.poll_events(filter, 0ms));
-      for (const auto& event : page.events)
-        if (member(event.data.json, "erased") != nullptr)
-          places.insert(event_place::from_id(event.id));
-      filter.after = page.next;
-      reached = page.height;
-    }
-  }
-  return {};
 }
 
 /// Empty for a row that has not changed since genesis.

@@ -1,6 +1,5 @@
-// Reads the events of the chain for targets. It cuts them into whole blocks, finds out what an
-// erasure covers, and knows what a recovery of the mesh does to cursors. Errors are those of
-// the gateway. One thread.
+// Reads the events of the chain for targets. It cuts them into whole blocks, and knows what a
+// recovery of the mesh does to cursors. Errors are those of the gateway. One thread.
 #pragma once
 
 #include "tools/sync/chain.hpp"
@@ -27,8 +26,7 @@ public:
 
 private:
   result<chain_event> event_of(client::event received);
-  result<void> find_erased_changes(chain_event& erasure);
-  void mark_anonymised(chain_event& erasure, const std::vector<std::string>& fields);
+  void mark_delete_of(const chain_event& erasure);
 
   chain_view& chain_;
   /// Where the last run has ended, and what was read beyond that.

@@ -243,7 +243,7 @@ result<void> local_database::append_to_inbox(std::span<const row_change> changes
                    text_or_null(change.deleted_by),
                    number_cell(change.is_emptied ? 1 : 0),
                    number_cell(change.is_beyond_retry ? 1 : 0),
-                   text_or_null(join(change.anonymised, std::identity(), " "))});
+                   text_or_null(change.identity)});
   }
   return sql().insert(
       *session_,
@@ -251,7 +251,7 @@ result<void> local_database::append_to_inbox(std::span<const row_change> changes
           + " (chain_table, row_key, action, fields, was_erased, "
             "transaction_id, status, confirmed, problem, replaced, weight, "
             "changed_ms, link, origin_key, "
-            "has_left, was_deleted, deleted_by, is_emptied, is_beyond_retry, anonymised)",
+            "has_left, was_deleted, deleted_by, is_emptied, is_beyond_retry, row_identity)",
       all);
 }
 

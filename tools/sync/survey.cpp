@@ -79,7 +79,7 @@ result<catalog_snapshot> survey_catalog(const settings& file, local_database& lo
   std::set<std::string> sending, receiving, ours;
   for (const auto& table : file.tables) {
     (table.is_mirror() ? ours : sending).insert(table.local);
-    if (table.receives()) receiving.insert(table.local);
+    if (table.receives() || table.erases) receiving.insert(table.local);
   }
   for (const auto& [name, table] : state.tables)
     if (table.role != table_role::none)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "messages/api/events.hpp"
+#include "tools/sync/machines/erasure_scope.hpp"
 
 #include <set>
 #include <span>
@@ -22,15 +23,13 @@ struct chain_event : api::change_event {
   std::string id, kind;
   std::string contract; ///< that has a new version
   std::int64_t version = 0;
-  /// If an erasure spares other rows that have had `key`: the changes that it covers.
-  /// Otherwise it covers all before it.
-  std::optional<std::set<event_place>> only_changes;
-  bool spares_row = false;     ///< of such an erasure: another row has had the key since
-  bool is_earlier_key = false; ///< of an erasure: the row has left `key` before
-  /// Of the delete of a row that stays without these fields, and of the store that follows it.
-  std::set<std::string> anonymised_fields;
+  erasure_scope scope; ///< of an erasure
+  /// A delete that belongs to the erasure which follows it. Any other is an ordinary one, also
+  /// if its values are erased.
+  bool is_of_erasure = false;
 
-  bool is_anonymised() const { return !anonymised_fields.empty(); }
+  /// Whether it is an erasure after which no row has the key.
+  bool removes_row() const { return kind == "erase" && scope.removes_row(); }
   event_place place() const { return event_place::from_id(id); }
   std::uint64_t height() const { return place().height; }
 };

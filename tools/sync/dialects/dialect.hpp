@@ -69,7 +69,7 @@ std::string note_if_untested(const std::string& product, const std::string& vers
 /// Our tables, in the order in which they are created. tally_state comes last, because it shows
 /// that the set-up is complete.
 inline const std::vector<std::string> service_tables{
-    "tally_outbox",  "tally_held",    "tally_inbox",  "tally_undo",
+    "tally_outbox",  "tally_held",    "tally_inbox",  "tally_undo", "tally_erasures",
     "tally_history", "tally_columns", "tally_tables", "tally_state"};
 
 class dialect : public sql_library {

@@ -39,7 +39,7 @@ bool is_same_in_inbox(const row_change& left, const row_change& right) {
     return std::tie(change.action, change.fields, change.was_erased, change.transaction,
                     change.status, change.confirmed, change.problem, change.origin,
                     change.has_left, change.was_deleted, change.deleted_by, change.is_emptied,
-                    change.is_beyond_retry, change.anonymised, change.replaced, change.weight);
+                    change.is_beyond_retry, change.identity, change.replaced, change.weight);
   };
   return stored(left) == stored(right);
 }
@@ -125,8 +125,11 @@ void merge_changes(row_change& change, row_change later) {
     if (!change.fields.contains(name)) put(change.before, name, std::move(old));
   // The local row has what the application has written.
   if (!later.is_own || later.is_new || later.is_delete()) change.fields.merge(later.fields);
-  // Otherwise the local row here is not the one that has lost these fields.
-  if (later.number != 0 || !change.has_left) change.anonymised.merge(later.anonymised);
+  change.anonymised.merge(later.anonymised);
+  if (later.is_own && (later.is_new || later.is_delete()))
+    change.identity.clear();
+  else if (change.identity.empty() && later.number != 0)
+    change.identity = later.identity;
   const bool was_erased = change.was_erased || change.action == erase || later.was_erased;
   // A change of the chain replaces the action. A request only asks to fetch the row.
   const bool is_request =
@@ -339,13 +342,6 @@ void applier::brake_transaction(std::span<row_change> transaction,
 void applier::fold(row_change later, std::optional<batch_order::transaction_id> id) {
   const auto [place, is_first] = batch_.tasks.try_emplace(later.key);
   auto& row = place->second;
-  // R4.7: if the row were erased as a whole, it would no longer be on its way to a new key.
-  const auto comes_from_here = [&](const auto& other) {
-    return other.second.change.origin == later.key;
-  };
-  if (later.is_earlier_key && row.change.has_left
-      && std::ranges::any_of(batch_.tasks, comes_from_here))
-    return;
   if (later.action == change_action::remove && later.number == 0
       && later.kind == row_kind::local && !later.is_own && later.new_key.empty())
     later.deleted_by = later.whole_transaction();
@@ -408,12 +404,7 @@ void applier::follow_move(task& row, const row_change& later) {
     change.deleted_by.clear();
   }
   if (is_replaced) change.origin = {};
-  if (is_replaced) change.anonymised.clear();
   if (later.is_own) return;
-  if (const auto former =
-          batch_.tasks.find(change.origin); // R4.7: the local row is still there
-      former != batch_.tasks.end() && former->second.change.has_left && later.number == 0)
-    former->second.change.anonymised.insert(later.anonymised.begin(), later.anonymised.end());
   if (!later.new_key.empty()) {
     const bool is_local_row =
         change.origin.empty() && !change.has_left && !change.was_erased && !change.was_deleted;
@@ -484,8 +475,7 @@ void applier::fetch() {
     const bool has_moved = !row.change.origin.empty();
     const bool needs_history =
         row.change.kind == row_kind::local && (row.catches_up || repairs || has_moved);
-    if (row.held ? row.change.needs_values() && !row.change.anonymised.empty()
-                 : row.needs_fetch())
+    if (!row.held && row.needs_fetch())
       missing.rows.push_back({key, needs_history, repairs});
   }
   if (missing.rows.empty()) return lock();
@@ -519,17 +509,12 @@ void applier::lock() {
   bool has_work = false;
   for (auto& [key, row] : batch_.tasks) {
     row.write.reset();
-    row.is_anonymised = false;
     if (row.change.kind == row_kind::mirrored && (!row.held || row.is_erased()))
       has_work = true;
     if (row.change.kind != row_kind::local) continue;
     if (const auto found = batch_.local.find(key);
         found != batch_.local.end() && found->second.state != local_row::presence::locked)
       continue;
-    if (!row.change.anonymised.empty() && !row.rejects_anonymising) {
-      request.keys.insert(key);
-      request.anonymised.insert(key);
-    }
     if (row.held && !is_cleared(row.change, *row.held)) continue;
     request.keys.insert(key);
     if (row.change.is_delete() || row.fetched.state >= chain_row::presence::deleted
@@ -585,8 +570,6 @@ void applier::plan_all() {
     is_settled = !hold_dependents();
     if (is_settled) brake_writes();
   } while (!is_settled || hold_dependents());
-  for (const auto& [key, local] : batch_.local)
-    plan_anonymising(batch_.tasks.at(key), local);
   batch_.local.clear();
 }
 
@@ -598,7 +581,7 @@ void applier::plan_mirrored(task& row) {
   if (row.held && !row.is_erased()) return;
   const bool is_gone = change.needs_values() ? row.fetched.state != chain_row::presence::present
                                              : change.is_delete();
-  if (row.held && row.rejects_anonymising) return;
+  if (row.held && row.rejects_removal) return;
   if (row.held || is_gone)
     row.write = {change.key, row_write::kind::remove};
   else
@@ -704,6 +687,7 @@ void applier::carry_moved_rows() {
   const auto& local = batch_.local;
   for (auto& [key, row] : batch_.tasks) {
     if (row.write) row.write->has_left = row.change.has_left;
+    if (row.write) row.write->identity = row.change.identity;
     const auto former = batch_.tasks.find(row.change.origin);
     if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
     // R4.1: no row arrives at a key that is deleted, so the one that has left needs its copy.
@@ -732,6 +716,8 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
   for (const auto& [name, target] : targets) {
     const auto* present = find(local.values, name);
     if (present != nullptr && *present == target) continue;
+    const bool is_placeholder = present != nullptr && options_.is_placeholder(change.key.table, name, *present);
+    if (is_placeholder && target.is_null()) continue;
     const bool is_outdated = row.catches_up && present != nullptr // R1.5
                              && (present->is_null() || chain_had(row.fetched, name, *present));
     if (!change.fields.contains(name) && !is_outdated) { // R1.1
@@ -743,35 +729,9 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
         present != nullptr
         && (present->is_null() || has_value(change.before, name, *find(sent, name))
             || (is_as_before && stored->fields.contains(name)));
-    if (!is_of_chain) write.copied.insert(name); // R4.1
+    if (!is_of_chain && !is_placeholder && !change.anonymised.contains(name)) write.copied.insert(name); // R4.1
   }
   if (!write.values.empty()) row.write = std::move(write);
-}
-
-/// R4.7: these fields are written also if the rest of the row waits. Where the chain shows no
-/// value for one, it is cleared.
-void applier::plan_anonymising(task& row, const local_row& local) {
-  const auto& change = row.change;
-  row.is_anonymised = !change.anonymised.empty() && !row.rejects_anonymising
-                      && local.state != local_row::presence::locked
-                      && local.anonymised != local_row::identity::unknown;
-  if (!row.is_anonymised || local.state != local_row::presence::present
-      || local.anonymised == local_row::identity::other
-      || (row.write && row.write->action != row_write::kind::update))
-    return;
-  auto& write = row.write ? *row.write : row.write.emplace(row_write{change.key});
-  const auto& values = change.needs_values() ? row.fetched.values : change.values;
-  for (const auto& name : change.anonymised) {
-    // If the local row goes or has left, the values under its key are those of another row.
-    const auto* target = change.removes_row() || change.has_left ? nullptr : find(values, name);
-    write.copied.erase(name);
-    if (has_value(local.values, name, target != nullptr ? *target : value())) continue;
-    if (target != nullptr)
-      put(write.values, name, *target);
-    else
-      write.cleared.insert(name);
-  }
-  if (write.values.empty() && write.cleared.empty()) row.write.reset();
 }
 
 /// R1.2: the row stays, unless the chain has deleted it, and either had exactly this row or a
@@ -867,7 +827,7 @@ void applier::on(rows_written answer) {
 
 void applier::reject(task& row, violation found) {
   if (row.held && row.write && row.write->action != row_write::kind::clear) {
-    row.rejects_anonymising = true;
+    row.rejects_removal = true;
     if (row.held != inbox_status::waiting && row.held != inbox_status::behind) return;
   }
   if (found.is_referenced()) found = cause_of_wait(row.change, std::move(found));
@@ -981,7 +941,7 @@ void applier::store_held(task& row, commit& done) {
   }
   change.replaced ^= digest_of_values(change.before, new_fields);
   // A digest must not outlast erased values (R4.2, R4.7).
-  if (row.stored.size() > 1 || row.is_erased() || done.anonymised.contains(change.key))
+  if (row.stored.size() > 1 || row.is_erased() || !change.anonymised.empty())
     change.replaced = 0;
   if (row.stored.size() == 1 && !batch_.input.is_page) {
     auto& stored = row.stored.front();
@@ -1016,11 +976,9 @@ void applier::finish() {
       if (row.held != inbox_status::waiting) continue;
       change = row.stored.front();
     }
-    TALLYMESH_INVARIANT(!row.write || !row.held || row.is_erased() || row.is_anonymised
+    TALLYMESH_INVARIANT(!row.write || !row.held || row.is_erased()
                         || row.write->action == row_write::kind::clear);
-    if (!change.anonymised.empty()) done.anonymised[key] = change.anonymised;
-    if (row.is_anonymised) change.anonymised.clear();
-    if (change.kind == row_kind::local && row.is_erased()) done.erased.push_back(key); // R4.2
+    done.has_erased = done.has_erased || row.is_erased();
     // R6.2: a change that is on its way can store the erased row again.
     if (row.has_unsent && !row.held) done.held.push_back({key, change_action::refresh});
     if (row.differs) done.differing.insert(key.table);

@@ -29,14 +29,10 @@ struct local_row {
   };
   /// Its captured changes that the chain did not have at the height of the batch.
   enum class outbox { none, changed, created };
-  /// Whether it is the row that the chain has anonymised. The outbox tells, once its entries
-  /// have an outcome.
-  enum class identity { same, other, unknown };
 
   presence state = presence::absent;
   value_map values{}; ///< shared fields; none for a column whose value does not fit its field
   outbox unsent = outbox::none;
-  identity anonymised = identity::same; ///< only for lock_rows::anonymised
   /// Of outbox::changed: all these entries, ascending. None if one of them is discarded, or the
   /// chain may have had it at that height.
   std::vector<entry> unsent_entries{};
@@ -63,7 +59,7 @@ struct row_write {
   /// The present row is the `origin` of another write, so it needs no copy.
   bool has_moved = false;
   bool has_left = false; ///< see row_change
-  field_names cleared{}; ///< of an update: these get NULL or a placeholder
+  std::string identity{}; ///< of the present row, for its copy
 };
 
 struct violation {
@@ -151,7 +147,6 @@ struct fetch_rows {
 struct lock_rows {
   std::set<row_key> keys;
   std::set<row_key> deleted{}; ///< these need an exclusive lock
-  std::set<row_key> anonymised{};
 };
 
 /// As a replica would, and with the constraints checked at the end (R2.1 to R2.4).
@@ -165,7 +160,6 @@ struct roll_back {};
 struct commit {
   std::vector<std::uint64_t> resolved{}; ///< to be removed from the inbox
   std::vector<row_change> held{};        ///< to be appended to it
-  std::vector<row_key> erased{};         ///< their copies for undo are to be removed
   std::set<std::string> differing{};     ///< tables that are to be compared (R6.2)
   /// Rows of the inbox that only become a cause, or cease to be one. So they keep their age.
   std::map<inbox_status, std::vector<std::uint64_t>> new_statuses{};
@@ -175,7 +169,7 @@ struct commit {
   std::size_t written = 0;  ///< rows
   /// The batch had too many violations. What it has held is to be tried one group at a time.
   bool has_untried = false;
-  std::map<row_key, field_names> anonymised{}; ///< to be removed from the copies for undo
+  bool has_erased = false; ///< a row, which may have been in the way of others
 };
 
 using effect = std::variant<read_inbox, fetch_rows, lock_rows, write_rows, roll_back, commit>;
@@ -192,6 +186,9 @@ struct options {
   /// Whether the account may not see each row that has this key.
   std::function<bool(const row_key&)> may_be_hidden = [](const row_key&) { return true; };
   std::set<std::string> tables_with_local_columns{};
+  /// R4.7: whether a column that cannot be NULL has this in place of a value.
+  std::function<bool(const std::string& table, const std::string& field, const value&)>
+      is_placeholder = [](const auto&...) { return false; };
 };
 
 class applier {
@@ -224,8 +221,7 @@ private:
     std::optional<row_write> write{};
     std::optional<inbox_status> held{}; ///< stays for the rest of the batch
     bool differs = false;
-    bool is_anonymised = false;       ///< after `write`, no erased value is left
-    bool rejects_anonymising = false; ///< the table does, even without the other fields
+    bool rejects_removal = false; ///< of an erased row of a mirror that waits
 
     bool needs_fetch() const {
       return change.kind != row_kind::open_transaction && !is_vacated
@@ -262,7 +258,6 @@ private:
   void plan_mirrored(task& row);
   std::optional<value_map> with_unsent(const task& row, const local_row& local) const;
   void plan_update(task& row, const local_row& local, const value_map& targets);
-  void plan_anonymising(task& row, const local_row& local);
   void plan_missing(task& row, const local_row& local);
   void carry_moved_rows();
   bool is_unconfirmed_delete(const task& row) const;

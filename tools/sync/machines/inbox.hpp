@@ -62,8 +62,9 @@ struct row_change {
   bool was_deleted = false;
   /// R6.9: the transaction that has deleted it, unless an insert has taken that delete back.
   std::string deleted_by{};
-  /// R4.7: the local row still has erased values in these fields. They wait for nothing else.
-  field_names anonymised{};
+  /// Of the chain's row that the local table has under this key; empty if the first change that
+  /// waits does not tell. By this, an erasure finds a row that is not where the chain has it.
+  std::string identity{};
 
   // Only in tally_inbox:
   std::uint64_t number = 0;
@@ -90,7 +91,7 @@ struct row_change {
 
   row_key new_key{};           ///< of a delete that begins a rekey
   bool ends_rekey = false;     ///< of the store that follows it
-  bool is_earlier_key = false; ///< of an erasure: the row has left this key before
+  field_names anonymised{}; ///< R4.7: no copy is kept of their old values
 
   bool is_delete() const {
     return action == change_action::remove || action == change_action::erase;

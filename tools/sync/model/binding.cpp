@@ -6,6 +6,7 @@
 #include "messages/base/ascii.hpp"
 #include "messages/text/json_out.hpp"
 #include "tools/common/decryption.hpp"
+#include "tools/sync/model/placeholder.hpp"
 #include "tools/tables/database/cells.hpp"
 #include "tools/tables/source/cells.hpp"
 
@@ -242,6 +243,12 @@ void add_differences(const table_binding& binding, entry& change) {
 }
 
 } // namespace
+
+bool field_binding::is_blank(const value& content) const {
+  const bool is_text = content.as<std::string>() != nullptr && field->kind == field_kind::text;
+  return content.is_null() || (is_text && content.as<std::string>()->empty())
+         || ((is_text || !column.is_nullable) && is_placeholder(*field, content));
+}
 
 database::cell cell_for(const field_binding& binding, const value_map& row) {
   const auto* content = find(row, binding.field->name);

@@ -15,6 +15,11 @@ struct field_binding {
   configs::field_rule rule;
   local_column column;                       ///< without a name for a constant
   std::vector<std::string> former_columns{}; ///< old entries of the outbox can have these
+
+  /// R4.7: whether the column gets one when the field has no value.
+  bool needs_placeholder() const { return field->is_personal && !column.is_nullable; }
+  /// Whether a local value says nothing about a person: NULL, an empty text, or a placeholder.
+  bool is_blank(const value& content) const;
 };
 
 /// Fields whose values name a row (R7.2).
@@ -49,6 +54,8 @@ struct table_binding {
   std::vector<std::string> own_values{}; ///< with the log, see owned_values
   bool is_blocked = false;               ///< see plan::blocked
 
+  /// Whether we may have to change rows of the table.
+  bool is_written() const { return receives || settings.erases; }
   /// L9: whether the row is sent from the log, and so is never written by the applier.
   bool is_logged(const row_key& key) const;
   /// L9: a condition that selects the rows that are sent.

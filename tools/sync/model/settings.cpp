@@ -45,6 +45,7 @@ table_settings read_table(section& entries, const settings& file) {
   entries.choice("direction", out.way, presence::required, choices<direction>());
   entries.choice("on_conflict", out.on_conflict, presence::optional, choices<conflict_rule>());
   entries.flag("history", out.keeps_history);
+  entries.flag("erase", out.erases);
   entries.flag("read_only", out.is_read_only);
   entries.path("map", out.map, presence::optional);
   entries.texts("columns", out.columns, max_listed_names);
@@ -60,7 +61,7 @@ table_settings read_table(section& entries, const settings& file) {
       || out.local.find('\0') != out.local.npos)
     entries.fail("local", "names that begin with tally_ are reserved; choose another one");
   for (const auto* key : {"map", "zone", "on_conflict", "columns", "local_columns",
-                          "definition", "key", "read_only"})
+                          "definition", "key", "read_only", "erase"})
     if (out.is_mirror() && entries.has(key))
       entries.fail(key, "a mirror does not have this key");
   if (!out.map.empty() && (entries.has("columns") || entries.has("local_columns")))
@@ -73,6 +74,8 @@ table_settings read_table(section& entries, const settings& file) {
   if (out.way == direction::capture && out.on_conflict == conflict_rule::chain)
     entries.fail("on_conflict", "the chain can win only with direction = \"both\"");
   if (out.is_read_only && file.kafka) entries.fail("read_only", "does not apply to Kafka");
+  if (out.erases && file.kafka)
+    entries.fail("erase", "behind Kafka, only the application can erase its rows");
   if (out.keeps_history && !out.receives())
     entries.fail("history", "needs the direction \"mirror\", \"receive\" or \"both\"");
   if (file.has_state_file() && out.receives())
@@ -259,7 +262,7 @@ result<settings> parse_settings(std::string_view text, const std::string& path) 
   for (auto& table : root.tables("table", max_synced_tables,
                                  {"chain", "local", "direction", "on_conflict", "history",
                                   "map", "zone", "columns", "local_columns", "definition",
-                                  "key", "triggers", "functions", "read_only"})) {
+                                  "key", "triggers", "functions", "read_only", "erase"})) {
     auto listed = read_table(table, out);
     if (out.kafka) check_topic(table, listed, out);
     out.tables.push_back(std::move(listed));
@@ -344,6 +347,7 @@ std::string to_toml(const settings& file) {
       text += toml_line("on_conflict", name_of(table.on_conflict),
                         "wait for a person, or who wins: chain, local");
     if (table.keeps_history) text += "history = true\n";
+    if (table.erases) text += "erase = true # erasures delete or clear its rows here too\n";
     if (table.is_read_only) text += "read_only = true # the application cannot write it\n";
   }
   return text;

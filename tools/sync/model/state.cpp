@@ -137,7 +137,6 @@ sync_state state_in(const std::vector<text_row>& rows) {
                    .keeps_lost_rows = values.contains(keeps_lost_rows),
                    .has_found_lost_rows = values[keeps_lost_rows] == "found",
                    .erased_through = number_in(values[erased_through]),
-                   .reused_keys = values[reused_keys],
                    .sender_brake = brake::from_text(values[sender_brake]),
                    .loaded_for = values[loaded_for],
                    .history_for = values[history_for],

@@ -28,10 +28,7 @@ struct sync_state {
   /// only erasures until a person decides.
   bool keeps_lost_rows = false;
   bool has_found_lost_rows = false; ///< until then, they are only suspected
-  std::uint64_t erased_through = 0; ///< the height of the last erasure that was purged
-  /// R4.2: keys that another row has on the chain, but an erased one may still have here.
-  /// Separated by spaces.
-  std::string reused_keys{};
+  std::uint64_t erased_through = 0; ///< tally_erasures has had the orders up to this height
   brake sender_brake{};
 
   std::string loaded_for{};                    ///< plan::load_version
@@ -69,7 +66,6 @@ enum class state_key {
   recoveries,
   keeps_lost_rows,
   erased_through,
-  reused_keys,
   loaded_for,
   history_for,
   position,
@@ -88,7 +84,7 @@ constexpr auto names_of(state_key) {
                     "suspected_ms",  "staged_digest",    "held_number",
                     "applier_mark",  "diverged_at",      "promoted_at",
                     "recoveries",    "keeps_lost_rows",  "erased_through",
-                    "reused_keys",   "loaded_for",       "history_for",
+                    "loaded_for",       "history_for",
                     "position",      "mirror_height",    "height",
                     "local_height",  "deletes_applied",  "topic_schemas",
                     "sender_brake",  "last_decision"};

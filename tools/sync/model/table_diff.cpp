@@ -10,14 +10,23 @@ value_map comparable(const table_binding& binding, value_map row) {
   return row;
 }
 
+/// R4.7: what a column has in place of an anonymised value is no difference.
+static digest digest_of(const table_binding& binding, value_map row) {
+  for (const auto& shared : binding.fields)
+    if (const auto* content = shared.field->is_personal ? find(row, shared.field->name) : nullptr;
+        content != nullptr && shared.is_blank(*content))
+      put(row, shared.field->name, value());
+  return hash(digest_kind::record, encode(comparable(binding, std::move(row))));
+}
+
 digest content_of(const table_binding& binding, const row_image& local) {
   return local.problem.empty()
-             ? hash(digest_kind::record, encode(comparable(binding, local.values)))
+             ? digest_of(binding, local.values)
              : digest();
 }
 
 digest content_of(const table_binding& binding, const value_map& on_chain) {
-  return hash(digest_kind::record, encode(comparable(binding, binding.project(on_chain))));
+  return digest_of(binding, binding.project(on_chain));
 }
 
 std::optional<digest> table_diff::take(const row_key& key) {

@@ -175,7 +175,7 @@ column_fit fit_of(const dialect& sql, const field_binding& shared) {
 std::string narrow_column_text(const table_binding& binding, const field_binding& shared) {
   return binding.settings.local + ": the column " + shared.column.name + " ("
          + shared.column.type
-         + (shared.field->optional && !shared.column.is_nullable ? " not null" : "")
+         + (!shared.field->needs_value() && !shared.column.is_nullable ? " not null" : "")
          + ") may reject or alter values of " + shared.field->type_text()
          + ", and such rows would wait";
 }

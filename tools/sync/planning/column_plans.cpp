@@ -1,4 +1,5 @@
 // Which column of an application's table gets which field, and how they have grown apart.
+#include "tools/sync/model/placeholder.hpp"
 #include "tools/sync/planning/column_fit.hpp"
 #include "tools/sync/planning/created_tables.hpp"
 #include "tools/sync/planning/plan_builder.hpp"
@@ -191,6 +192,7 @@ private:
     if (auto found = choose_zone(shared)) return found;
     if (auto found = check_rights(shared)) return found;
     if (auto found = check_reversible(shared)) return found;
+    if (auto found = check_erasable(shared)) return found;
     binding_.fields.push_back(std::move(shared));
     return {};
   }
@@ -260,6 +262,17 @@ private:
       return refusal(" is hidden from " + builder_.input.chain.self.account
                      + "; do not share it");
     return {};
+  }
+
+  /// R4.7
+  first_problem check_erasable(const field_binding& shared) const {
+    const auto& field = *shared.field;
+    if (field.is_personal && shared.column.name.empty())
+      return mapping_problem("the field " + field.name + " is personal, so it cannot have a constant; correct the mapping");
+    if (!binding_.is_written() || !shared.needs_placeholder() || !shared.column.is_unique || has_distinct_placeholders(field))
+      return {};
+    return problem{problem::kind::type, "the column " + shared.column.name
+       + " is personal, unique and NOT NULL, so it could not be anonymised; let it take NULL"};
   }
 
   /// R3.2

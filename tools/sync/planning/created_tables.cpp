@@ -185,7 +185,7 @@ static void widen_column(const dialect& sql, const table_binding& binding,
                          const field_binding& shared, bool is_rounded, remedies& found) {
   const auto& [field, rule, column, former] = shared;
   const bool is_narrow = is_rounded || fit_of(sql, shared) == column_fit::narrow,
-             needs_null = field->optional && !column.is_nullable && !column.is_key;
+             needs_null = !field->needs_value() && !column.is_nullable && !column.is_key;
   if (!is_narrow && !needs_null) return;
   auto wider = is_narrow ? wider_column(sql, binding, shared) : local_column();
   found.obstacles.push_back(narrow_column_text(binding, shared)

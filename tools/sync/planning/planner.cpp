@@ -348,9 +348,9 @@ void plan_grants(plan_builder& builder) {
   const bool is_replica = planned.acts_as_replica || !planned.grants.empty();
   auto& for_keys = builder.state.is_set_up() ? planned.later_grants : planned.grants;
   for (const auto& binding : planned.tables) {
-    planned.grants.insert(binding.receives ? binding.table.write_grant
+    planned.grants.insert(binding.is_written() ? binding.table.write_grant
                                            : binding.table.read_grant);
-    if (!binding.receives || binding.settings.is_mirror()) continue;
+    if (!binding.is_written() || binding.settings.is_mirror()) continue;
     if (rights.is_superuser && binding.table.is_foreign)
       builder.note(binding,
                    "its owner could run code as this superuser, by a default or a constraint; "
@@ -448,7 +448,7 @@ void set_versions(plan& planned, const client::session& session) {
            + (binding.rules.has_declared_key ? "declared" : "")
            + (binding.table.hides_truncate ? "watched" : "")
            + (binding.can_expose_columns() ? binding.table.definition : "");
-    if (!binding.receives || binding.settings.is_mirror()) continue;
+    if (!binding.is_written() || binding.settings.is_mirror()) continue;
     for (const auto& column : binding.table.columns)
       all += column.name
              + std::to_string(column.is_nullable + 2 * column.is_unique

@@ -327,7 +327,7 @@ private:
     if (auto found = !exists || state().is_created ? plan_created_table() : std::nullopt)
       return found;
     if (auto found = bind_columns(builder_, binding_, exists)) return found;
-    if (auto found = binding_.receives ? check_triggers() : std::nullopt) return found;
+    if (auto found = binding_.is_written() ? check_triggers() : std::nullopt) return found;
     if (binding_.sends_by_log && has_declared_key()) // R7.10
       return problem{log_unusable, "no index enforces its key, and only triggers let us find "
                                    "two rows with the same one"};
@@ -371,7 +371,7 @@ private:
       return problem{missing_right, unreadable().cause
                                         + ". Without this right, old values cannot be checked: "
                                           "set on_conflict = \"local\""};
-    if (binding_.receives && !catalog_.rights.failed_precondition.empty())
+    if (binding_.is_written() && !catalog_.rights.failed_precondition.empty())
       return problem{missing_right, catalog_.rights.failed_precondition};
     if (!catalog_.rights.hidden_constraints.empty())
       return problem{missing_right, catalog_.rights.hidden_constraints};
@@ -384,7 +384,7 @@ private:
         !builder_.file.kafka && !known.empty() && known != table.sql_name)
       return problem{foreign_table, "this name meant " + known + ", and now means "
                                         + table.sql_name + "; rename one of them"};
-    if (const auto& grant = binding_.receives ? table.write_grant : table.read_grant;
+    if (const auto& grant = binding_.is_written() ? table.write_grant : table.read_grant;
         !grant.empty() && was_loaded() && (!binding_.receives || state().receives_from)) {
       out_.later_grants.insert(grant);
       return problem{missing_grant,

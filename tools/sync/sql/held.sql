@@ -98,6 +98,13 @@ update {tally_held} set status = 'waiting' where status = 'refused'
 
 -- Erasures (L7)
 
+-- name: erased_held_rows
+select row_key, status, is_inserted, row_key in (select local_key from {tally_erasures} where stage <> 'kept' and local_key is not null) as is_followed
+from {tally_held} where chain_table = {target} and is_erased = 1 and stage <> 'added'
+
+-- name: release_erased_row
+update {tally_held} set status = 'waiting' where row_key = {key} and is_erased = 1 and status = 'refused'
+
 -- name: held_rows_from_keys
 select * from {tally_held} where (row_key in {keys} or origin_key in {keys}) and written is not null and is_erased = 0
 
@@ -158,8 +165,13 @@ select count(*) from {tally_held} where stage = 'kept' and written is not null
   and group_id in (select group_id from {tally_held} where {is_paused_row})
 
 -- name: decide_held_rows
+-- R4.9: a person who sends a row that may be erased can bring its values back, so its order is no longer confirmed.
+update {tally_erasures} set stage = 'kept', problem = 'a person has sent a row that may be the erased one'
+where {decision} = 'overwrite' and stage <> 'erased'
+  and (local_key in (select row_key from {tally_held} where is_erased = 1 and ({condition}))
+    or stage <> 'present' and chain_table in (select chain_table from {tally_held} where is_erased = 1 and ({condition})));
 update {tally_held}
 set decision = case when status = 'paused' and {decision} <> 'discard' then 'confirm' else {decision} end, status = 'waiting',
   is_inserted = case when {decision} = 'overwrite' and written is not null then 1 else is_inserted end,
   is_erased = case when {decision} = 'overwrite' then 0 else is_erased end
-where {condition}
+where {condition};

@@ -13,7 +13,7 @@ status in ('paused', 'referenced')
 
 -- name: inbox_columns
 number, row_key, action, fields, was_erased, transaction_id, status, confirmed, problem, replaced, weight, changed_ms, origin_key, has_left, was_deleted,
-  deleted_by, is_emptied, is_beyond_retry, anonymised
+  deleted_by, is_emptied, is_beyond_retry, row_identity
 
 -- name: has_inbox_rows
 select 1 from {tally_inbox} limit 1
@@ -30,27 +30,8 @@ select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 -- name: inbox_rows_of_links
 select {inbox_columns} from {tally_inbox} where link in {links}
 
--- name: has_unmoved_row
--- The local row with this key is still the one that the chain has moved or erased.
-select 1 from {tally_inbox} where row_key = {key} and (has_left = 1 or was_erased = 1 or action = 'erase') limit 1
-
--- name: has_leaving_row
--- The local row with this key has got another one, which was then deleted or is outside the local table.
-select 1 from {tally_inbox} where row_key = {key} and has_left = 1
-  and not exists (select 1 from {tally_inbox} where origin_key = {key}) limit 1
-
 -- name: has_erased_values
-(was_erased = 1 or action = 'erase' or anonymised is not null)
-
--- name: has_waiting_erasures
-select 1 from {tally_inbox} where {has_erased_values} and not {is_emptied} limit 1
-
--- name: local_row_in_inbox
--- Whether the local row with this key is still to be anonymised, erased or deleted.
-select max(case when anonymised is not null then 1 else 0 end) as is_to_anonymise,
-  max(case when was_erased = 1 or action = 'erase' then 1 else 0 end) as is_to_erase,
-  max(case when was_deleted = 1 or action = 'delete' then 1 else 0 end) as is_to_delete
-from {tally_inbox} where row_key = {key}
+(was_erased = 1 or action = 'erase')
 
 -- name: inbox_moves
 select row_key, origin_key from {tally_inbox} where row_key in {keys} and origin_key is not null
@@ -219,34 +200,21 @@ select row_key, status, problem, origin_key, has_left from {tally_inbox} where s
 
 -- name: read_copies
 -- Those with the action 'undo' have what `tally sync undo` has overwritten.
-select number, {created_ms} as created_ms, local_table, action, row_id, old_row, row_key, height from {tally_undo}
+select number, {created_ms} as created_ms, local_table, action, row_id, old_row, row_key, height, row_identity from {tally_undo}
 where {condition} and ({table_name} = '' or local_table = {table_name}) and ({with_undone} or action <> 'undo')
 order by number desc limit {count}
 
 -- name: count_copies
 select count(*) from {tally_undo}
 
--- name: is_copy_of_erased_row
--- A row that the chain had already moved has the height 0.
-row_key = {key} and (coalesce(height, 0) = 0 or height between {first} and {last})
-
--- name: copies_of_row
-select number, local_table, old_row from {tally_undo} where {is_copy_of_erased_row}
+-- name: copies_of_keys
+select number, local_table, old_row, height, row_identity from {tally_undo} where row_key in {keys}
 
 -- name: replace_copy_values
 update {tally_undo} set old_row = {old_row} where number = {number}
 
 -- name: delete_copy
 delete from {tally_undo} where number = {number}
-
--- name: delete_copies
-delete from {tally_undo} where {condition}
-
--- name: delete_copies_of_keys
-delete from {tally_undo} where row_key in {keys}
-
--- name: delete_copies_of_moved_rows
-delete from {tally_undo} where row_key = {key} and coalesce(height, 0) = 0
 
 -- name: last_old_copy
 select max(number) from (select number, created_at from {tally_undo} order by number limit {count}) oldest
@@ -264,7 +232,4 @@ select 1 from {tally_history} where height > {height} limit 1
 delete from {tally_history}
 
 -- name: erase_from_history
-update {tally_history} set old_row = null, new_row = null where row_id = {row_id}
-
--- name: erase_change_from_history
-{erase_from_history} and height = {height} and number = {number}
+update {tally_history} set old_row = null, new_row = null where row_id = {row_id} and row_identity {rows}

@@ -294,32 +294,18 @@ select 1 from {tally_outbox} where operation_id = {operation} and ({is_unsent} o
 
 -- Erasures (R4.2) and old entries
 
--- name: is_before_erasure
--- A row that was stored under the same key afterwards is another row.
-coalesce(height, 0) <= {height}
+-- name: is_finished_of_rows
+status in ('done', 'discarded') and (row_key in {keys} or old_key in {keys})
 
--- name: is_of_erased_row
-{is_before_erasure} and (row_key = {key} or old_key = {key})
+-- name: forget_chain_rows
+-- What a conflict has shown of the erased row, also in the entries of other rows.
+update {tally_outbox} set chain_row = null where {is_stuck} and height <= {height} and (row_key in {keys} or old_key in {keys})
 
--- name: is_call_among
-action = 'call' and operation_id in {operations}
+-- name: forget_finished_calls
+update {tally_outbox} set arguments = null, request = null where action = 'call' and status = 'done' and height <= {height}
 
--- name: is_of_earlier_row
--- An earlier key of an erased row, which another row has had since. What has got stuck later is of that one.
-{is_of_erased_row} and (status in ('done', 'discarded') or height between 1 and {last})
-
--- name: is_stuck_among
-{is_stuck} and ({condition})
-
--- name: has_open_outcomes
-select 1 from {tally_outbox} where {is_unsent} and (operation_id is not null or decision is not null) limit 1
-
--- name: is_finished_of_row
-status in ('done', 'discarded') and (row_key = {key} or old_key = {key})
-
--- name: is_of_anonymised_row
--- Later entries can have the values too. A change of the key is given up, because the row cannot be followed through it.
-{is_finished_of_row} or old_key = {key} or old_key is not null and row_key = {key}
+-- name: discard_erased_entry
+update {tally_outbox} set status = 'discarded', operation_id = null, row_key = {key}, old_key = {old_key} where number = {number}
 
 -- name: entries_of_rows
 -- The sender has not yet stored the keys of new entries.
@@ -338,6 +324,11 @@ set arguments = null, expect = null, request = null, chain_row = null, detail = 
   status = case when status = 'done' then status else 'discarded' end
 where status not in ('pending', 'loading') and coalesce(reason, '') <> 'erased' and ({condition});
 {release_waiting};
+
+-- name: forget_finished_values
+-- A discarded insert keeps its reason, which shows that the local row is another one (R1.5).
+update {tally_outbox} set arguments = null, expect = null, request = null, chain_row = null, detail = null, links = null
+where {is_finished_of_rows}
 
 -- name: forget_trigger_values
 

@@ -52,7 +52,7 @@ create index tally_held_stage on {tally_held} (stage);
   chain_table varchar(200), row_key {key_text}, action varchar(16), fields {long_text}, was_erased smallint,
   transaction_id varchar(200), status varchar(16), confirmed varchar(16), problem {long_text},
   replaced bigint, weight bigint, changed_ms bigint, link varchar(64), origin_key {key_text}, has_left smallint, was_deleted smallint,
-  deleted_by {long_text}, is_emptied smallint, is_beyond_retry smallint, anonymised {long_text}){table_options};
+  deleted_by {long_text}, is_emptied smallint, is_beyond_retry smallint, row_identity varchar(48)){table_options};
 create index tally_inbox_origin_key on {tally_inbox} (origin_key);
 create index tally_inbox_link on {tally_inbox} (link);
 create index tally_inbox_group on {tally_inbox} (transaction_id, number);
@@ -63,21 +63,30 @@ create index tally_inbox_row_key on {tally_inbox} (row_key);
 {create_service_table} {tally_undo} (
   number {serial_key}, created_at {created_at},
   local_table varchar(200), action varchar(16), row_id {long_text}, old_row {long_text}, height bigint,
-  row_key {key_text}){table_options};
+  row_key {key_text}, row_identity varchar(48)){table_options};
 create index tally_undo_row_key on {tally_undo} (row_key);
+
+-- name: create_tally_erasures
+-- One row for each order and local table, until the copy has confirmed it. erasure/erased_rows.hpp explains the columns.
+{create_service_table} {tally_erasures} (
+  number {serial_key}, created_at {created_at},
+  height bigint, place bigint, local_table varchar(200), chain_table varchar(200), row_key {key_text}, row_identity varchar(48),
+  is_earlier_key smallint, spared {long_text}, fields {long_text},
+  stage varchar(16), local_key {key_text}, last_entry bigint, old_values varchar(64), problem {long_text}){table_options};
+create index tally_erasures_local_key on {tally_erasures} (local_key);
 
 -- name: create_tally_history
 {create_service_table} {tally_history} (
   height bigint, number bigint, chain_table varchar(200), row_key {long_text}, row_id {key_text},
   changed_ms bigint, author varchar(200), operation_id varchar(32), action varchar(16),
-  old_row {long_text}, new_row {long_text}, primary key (height, number)){table_options};
+  old_row {long_text}, new_row {long_text}, row_identity varchar(48), primary key (height, number)){table_options};
 create index tally_history_row_id on {tally_history} (row_id);
 
 -- name: drop_table
 drop table if exists {table}
 
 -- name: drop_service_tables
-drop table if exists {tally_outbox}, {tally_held}, {tally_inbox}, {tally_undo}, {tally_history}, {tally_columns}, {tally_tables}, {tally_state}
+drop table if exists {tally_outbox}, {tally_held}, {tally_inbox}, {tally_undo}, {tally_erasures}, {tally_history}, {tally_columns}, {tally_tables}, {tally_state}
 
 -- name: create_table
 create table {table} (

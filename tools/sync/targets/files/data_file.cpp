@@ -82,7 +82,7 @@ void write_values(text::json_out& out, const table_schema& schema, const json::v
 const char* kind_of(const chain_event& change) {
   if (change.after.json.is_null()) return change.erased.value_or(false) ? "erased" : "delete";
   if (change.migration) return "migration";
-  return change.before.json.is_null() ? "insert" : "update";
+  return change.before.json.is_null() && !change.anonymises ? "insert" : "update";
 }
 
 } // namespace
@@ -120,7 +120,7 @@ std::string line_of(const table_schema& schema, const chain_event& change) {
   write_key(out, schema, list_of(change.key.json));
   out.field("_height", height).field("_number", number);
   out.field("_changed_at", utc_text(change.time_ms)).field("_changed_by", change.author);
-  out.field("_operation", change.operation).field("_change", kind_of(change));
+  out.field("_operation", change.operation).field("_identity", change.identity).field("_change", kind_of(change));
   if (!change.after.json.is_null())
     write_values(out, schema, change.after.json, change.after_form.has_value());
   else if (!change.erased.value_or(false))
@@ -135,6 +135,13 @@ struct change_line {
   std::string_view text;          ///< with its end
   std::string_view key, metadata; ///< both begin with the line
   event_place place;
+
+  std::string identity() const {
+    constexpr std::string_view name = R"(,"_identity":")";
+    const auto found = metadata.find(name);
+    const auto rest = metadata.substr(found == metadata.npos ? metadata.size() : found + name.size());
+    return std::string(rest.substr(0, rest.find('"')));
+  }
 };
 
 /// Takes the first one. Errors: damaged.
@@ -172,9 +179,11 @@ result<std::string> without_erased(std::string_view lines, const erasures& erase
   kept.reserve(lines.size());
   while (!lines.empty()) {
     TALLYMESH_TRY(const auto line, take_line(lines));
-    const auto order = erased.keys.find(line.key);
-    if ((order == erased.keys.end() || line.place > order->second)
-        && !erased.changes.contains(line.place))
+    const auto orders = erased.find(line.key);
+    const auto covers_line = [&](const erasure_order& order) {
+      return line.place < order.place && order.scope.covers(line.identity());
+    };
+    if (orders == erased.end() || std::ranges::none_of(orders->second, covers_line))
       kept += line.text;
     else
       kept.append(line.metadata).append("\"erased\"}\n");

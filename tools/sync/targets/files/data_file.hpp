@@ -35,12 +35,12 @@ std::string key_prefix(const table_schema& schema, const json::array& key);
 /// With its line end.
 std::string line_of(const table_schema& schema, const chain_event& change);
 
-struct erasures {
-  std::map<std::string, event_place, std::less<>> keys; ///< by `key_prefix`, the last one
-  std::set<event_place> changes;                        ///< see chain_event::only_changes
-
-  bool empty() const { return keys.empty() && changes.empty(); }
+struct erasure_order {
+  event_place place;
+  erasure_scope scope;
 };
+/// By `key_prefix`.
+using erasures = std::map<std::string, std::vector<erasure_order>, std::less<>>;
 /// Removes the values of the changes that these erasures cover. Errors: damaged.
 result<std::string> without_erased(std::string_view lines, const erasures& erased);
 

@@ -158,18 +158,14 @@ void table_writer::add(const chain_event& event) {
   // Another key is from a removed table that had the same name.
   if (event.table != table_ || key.size() != schema_.declared->key.size()) return;
   if (event.kind == "erase" && has_lost_changes())
-    erased_if_lost_[key_prefix(schema_, key)] = at.height;
+    erased_if_lost_[key_prefix(schema_, key)].push_back({at, event.scope});
   if (event.kind == "change") {
     changes_.push_back({at, day_of(event.time_ms), line_of(schema_, event)});
     buffered_bytes_ += sizeof(buffered_change) + changes_.back().line.capacity();
-  } else if (event.only_changes) {
-    for (const auto& change : *event.only_changes)
-      mark_files(change.height, change.height);
-    erased_.changes.insert(event.only_changes->begin(), event.only_changes->end());
   } else if (event.kind == "erase") {
     constexpr std::size_t overhead_bytes = 256;
     const auto prefix = key_prefix(schema_, key);
-    erased_.keys[prefix] = at;
+    erased_[prefix].push_back({at, event.scope});
     unlocated_.push_back(client::texts_of(event.key.json));
     buffered_bytes_ += overhead_bytes + 2 * prefix.size();
   }
@@ -284,8 +280,9 @@ result<void> table_writer::erase_in_lost_files() {
   if (erased_if_lost_.empty()) return {};
   for (const auto& [path, kept_height] : lost_files_) {
     erasures later; // the places of lost changes are used again
-    for (const auto& [key, height] : erased_if_lost_)
-      if (height > kept_height) later.keys[key] = {UINT64_MAX, 0};
+    for (const auto& [key, orders] : erased_if_lost_)
+      for (const auto& [place, scope] : orders)
+        if (place.height > kept_height) later[key].push_back({{UINT64_MAX, 0}, scope});
     if (later.empty()) continue;
     const auto lines = read_lines(path);
     const auto kept = lines ? without_erased(*lines, later) : lines.error();

@@ -99,7 +99,7 @@ private:
   std::deque<buffered_change> changes_;
   erasures erased_;
   std::map<std::string, std::uint64_t> lost_files_; ///< by path: the last height that is kept
-  std::map<std::string, std::uint64_t> erased_if_lost_; ///< by key: the height of the order
+  erasures erased_if_lost_;
   std::vector<client::row_key> unlocated_;              ///< of `erased_`
   std::set<event_place> files_to_erase_in_;
   std::size_t buffered_bytes_ = 0;

@@ -2,7 +2,8 @@
 
 #include "contracts/rows/row.hpp"
 #include "messages/base/clock.hpp"
-#include "tools/sync/outbox/anonymising.hpp"
+#include "tools/sync/model/placeholder.hpp"
+#include "tools/sync/outbox/erasing.hpp"
 #include "tools/sync/targets/tables/mirror_writer.hpp"
 #include "tools/sync/targets/tables/row_writer.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
@@ -41,6 +42,10 @@ applying::options options_of(const settings& file, const plan& planned) {
     const auto values = key_values(*binding.declared, key);
     return binding.settings.sends() && values
            && !may_read(*binding.declared, binding.account.actor(), *values);
+  };
+  options.is_placeholder = [&planned](const std::string& table, const std::string& field, const value& content) {
+    const auto* shared = planned.follower_of(table)->column_of(field);
+    return shared != nullptr && shared->needs_placeholder() && is_placeholder(*shared->field, content);
   };
   return options;
 }
@@ -255,14 +260,14 @@ result<void> applier_driver::suspect_unapplied(std::span<const chain_event> even
   std::map<const table_binding*, const char*> causes;
   for (const auto& event : events) {
     const auto* binding = plan_.follower_of(event.table);
-    if (!is_local(binding) || event.spares_row || event.height() <= local_height_) continue;
+    if (!is_local(binding) || event.height() <= local_height_) continue;
     const bool is_erasure = event.kind == "erase";
     if (binding->rules.is_keyless
         && (is_erasure || event.action == "delete" || !event.before.json.is_null()))
       causes[binding] = "it has no key, and the chain has removed or changed rows";
-    if (binding->sends_by_log && (is_erasure || event.author != chain_.self.account)
+    if (binding->sends_by_log && !is_erasure && !event.is_of_erasure && !event.anonymises && event.author != chain_.self.account
         && binding->is_logged(key_of(*binding, event.key.json).value_or(row_key())))
-      causes[binding] = "rows that this database writes were changed or erased on the chain";
+      causes[binding] = "rows that this database writes were changed on the chain";
   }
   for (const auto& [binding, cause] : causes) {
     TALLYMESH_CHECK(local_.suspect(binding->settings.local, cause));
@@ -315,6 +320,7 @@ applier_driver::changes_in(std::span<const chain_event> events,
     if (!is_local(binding)
         || event.height() <= loaded_.table(binding->settings.local).receives_from.value_or(0))
       continue;
+    take_back_erased_delete(changes, *binding, event);
     auto change = local_change_in(*binding, event);
     if (!change) continue;
     if (const auto own = local_operations.find(change->transaction);
@@ -338,9 +344,9 @@ void applier_driver::add_mirrored(std::vector<row_change>& changes,
                                   const chain_event& event) const {
   if (event.height() <= mirror_height_ || (plan_.keeps_lost_rows && event.kind != "erase"))
     return; // R4.5
+  take_back_erased_delete(changes, *plan_.follower_of(event.table), event);
   auto change = mirrored_change_in(*plan_.follower_of(event.table), event);
   if (!change) return;
-  if (plan_.keeps_lost_rows) change->action = change_action::erase;
   append_change(changes, std::move(*change), event);
 }
 
@@ -425,7 +431,7 @@ std::optional<row_change> applier_driver::inbox_change_in(const text_row& row) c
   if (change.action == change_action::upsert) change.action = change_action::refresh;
   const auto& binding = *plan_.follower_of(change.key.table);
   change.fields = present_names(*binding.declared, words_in(row["fields"]));
-  change.anonymised = present_names(*binding.declared, words_in(row["anonymised"]));
+  change.identity = row["row_identity"];
   change.is_new = change.fields.contains(binding.rules.key.front());
   if (const auto key =
           binding.identities.empty() ? value_map() : key_values(*binding.declared, change.key))
@@ -621,13 +627,6 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
     }
   }
   TALLYMESH_CHECK(add_unsent_entries(found.rows));
-  for (const auto& key : request.anonymised) {
-    auto& row = found.rows.at(key);
-    if (row.unsent != applying::local_row::outbox::created) continue;
-    TALLYMESH_TRY(auto entries,
-                  read_entries_of_rows(local_, plan_, nullptr, {key}, batch_.height));
-    row.anonymised = follow_row(entries[key], batch_.height, true).local;
-  }
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
                   local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
@@ -726,12 +725,6 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
     }));
   }
   TALLYMESH_CHECK(local_.append_to_inbox(request.held));
-  TALLYMESH_CHECK(in_parts(request.erased, [&](const auto& part) {
-    return local_.execute("delete_copies_of_keys", {{"keys", sql.key_list(part)}});
-  }));
-  for (const auto& [key, fields] : request.anonymised) {
-    TALLYMESH_CHECK(anonymise_copies(local_, *plan_.follower_of(key.table), key, fields));
-  }
   for (const auto& table : request.differing) {
     TALLYMESH_CHECK(local_.suspect(plan_.follower_of(table)->settings.local,
                                    "it has kept rows or values that the chain does not have"));
@@ -743,7 +736,7 @@ applier_driver::answer applier_driver::carry_out(const applying::commit& request
   const auto is_stuck = [](const row_change& change) {
     return change.status != inbox_status::waiting;
   };
-  if ((request.written > 0 && !request.resolved.empty()) || !request.erased.empty()
+  if ((request.written > 0 && (!request.resolved.empty() || request.has_erased))
       || std::ranges::any_of(request.held, is_stuck))
     next_retry_ = std::min(next_retry_, clock::now() + 1s + 10 * retry_time_);
   return std::nullopt;

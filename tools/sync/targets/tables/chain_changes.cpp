@@ -9,6 +9,11 @@ static bool receives_key(const table_binding& binding, const json::value& texts)
   return key && binding.has_constants(*parts, true) && !binding.is_logged(*key);
 }
 
+/// R4.2: the applier removes an erased row under its last key. The eraser does all the rest.
+static bool is_left_to_eraser(const chain_event& event) {
+  return event.is_of_erasure || (event.kind == "erase" && !event.removes_row());
+}
+
 std::optional<row_change> local_change_in(const table_binding& binding,
                                           const chain_event& event) {
   const auto& declared = *binding.declared;
@@ -16,18 +21,16 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   // A key of an earlier version may not fit any more.
   const auto key_parts = typed_key(declared, list_of(event.key.json));
   const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
-  if (!key || !binding.has_constants(*key_parts, true) || event.spares_row
-      || binding.is_logged(*key))
+  if (!key || !binding.has_constants(*key_parts, true) || binding.is_logged(*key) || is_left_to_eraser(event))
     return std::nullopt;
   if (binding.rules.is_keyless
-      && (!before.is_null() || after.is_null() || event.is_anonymised()))
+      && (!before.is_null() || after.is_null() || event.anonymises))
     return std::nullopt;
   row_change change{.key = *key,
                     .transaction = event.author + " " + event.operation,
                     .identities = ids_of(binding.identities, *key_parts)};
   const bool is_delete = event.action == "delete";
-  if (event.is_anonymised() && is_delete)
-    return std::nullopt; // others may refer to the local row
+  if (!before.is_null() || is_delete || event.anonymises) change.identity = event.identity;
   if (event.new_key) change.new_key = key_of(binding, event.new_key->json).value_or(row_key());
   change.ends_rekey = event.old_key.has_value();
   // R6.3: an anonymised row stays, so its rekey counts although it has lost its values.
@@ -38,10 +41,9 @@ std::optional<row_change> local_change_in(const table_binding& binding,
     change.is_new = !is_delete;
     return change;
   }
-  if (event.kind == "erase" || (is_delete && event.erased.value_or(false))) {
-    change.action = change_action::erase;
+  if (event.removes_row() || (is_delete && event.erased)) {
+    change.action = is_delete && event.erased ? change_action::remove : change_action::erase;
     change.fields = binding.shared_fields();
-    change.is_earlier_key = event.is_earlier_key;
     return change;
   }
   if (!is_delete && after.is_null()) return std::nullopt; // it was erased later
@@ -49,11 +51,6 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   const bool was_ours =
                  !before.is_null() && (!old_row || binding.has_constants(*old_row, false)),
              is_ours = !is_delete && (!new_row || binding.has_constants(*new_row, false));
-  if (event.is_anonymised() && !is_ours) { // it can have lost the constant that made it ours
-    change.action = change_action::erase;
-    change.fields = binding.shared_fields();
-    return change;
-  }
   if (!was_ours && !is_ours) return std::nullopt;
   for (const auto& shared : binding.fields) { // R1.1
     const auto *old = was_ours ? member(before, shared.field->name) : nullptr,
@@ -73,15 +70,13 @@ std::optional<row_change> local_change_in(const table_binding& binding,
     });
   if (is_delete) change.action = change_action::remove;
   if (change.is_new) change.fields = binding.shared_fields(); // also those without a value
-  // Its earlier changes are erased, so any other field may have changed too. The row is not
-  // new.
-  if (event.is_anonymised()) {
+  // R4.7: a database that lags has got the row's earlier changes without values, so any other
+  // field may have changed too. The row is not new.
+  if (event.anonymises) {
     change.is_new = false;
     for (const auto& name : binding.rules.key)
       change.fields.erase(name);
-    change.anonymised = present_names(declared, event.anonymised_fields);
-    std::erase_if(change.anonymised,
-                  [&](const auto& name) { return !binding.column_of(name); });
+    if (event.anonymised) change.anonymised = {event.anonymised->begin(), event.anonymised->end()};
   }
   if (!is_ours || !new_row) return change;
   change.parents = ids_of(binding.parents, *new_row);
@@ -94,21 +89,19 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   return change;
 }
 
-/// The row of a mirror has all fields. R4.2: if an erasure spares the chain's row, the mirror
-/// can still have the erased one under that key, so the row is fetched.
+/// The row of a mirror has all fields.
 std::optional<row_change> mirrored_change_in(const table_binding& binding,
                                              const chain_event& event) {
   auto key = key_of(binding, event.key.json);
-  if (!key) return std::nullopt;
+  if (!key || is_left_to_eraser(event) || (event.erased && event.action == "store"))
+    return std::nullopt;
   row_change change{.key = std::move(*key),
-                    .was_erased = event.spares_row,
                     .transaction = event.author + " " + event.operation,
                     .kind = row_kind::mirrored,
-                    .is_new = event.before.json.is_null()};
-  if (event.spares_row) return change;
+                    .is_new = event.before.json.is_null() && !event.anonymises};
+  if (!change.is_new || event.after.json.is_null()) change.identity = event.identity;
   if (event.after.json.is_null()) {
-    const bool is_erased = event.kind == "erase" || event.erased.value_or(false);
-    change.action = is_erased ? change_action::erase : change_action::remove;
+    change.action = event.removes_row() ? change_action::erase : change_action::remove;
   } else if (auto values = typed_row(*binding.declared, event.after.json)) {
     change.action = change_action::upsert;
     change.values = std::move(*values);
@@ -131,6 +124,21 @@ void append_change(std::vector<row_change>& changes, row_change change,
     changes.push_back(open_transaction(event.author, *event.part_of, change.transaction,
                                        inbox_status::incomplete, change.time_ms));
   changes.push_back(std::move(change));
+}
+
+void take_back_erased_delete(std::vector<row_change>& changes, const table_binding& binding,
+                             const chain_event& store) {
+  if (!store.erased || store.action != "store" || store.old_key) return;
+  const auto key = key_of(binding, store.key.json);
+  const auto operation = store.author + " " + store.operation;
+  if (store.identity.empty() || number_in(store.identity) == store.height()) return;
+  for (auto change = changes.rbegin();
+       change != changes.rend() && change->transaction.starts_with(operation); ++change) {
+    if (change->key != key) continue;
+    if (change->action == change_action::remove && change->identity == store.identity)
+      changes.erase(std::prev(change.base()));
+    return;
+  }
 }
 
 /// The author can also be a node, after the deadline.

@@ -19,6 +19,10 @@ std::optional<row_change> mirrored_change_in(const table_binding& binding,
 /// part get that of their row_kind::open_transaction before them.
 void append_change(std::vector<row_change>& changes, row_change change,
                    const chain_event& event);
+/// R6.9: a delete and a store in one transaction leave the same row. If the values of the store
+/// are erased, it yields no change, so the delete must not take effect either.
+void take_back_erased_delete(std::vector<row_change>& changes, const table_binding& binding,
+                             const chain_event& store);
 /// R2.7: nothing unless the event ends a large transaction.
 std::optional<row_change> end_in(const chain_event& event);
 

@@ -186,15 +186,14 @@ result<void> write_history(local_database& local, const plan& planned,
         hash(digest_kind::record, as_bytes(binding->settings.chain + key)).hex().substr(0, 32);
     if (event.kind == "erase") {
       TALLYMESH_CHECK(flush());
-      if (!event.only_changes || planned.keeps_lost_rows)
-        TALLYMESH_CHECK(local.execute("erase_from_history", {{"row_id", sql.text(row_id)}}));
-      for (const auto& [height, number] :
-           event.only_changes.value_or(std::set<event_place>())) {
-        TALLYMESH_CHECK(local.execute(
-            "erase_change_from_history",
-            {{"row_id", sql.text(row_id)}, {"height", height}, {"number", number}}));
-      }
-      if (event.spares_row) continue;
+      const auto& scope = event.scope;
+      auto spared = scope.spared;
+      spared.insert("");
+      TALLYMESH_CHECK(local.execute(
+          "erase_from_history",
+          {{"row_id", sql.text(row_id)},
+           {"rows", scope.is_earlier_key ? "= " + sql.text(scope.identity) : "not in " + sql.text_list(spared)}}));
+      if (!event.removes_row()) continue;
     }
     if (planned.keeps_lost_rows) continue; // R4.5: lost changes can have this place
     rows.push_back({number_cell(event.height()), number_cell(event.place().number),
@@ -206,7 +205,7 @@ result<void> write_history(local_database& local, const plan& planned,
                                  : event.migration     ? std::string("migration")
                                                        : std::string(event.action)),
                     text_or_null(sql.portable(json_or_empty(event.before.json))),
-                    text_or_null(sql.portable(json_or_empty(event.after.json)))});
+                    text_or_null(sql.portable(json_or_empty(event.after.json))), text_or_null(event.identity)});
   }
   return flush();
 }

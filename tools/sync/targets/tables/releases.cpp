@@ -164,7 +164,7 @@ struct applier_driver::paged_release {
 static bool only_moves(const std::vector<text_row>& stored) {
   const auto& row = stored.front();
   return stored.size() == 1 && row["action"] == name_of(change_action::refresh)
-         && row.is_true("has_left") && !row.is_true("was_erased") && row["anonymised"].empty();
+         && row.is_true("has_left") && !row.is_true("was_erased");
 }
 
 /// Returns whether all its rows are applied.

@@ -389,10 +389,10 @@ result<void> replica::remove_alone(const local_table& table, const std::string& 
 result<void> replica::keep(const undo_copy& copy) {
   const cell_row cells{text_or_null(copy.table),          text_or_null(name_of(copy.action)),
                        text_or_null(exact_json(copy.id)), text_or_null(exact_json(copy.values)),
-                       number_cell(copy.height),          text_or_null(copy.cause.to_text())};
+                       number_cell(copy.height),          text_or_null(copy.cause.to_text()), text_or_null(copy.identity)};
   return local.sql().insert(local.session(),
                             local.sql().table("tally_undo")
-                                + " (local_table, action, row_id, old_row, height, row_key)",
+                                + " (local_table, action, row_id, old_row, height, row_key, row_identity)",
                             {&cells, 1});
 }
 

@@ -28,6 +28,7 @@ struct undo_copy {
   exact_row values; ///< all columns of a deleted row, or the overwritten ones
   row_key cause{};  ///< the row whose erasure removes this copy
   std::uint64_t height = 0;
+  std::string identity{}; ///< of `cause`, if it is known
 };
 constexpr auto names_of(undo_copy::kind) { return std::array{"delete", "update", "undo"}; }
 

@@ -1,5 +1,6 @@
 #include "tools/sync/targets/tables/row_writer.hpp"
 
+#include "tools/sync/model/placeholder.hpp"
 #include "tools/sync/targets/tables/keyless.hpp"
 
 #include <algorithm>
@@ -116,8 +117,8 @@ result<std::map<row_key, local_row>> read_together(local_database& local, const 
 
 class row_writer {
 public:
-  row_writer(replica& transaction, const plan& planned, std::uint64_t height)
-      : replica_(transaction), local_(transaction.local), plan_(planned), height_(height),
+  row_writer(replica& transaction, const plan& planned, std::uint64_t height, const table_binding* table = nullptr)
+      : replica_(transaction), local_(transaction.local), plan_(planned), height_(height), table_(table),
         fires_triggers_(std::ranges::any_of(planned.tables, &table_binding::fires_triggers)) {}
 
   result<applying::rows_written> run(std::span<const row_write> writes) {
@@ -252,15 +253,19 @@ private:
 
   result<void> add_goal(const row_write& write) {
     using enum row_write::kind;
-    TALLYMESH_TRY(auto* row, new_goal(*plan_.receiver_of(write.key.table), write.key));
+    TALLYMESH_TRY(auto* row, new_goal(table_ ? *table_ : *plan_.receiver_of(write.key.table), write.key));
     row->write = &write;
     row->cause = write.key;
     row->exists = write.action != insert;
     if (write.action == remove || write.action == erase || write.action == reinsert)
       deleted_.insert(write.key);
     if (write.action != remove && write.action != erase) row->values = write.values;
-    for (const auto& [name, content] : write.values)
+    for (const auto& [name, content] : write.values) {
       row->outdated.insert(name);
+      if (const auto* shared = row->binding->column_of(name); // R4.7
+          content.is_null() && row->values && shared != nullptr && shared->needs_placeholder())
+        put(*row->values, name, placeholder_of(*shared->field, shared->column.is_unique));
+    }
     if (!local_.sql().traits.passes_keys || !row->binding->rules.may_store) return {};
     for (const auto& [shared, key] : serial_keys(*row)) {
       TALLYMESH_TRY(const bool is_harmful, would_use_up_keys(*row, *shared, key));
@@ -372,10 +377,7 @@ private:
     if (row.write == nullptr || is(row, row_write::kind::insert)) return keys;
     auto written = cells_for(*row.binding, row.write->values);
     for (const auto* shared : row.binding->columns())
-      if (shared->column.is_key)
-        written.erase(shared->column.name);
-      else if (row.write->cleared.contains(shared->field->name))
-        written[shared->column.name];
+      if (shared->column.is_key) written.erase(shared->column.name);
     for (const auto& key : replica_.foreign_keys())
       if (key.parent_table == row.binding->table.sql_name
           && (!is_update(row) || std::ranges::any_of(key.parts, [&](const auto& part) {
@@ -420,7 +422,7 @@ private:
                           is_lost ? undo_copy::kind::remove : undo_copy::kind::update,
                           part_of(row.old_row, id),
                           is_lost ? row.old_row : part_of(row.old_row, copied), row.key,
-                          row.write->has_left ? 0 : height_});
+                          row.write->has_left ? 0 : height_, row.write->identity});
   }
 
   /// R6.3, R6.9: for a row whose key another one takes.
@@ -540,7 +542,7 @@ private:
       if (is(root, row_write::kind::erase) && deletes) continue; // R4.2
       TALLYMESH_CHECK(replica_.keep(
           {child.name, deletes ? undo_copy::kind::remove : undo_copy::kind::update,
-           part_of(row, child.key), deletes ? row : part_of(row, columns), root.key, height_}));
+           part_of(row, child.key), deletes ? row : part_of(row, columns), root.key, height_, root.write->identity}));
     }
     return deletes ? replica_.remove(child, condition)
                    : replica_.update(child, nulls, condition);
@@ -554,7 +556,6 @@ private:
       if (is(goals_[i], row_write::kind::replace) || is(goals_[i], row_write::kind::clear)) {
         TALLYMESH_CHECK(remove_erased_values(goals_[i]));
       }
-      TALLYMESH_CHECK(clear_anonymised_values(goals_[i]));
       if (is_displaced(goals_[i]) && !is_update(goals_[i])) {
         TALLYMESH_CHECK(remove_displaced(goals_[i]));
       }
@@ -772,23 +773,6 @@ private:
       if (!is_cleared) kept.push_back(shared->column.name);
     }
     if (!kept.empty()) not_cleared_[row.key] = joined(kept);
-    return {};
-  }
-
-  /// R4.7
-  result<void> clear_anonymised_values(const goal& row) {
-    for (const auto& name : row.write->cleared) {
-      const auto* shared = row.binding->column_of(name);
-      if (shared == nullptr || shared->column.is_generated) continue;
-      cleared_.insert(row.key);
-      TALLYMESH_TRY(const bool is_cleared,
-                    row.referrers.empty() || !is_referenced(row, shared->column.name)
-                        ? set_placeholder(row, shared->column)
-                        : false);
-      if (!is_cleared)
-        blame(row, "it is anonymised, but the column " + shared->column.name
-                       + " takes no other value");
-    }
     return {};
   }
 
@@ -1057,6 +1041,7 @@ private:
   local_database& local_;
   const plan& plan_;
   const std::uint64_t height_;
+  const table_binding* const table_; ///< of all writes; null: those that receive
   const bool fires_triggers_;
   std::deque<goal> goals_;
   std::map<std::pair<const captured_table*, row_key>, std::size_t> places_; ///< in `goals_`
@@ -1131,10 +1116,10 @@ result<void> wait_for_row(replica& transaction, const plan& planned, const row_k
 
 result<applying::rows_written> write_local_rows(replica& transaction, const plan& planned,
                                                 std::span<const row_write> writes,
-                                                std::uint64_t height) {
+std::uint64_t height, const table_binding* table) {
   applying::rows_written written;
   const auto write = [&]() -> result<void> {
-    TALLYMESH_TRY(written, row_writer(transaction, planned, height).run(writes));
+    TALLYMESH_TRY(written, row_writer(transaction, planned, height, table).run(writes));
     return {};
   };
   TALLYMESH_CHECK(writes.empty() ? write() : transaction.with_limited_waits(write));

@@ -14,10 +14,10 @@ lock_local_rows(local_database& local, const plan& planned, const applying::lock
 result<void> wait_for_row(replica& transaction, const plan& planned, const row_key& key);
 
 /// R2.2 to R2.5, and R4.1. Also takes back what earlier statements of the transaction have made
-/// triggers write. `height`: of the copies.
+/// triggers write. `height`: of the copies. `table`: instead of the one that receives.
 result<applying::rows_written> write_local_rows(replica& transaction, const plan& planned,
                                                 std::span<const applying::row_write> writes,
-                                                std::uint64_t height);
+                                                std::uint64_t height, const table_binding* table = nullptr);
 
 /// The rows that go or change with the referenced rows of the inbox, if a person confirms it.
 /// Changes nothing.

@@ -92,7 +92,7 @@ private:
         return refusal("rows of " + key.child + " refer to the values that it would replace");
     }
     undo_copy overwritten{copy.table, undo_copy::kind::undo, copy.id, {}, copy.cause,
-                          copy.height};
+copy.height, copy.identity};
     for (const auto& [name, content] : values)
       if (present.at(name).type != database::cell_type::null)
         overwritten.values[name] = present.at(name);
@@ -145,7 +145,7 @@ result<std::vector<stored_copy>> read_copies(local_database& local,
          {row["local_table"],
           enum_named<undo_copy::kind>(row["action"]).value_or(undo_copy::kind::update),
           std::move(id), std::move(values), row_key::from_text(row["row_key"]),
-          row.number("height")}});
+          row.number("height"), row["row_identity"]}});
   }
   for (const auto number : selected.numbers)
     if (std::ranges::count(copies, number, &stored_copy::number) == 0)

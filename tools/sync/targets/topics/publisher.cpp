@@ -133,7 +133,7 @@ public:
   std::uint64_t records_seen = 0; ///< in the topic, by the last heartbeat
 
 private:
-  /// K10. A change whose rows are erased has nothing to send; its erasure follows.
+  /// K10. A store whose values are erased has nothing to send. Its erasure follows.
   result<void> add(const chain_event& event) {
     // Another key is from a removed table that had the same name.
     const auto& parts = list_of(event.key.json);
@@ -145,14 +145,14 @@ private:
     const debezium::event_origin origin{height,       number,          event.time_ms,
                                         event.author, event.operation, event.kind == "erase"};
     if (origin.is_erasure)
-      return event.spares_row ? result<void>() : send('d', &key, nullptr, origin);
-    if (event.kind != "change" || event.erased.value_or(false)) return {};
+      return event.removes_row() ? send('d', &key, nullptr, origin) : result<void>();
+    if (event.kind != "change" || event.is_of_erasure || (event.erased && event.action == "store")) return {};
     const bool has_before = !event.before.json.is_null(),
                has_after = !event.after.json.is_null();
     const auto before = has_before ? row_in(schema, event.before.json) : key,
                after = row_in(schema, event.after.json);
     if (!has_after) return send('d', &before, nullptr, origin);
-    return send(has_before || event.is_anonymised() ? 'u' : 'c', has_before ? &before : nullptr,
+    return send(has_before || event.anonymises ? 'u' : 'c', has_before ? &before : nullptr,
                 &after, origin);
   }
 

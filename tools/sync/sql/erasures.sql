@@ -1,0 +1,37 @@
+-- What is done with tally_erasures, the orders that this copy has not confirmed yet.
+
+-- name: is_open_erasure
+stage not in ('erased', 'kept')
+
+-- name: read_erasures
+select * from {tally_erasures} where {condition} order by number
+
+-- name: is_erasure_under_keys
+{is_open_erasure} and local_key in {keys}
+
+-- name: is_erasure_in_table
+{is_open_erasure} and local_table = {table_name}
+
+-- name: update_erasure
+update {tally_erasures}
+set stage = {stage}, local_key = {local_key}, last_entry = {last_entry}, old_values = {old_values}, problem = {problem}
+where number = {number} and stage <> 'kept'
+
+-- name: delete_erasures
+delete from {tally_erasures} where number in {numbers}
+
+-- name: accept_lost_erasures
+update {tally_erasures} set stage = 'kept', problem = 'a person has accepted a table that may have the row'
+where local_table = {table_name} and stage in ('lost', 'present')
+
+-- name: count_open_erasures
+select case when problem is null then 0 else 1 end as needs_person, count(*) as row_count, max({age_ms}) as age_ms
+from {tally_erasures} where {is_open_erasure} group by 1
+
+-- name: first_erasure_problems
+select local_key, problem from {tally_erasures} where {is_open_erasure} and problem is not null order by number limit 20
+
+-- name: forget_inbox_values
+-- A digest would confirm a guess, and the message of a constraint can quote a value.
+update {tally_inbox} set replaced = 0, problem = case when status = 'rejected' then 'it is tried again' else problem end
+where row_key in {keys}
