@@ -17,7 +17,7 @@ add_library(tallymesh_contracts STATIC
   rows/given.cpp
   rows/index_change.cpp
   rows/memory_source.cpp
-  rows/overlay.cpp rows/placeholder.cpp
+  rows/overlay.cpp
   rows/row.cpp
   rows/row_view.cpp
   encryption/arguments.cpp

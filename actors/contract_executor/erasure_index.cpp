@@ -125,7 +125,7 @@ void remove_erased_mentions(storage::ledger_commit& commit,
 }
 
 storage::history_cursor history_of(const erasure& order) {
-  return {order.table, order.key, {order.height, order.position, order.only_row, order.spared}};
+  return {order.table, order.key, {order.height, order.position, order}};
 }
 
 bytes hashed_row_subject(std::string_view table, bytes_view key) {

@@ -22,24 +22,16 @@ public:
                const execution& result)
       : rules_(rules), tables_(tables), height_(result.height) {
     for (const auto& order : contracts::erasure::orders_in(result))
-      if (!order.only_row) own_[{order.table, order.key}] = order;
+      if (!order.is_earlier_key) own_[{order.table, order.key}] = order;
   }
 
-  bool covers(const change& changed) const {
-    const auto own = own_.find({changed.table, changed.key});
-    if (own != own_.end()
-        && changed.created.height == height_ // anonymised, and not erased since
-        && std::ranges::binary_search(own->second.spared, changed.created)
-        && !covers(changed.table, changed.key, UINT32_MAX, true))
-      return contracts::row_keys::is_erased(rules_, tables_, changed).value_or(false);
-    return contracts::row_keys::is_erased(rules_, tables_, changed)
-        .value_or(covers(changed.table, changed.key, changed.position, true));
+  /// `index`: of the change in the block.
+  bool covers(const change& changed, std::uint32_t index) const {
+    return contracts::row_keys::is_erased(rules_, tables_, changed, {height_, index});
   }
-  /// For the operation at `position`. `only_whole`: see erased_height.
-  bool covers(const std::string& table, const bytes& key, std::uint32_t position,
-              bool only_whole = false) const {
-    const auto height =
-        contracts::erased_height(rules_, nothing_, tables_, table, key, only_whole);
+  /// For the operation at `position`.
+  bool covers(const std::string& table, const bytes& key, std::uint32_t position) const {
+    const auto height = contracts::erased_height(rules_, nothing_, tables_, table, key);
     const auto own = own_.find({table, key});
     return height > height_
            || (height == height_ && own != own_.end() && position <= own->second.position);
@@ -56,8 +48,8 @@ private:
 /// Adds the operations whose arguments must go, too.
 void erase_result(const block_orders& orders, execution& result,
                   std::set<operation_name>& origins) {
-  for (auto& each : result.changes) {
-    if (!orders.covers(each)) continue;
+  for (std::uint32_t index = 0; auto& each : result.changes) {
+    if (!orders.covers(each, index++)) continue;
     auto& origin =
         *std::ranges::lower_bound(result.receipts, each.position, {}, &receipt::position);
     erase_rows(each);
@@ -126,8 +118,9 @@ bool lacks_only_ordered_rows(const node::context& context,
   const bool has_orders = with_tables(context, [&](const contracts::table_source& tables) {
     for (const auto& block : blocks) {
       const block_orders orders(*rules, tables, block.result);
-      for (const auto& each : block.result.changes)
-        is_covered = is_covered && (!is_erased(each) || orders.covers(each));
+      const auto& changes = block.result.changes;
+      for (std::uint32_t i = 0; i < changes.size(); ++i)
+        is_covered = is_covered && (!is_erased(changes[i]) || orders.covers(changes[i], i));
     }
   });
   return has_orders ? is_covered

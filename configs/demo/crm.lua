@@ -12,6 +12,7 @@ return {
                  phone = encrypted(text{max=20}, { "level1", own }) },
       labels = { company = { en = "Company", zh = "公司" }, id = { en = "Number", zh = "客户编号" },
                  plan = { en = "Plan", zh = "套餐" }, phone = { en = "Phone", zh = "电话" } },
+      personal = { "phone" },
       read   = { "anyone" },
       store  = { own }, erase = { own },
     },

@@ -11,6 +11,7 @@
 #include "contracts/rows/row.hpp"
 #include "messages/encoding/encoding.hpp"
 #include "messages/results/action_result.hpp"
+#include "messages/results/erasure.hpp"
 
 #include <algorithm>
 
@@ -267,10 +268,10 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   if (key == nullptr) return false;
   if (rights_.may_read_all(*subject, owners_in(*subject, *key->as<bytes>()))) return true;
   if (!rights_.depends_on_author(*subject)) return false;
-  if (find(row, "created_height") != nullptr) // an earlier key of the erased row
-    return rights_.is_author({static_cast<block_height>(number_in(row, "created_height")),
-                              static_cast<std::uint32_t>(number_in(row, "created_index"))},
-                             reader_);
+  if (is_erasure)
+    if (const auto reach = decode<erasure_reach>(*find(row, "reach")->as<bytes>());
+        reach->identity)
+      return rights_.is_author(*reach->identity, reader_);
   // After an erasure, another account can create a row with the same key.
   const block_height height = is_erasure ? number_in(row, "height") : UINT64_MAX;
   const auto created = rights_.origins.creation_of(*subject, *key->as<bytes>(), height);

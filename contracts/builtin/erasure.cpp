@@ -6,7 +6,6 @@
 #include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
 #include "contracts/execution/row_keys.hpp"
-#include "contracts/rows/placeholder.hpp"
 #include "messages/encoding/encoding.hpp"
 
 #include <algorithm>
@@ -40,50 +39,6 @@ static transaction::separate_gas gas_for_work_of_others(transaction& tx) {
   return {tx, tx.gas_of_activation() - std::min(tx.gas_of_activation(), tx.gas_used())};
 }
 
-static bool has_rights_of_author(const table& table) {
-  const auto names_author = [](const std::vector<grantee>& list) {
-    return std::ranges::count(list, grantee::kind::author, &grantee::type) > 0;
-  };
-  return names_author(table.readers)
-         || std::ranges::any_of(
-             table.hidden, [&](const auto& hidden) { return names_author(hidden.second); });
-}
-
-static value anonymised_value(const table& table, const field& declared, const bytes& key) {
-  if (declared.optional) return {};
-  if (declared.is_encrypted) return placeholder_ciphertext();
-  const auto number = static_cast<field_number>(&declared - table.fields.data());
-  const bool is_unique = std::ranges::any_of(table.unique, [&](std::uint8_t index) {
-    return std::ranges::count(table.indexes[index], number) > 0;
-  });
-  return placeholder_of(declared, is_unique ? std::optional(hash(digest_kind::record, key))
-                                            : std::nullopt);
-}
-
-/// Replaces the row by one without these fields. As a new row, it has none of the history.
-/// Returns its place. `fields` gets those that the row had lost before.
-static result<change_place, refusal> anonymise(transaction& tx, const table& table,
-                                               const bytes& key, const held_row& held,
-                                               std::set<std::string>& fields) {
-  if (!held.row) return refuse(outcome::not_found, table.name);
-  if (has_rights_of_author(table)) { // they pass to the author of the new row
-    TALLYMESH_TRY(const bool is_creator, tx.is_creator_of(held));
-    if (!is_creator) return refuse(outcome::forbidden, "author");
-  }
-  for (auto& name : tx.anonymised_fields_of(table, held))
-    fields.insert(std::move(name));
-  TALLYMESH_TRY(const auto old_row, tx.decoded(*held.row));
-  value_map row;
-  for (const auto& declared : table.fields) {
-    const auto* old = find(old_row, declared.name);
-    row.emplace_back(declared.name, fields.contains(declared.name)
-                                        ? anonymised_value(table, declared, key)
-                                    : old ? *old
-                                          : value()); // null: not its default
-  }
-  return tx.replace(table, key, row);
-}
-
 namespace {
 
 enum class scope {
@@ -91,175 +46,254 @@ enum class scope {
   deleted_rows, ///< also if the last row that had the key has a new one
 };
 
-/// Writes the orders of one erasure.
-struct order_writer {
-  transaction& tx;
-  std::string_view reason;
-  digest signers;
-  std::set<std::string> fields = {}; ///< the named row stays without these; none: it goes
+/// Whether the author may erase under a key of these owners.
+using owner_check = std::function<result<bool, refusal>(const value_map& owners)>;
 
-  /// For the rows whose last key this is. They may have been deleted or retired before. Returns
-  /// the key, encoded.
-  result<bytes, refusal> order_key(const table& table, const value_list& key,
-                                   scope rows = scope::named_row) const {
-    TALLYMESH_TRY(auto row_key, key_of(table, key));
-    TALLYMESH_TRY(const auto held, tx.held(table, row_key));
-    if (held.last_change.height == 0 && !tx.is_below_floor(table, row_key)) {
-      // A discrepancy can have the values of a row that the table has never had.
-      TALLYMESH_TRY(const auto attached,
-                    tx.range(reconciliation::attachments_table,
-                             {table.full_name, reconciliation::attached_row(row_key)}, 1));
-      if (attached.empty()) return refuse(outcome::not_found, table.name);
-    }
-    // The order that has spared this row would contradict a second one.
-    if (held.row && tx.has_erased(table, row_key))
-      return refuse(outcome::wrong_state, table.name);
-    if (held.row && rows == scope::deleted_rows) return refuse(outcome::conflict, table.name);
-    TALLYMESH_TRY(const auto others, moved_on(table, row_key));
+/// What was asked for.
+struct request {
+  const contracts::table& table;
+  value_list key;
+  std::string_view reason;
+  owner_check may_reach;
+  scope rows = scope::named_row;
+  std::vector<std::string> fields = {}; ///< ascending; none: the whole row goes
+};
+
+/// The keys of the erased rows, divided by the rights of the author.
+struct divided_keys {
+  std::vector<row_keys::entry> reached;
+  std::vector<omitted_keys> omitted;
+};
+
+/// Writes the orders of one erasure: one for the named key, one for each other key that its
+/// rows have had, and those for the values that parties have attached to these keys.
+///
+/// A row can move between owners, and the right to erase can depend on the owner. If an erasure
+/// followed the row everywhere, a member could take over a row and erase the history of
+/// another. So it leaves such keys out, and says so. Their owner erases them by naming the key
+/// that the row has left.
+class order_writer {
+public:
+  order_writer(transaction& tx, const request& asked, const digest& signers)
+      : tx_(tx), asked_(asked), table_(asked.table), signers_(signers) {}
+
+  result<void, refusal> run() {
+    TALLYMESH_TRY(key_, key_of(table_, asked_.key));
+    TALLYMESH_TRY(const auto held, tx_.held(table_, key_));
+    TALLYMESH_CHECK(check_named_row(held));
+    TALLYMESH_CHECK(tx_.charge(prices.walk));
+    const auto budget = gas_for_work_of_others(tx_);
+    TALLYMESH_TRY(const auto others, row_keys::moved_on(tx_, table_, key_));
+    tx_.count(&effect_counts::erased);
     std::vector<change_place> spared;
     for (const auto& other : others) {
-      // The row would live on, although its erasure seems to be done.
-      if (!held.row && other.departure >= held.last_change && rows == scope::named_row)
-        return refuse(outcome::wrong_state, "the row has a new key; see its history");
+      if (!held.row && other.departure >= held.last_change && asked_.rows == scope::named_row)
+        return erase_departed_row(other.created);
       spared.push_back(other.created);
     }
     std::ranges::sort(spared);
-    value_map more;
-    if (!fields.empty()) {
-      TALLYMESH_TRY(more, keep_anonymised(table, row_key, held, spared));
-    } else if (held.row) {
-      TALLYMESH_CHECK(tx.remove(table, key));
-    }
-    if (!spared.empty()) put(more, "spared", encode(spared));
-    tx.note_erased(table, row_key);
-    TALLYMESH_CHECK(
-        tx.put(erased_rows_table, make_row({{"row", erased_row_id(table.full_name, row_key)},
-                                            {"height", height()},
-                                            {"whole_height", height()}})));
-    tx.count(&effect_counts::erased);
-    TALLYMESH_CHECK(order(table, row_key, more));
-    return row_key;
-  }
-
-  result<void, refusal> order_earlier_key(const table& table,
-                                          const row_keys::earlier_key& earlier) const {
-    TALLYMESH_CHECK(tx.put(erased_rows_table,
-                           make_row({{"row", erased_row_id(table.full_name, earlier.key)},
-                                     {"height", height()}})));
-    return order(
-        table, earlier.key,
-        make_row({{"created_height", static_cast<std::int64_t>(earlier.created.height)},
-                  {"created_index", std::int64_t{earlier.created.index}}}));
-  }
-
-  /// For the values that parties have attached to the row in discrepancies.
-  result<void, refusal> order_attachments(const table& subject, const bytes& key) const {
-    const auto& attachments = *tx.rules().find_table(reconciliation::attachments_table);
-    const auto row = reconciliation::attached_row(key);
-    TALLYMESH_TRY(const auto attached, tx.range(attachments.full_name, {subject.full_name, row},
-                                                tx.rules().mesh().parties.size()));
-    const order_writer whole_rows{tx, reason, signers};
-    for (const auto& each : attached)
-      TALLYMESH_CHECK(
-          whole_rows.order_key(attachments, {subject.full_name, row, text_in(each, "party")}));
-    return {};
+    return erase_rows_ending_here(held, std::move(spared));
   }
 
 private:
-  /// Adds the new row to `spared`, and returns what the order says about it.
-  result<value_map, refusal> keep_anonymised(const table& table, const bytes& key,
-                                             const held_row& held,
-                                             std::vector<change_place>& spared) const {
-    auto all_fields = fields;
-    TALLYMESH_TRY(const auto created, anonymise(tx, table, key, held, all_fields));
-    spared.push_back(created);
-    std::string names;
-    for (const auto& name : all_fields)
-      names += (names.empty() ? "" : " ") + name;
-    TALLYMESH_CHECK(
-        tx.put(anonymised_rows_table, make_row({{"created_height", height()},
-                                                {"created_index", std::int64_t{created.index}},
-                                                {"fields", names}})));
-    return make_row({{"fields", names}});
+  result<void, refusal> check_named_row(const held_row& held) const {
+    if (held.last_change.height == 0 && !tx_.is_below_floor(table_, key_)) {
+      // A discrepancy can have the values of a row that the table has never had.
+      TALLYMESH_TRY(const auto attached, attachments_of(key_, 1));
+      if (attached.empty()) return refuse(outcome::not_found, table_.name);
+    }
+    if (held.row && tx_.has_erased(table_, key_))
+      return refuse(outcome::wrong_state, table_.name);
+    if (held.row && asked_.rows == scope::deleted_rows)
+      return refuse(outcome::conflict, table_.name);
+    return {};
   }
 
-  result<std::vector<row_keys::earlier_key>, refusal> moved_on(const table& table,
-                                                               const bytes& key) const {
-    const auto budget = gas_for_work_of_others(tx);
-    return row_keys::moved_on(tx, table, key);
+  /// The named row, and the deleted or retired ones whose last key this is.
+  result<void, refusal> erase_rows_ending_here(const held_row& held,
+                                               std::vector<change_place> spared) const {
+    TALLYMESH_TRY(auto all_keys, row_keys::keys_of_rows_ending_at(tx_, table_, key_));
+    TALLYMESH_TRY(auto keys, divide(std::move(all_keys)));
+    erasure_reach reach{.spared = std::move(spared), .omitted = std::move(keys.omitted)};
+    if (held.row) reach.identity = held.created;
+    std::optional<transaction::cleared_row> cleared;
+    if (!asked_.fields.empty()) {
+      if (!held.row) return refuse(outcome::not_found, table_.name);
+      TALLYMESH_TRY(reach.fields, extend_guard(held));
+      TALLYMESH_TRY(cleared, tx_.begin_anonymising(table_, key_, reach.fields));
+    } else if (held.row) {
+      TALLYMESH_CHECK(tx_.remove(table_, asked_.key));
+    }
+    tx_.note_erased(table_, key_);
+    reach.before = tx_.next_place();
+    TALLYMESH_CHECK(order(key_, reach));
+    reach.omitted.clear();
+    TALLYMESH_CHECK(order_keys(keys.reached, std::move(reach)));
+    // Subscribers get the orders first, so that these cover all that came before them.
+    return cleared ? tx_.end_anonymising(table_, std::move(*cleared)) : result<void, refusal>();
   }
 
-  std::int64_t height() const { return static_cast<std::int64_t>(tx.facts().height); }
+  /// The part of a row that an erasure under its last key has left out, or would leave out.
+  result<void, refusal> erase_departed_row(change_place identity) const {
+    TALLYMESH_TRY(auto all_keys, row_keys::keys_of(tx_, identity));
+    const auto has_last_key = std::ranges::any_of(all_keys, &row_keys::entry::is_last);
+    TALLYMESH_TRY(auto keys, divide(std::move(all_keys)));
+    // The row would live on, although its erasure seems to be done.
+    if (!has_last_key || std::ranges::any_of(keys.reached, &row_keys::entry::is_last))
+      return refuse(outcome::wrong_state, "the row has a new key; see its history");
+    std::stable_partition(keys.reached.begin(), keys.reached.end(),
+                          [&](const auto& each) { return each.key == key_; });
+    return order_keys(keys.reached, {.before = tx_.next_place(),
+                                     .fields = asked_.fields,
+                                     .omitted = std::move(keys.omitted)});
+  }
 
-  result<void, refusal> order(const table& table, const bytes& key,
-                              const value_map& more) const {
-    TALLYMESH_TRY(const auto number, next_number(tx));
-    const auto& facts = tx.facts();
+  result<divided_keys, refusal> divide(std::vector<row_keys::entry> all_keys) const {
+    constexpr std::size_t max_named_owners = 16;
+    divided_keys keys;
+    std::map<std::string, std::uint32_t> omitted; // by owner
+    for (auto& each : all_keys) {
+      if (each.is_closed) continue;
+      const auto owners = owners_in(table_, each.key);
+      TALLYMESH_TRY(const bool is_allowed, asked_.may_reach(owners));
+      if (is_allowed) {
+        keys.reached.push_back(std::move(each));
+        continue;
+      }
+      std::string name;
+      for (const auto& owner : owners)
+        append_key_part(name, &owner == owners.data(), owner.second.to_text());
+      ++omitted[omitted.contains(name) || omitted.size() < max_named_owners ? name : ""];
+    }
+    for (const auto& [owner, count] : omitted)
+      keys.omitted.push_back({owner, count});
+    return keys;
+  }
+
+  /// Returns all fields that the row has lost then.
+  result<std::vector<std::string>, refusal> extend_guard(const held_row& held) const {
+    std::vector<std::string> fields;
+    std::ranges::set_union(tx_.anonymised_fields_of(table_, held), asked_.fields,
+                           std::back_inserter(fields));
+    auto guard = make_row({{"fields", listed(fields)}});
+    put_place(guard, "created", held.created);
+    TALLYMESH_CHECK(tx_.put(anonymised_rows_table, guard));
+    return fields;
+  }
+
+  /// The last key of these rows has its order already.
+  result<void, refusal> order_keys(const std::vector<row_keys::entry>& keys,
+                                   erasure_reach reach) const {
+    reach.is_earlier_key = true;
+    reach.spared.clear();
+    for (const auto& each : keys) {
+      TALLYMESH_CHECK(row_keys::note_order(tx_, table_, each, reach));
+      if (each.is_last()) continue;
+      reach.identity = each.created;
+      TALLYMESH_CHECK(order(each.key, reach));
+      reach.omitted.clear();
+    }
+    return {};
+  }
+
+  result<void, refusal> order(const bytes& key, const erasure_reach& reach) const {
+    const auto& facts = tx_.facts();
+    const auto height = static_cast<std::int64_t>(facts.height);
+    auto last_order =
+        make_row({{"row", erased_row_id(table_.full_name, key)}, {"height", height}});
+    if (!reach.is_earlier_key) put_place(last_order, "before", reach.before);
+    TALLYMESH_CHECK(tx_.put(erased_rows_table, last_order));
+    TALLYMESH_TRY(const auto number, next_number(tx_));
     auto row = make_row({{"id", raw(facts.operation)},
                          {"node", std::string(facts.author.party)},
                          {"number", number},
                          {"author", std::string(facts.author.account)},
-                         {"table", table.full_name},
+                         {"table", table_.full_name},
                          {"row_key", key},
-                         {"reason", std::string(reason)},
-                         {"height", height()},
+                         {"reason", std::string(asked_.reason)},
+                         {"height", height},
                          {"position", static_cast<std::int64_t>(facts.position)},
                          {"ordered_ms", facts.time_ms},
-                         {"signers", raw_value(signers)},
+                         {"signers", raw_value(signers_)},
+                         {"reach", encode(reach)},
                          {"state", "ordered"}});
-    for (const auto& [name, content] : more)
-      put(row, name, content);
+    if (!reach.fields.empty()) put(row, "fields", listed(reach.fields));
     // The last attestation also rewrites the order.
     constexpr std::size_t attestation_bytes = 1024;
-    TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::party::runs_node,
-                                      attestation_bytes + 2 * encode(row).size()));
-    return tx.put(orders_table, row);
+    TALLYMESH_CHECK(tx_.expect_answers(&mesh_facts::party::runs_node,
+                                       attestation_bytes + 2 * encode(row).size()));
+    TALLYMESH_CHECK(tx_.put(orders_table, row));
+    return erase_attachments(key);
   }
+
+  /// The values that parties have attached to the key in discrepancies.
+  result<std::vector<value_map>, refusal> attachments_of(const bytes& key,
+                                                         std::size_t limit) const {
+    return tx_.range(reconciliation::attachments_table,
+                     {table_.full_name, reconciliation::attached_row(key)}, limit);
+  }
+
+  result<void, refusal> erase_attachments(const bytes& key) const {
+    if (table_.full_name == reconciliation::attachments_table) return {};
+    const auto& attachments = *tx_.rules().find_table(reconciliation::attachments_table);
+    TALLYMESH_TRY(const auto attached, attachments_of(key, tx_.rules().mesh().parties.size()));
+    for (const auto& each : attached) {
+      const request whole{
+          attachments,
+          {table_.full_name, reconciliation::attached_row(key), text_in(each, "party")},
+          asked_.reason,
+          asked_.may_reach};
+      TALLYMESH_CHECK(order_writer(tx_, whole, signers_).run());
+    }
+    return {};
+  }
+
+  static std::string listed(const std::vector<std::string>& names) {
+    std::string text;
+    for (const auto& name : names)
+      text += (text.empty() ? "" : " ") + name;
+    return text;
+  }
+
+  transaction& tx_;
+  const request& asked_;
+  const table& table_;
+  const digest signers_;
+  bytes key_; ///< encoded
 };
 
 } // namespace
 
-static result<void, refusal> erase_under_all_keys(transaction& tx, const table& table,
-                                                  const value_list& key,
-                                                  std::string_view reason, scope rows,
-                                                  const std::set<std::string>& fields) {
+static result<void, refusal> write_orders(transaction& tx, const request& asked) {
   TALLYMESH_TRY(const auto signers, record_signers(tx));
-  const order_writer orders{tx, reason, signers, fields};
   TALLYMESH_CHECK(tx.allow_long_work());
-  TALLYMESH_TRY(const auto row_key, orders.order_key(table, key, rows));
-  TALLYMESH_CHECK(tx.charge(prices.walk));
-  const auto budget = gas_for_work_of_others(tx);
-
-  TALLYMESH_CHECK(orders.order_attachments(table, row_key));
-  TALLYMESH_TRY(const auto earlier_keys, row_keys::erase(tx, table, row_key));
-  for (const auto& earlier : earlier_keys) {
-    TALLYMESH_CHECK(orders.order_earlier_key(table, earlier));
-    TALLYMESH_CHECK(orders.order_attachments(table, earlier.key));
-  }
-  return {};
+  return order_writer(tx, asked, signers).run();
 }
 
-static result<void, refusal> erase_or_rewind(transaction& tx, const table& table,
-                                             const value_list& key, std::string_view reason,
-                                             scope rows,
-                                             const std::set<std::string>& fields = {}) {
-  if (reason.empty() || reason.size() > max_reason_bytes)
+static result<void, refusal> erase_or_rewind(transaction& tx, const request& asked) {
+  if (asked.reason.empty() || asked.reason.size() > max_reason_bytes)
     return refuse(outcome::out_of_range, "reason");
   const auto before = tx.mark();
-  auto done = erase_under_all_keys(tx, table, key, reason, rows, fields);
+  auto done = write_orders(tx, asked);
   if (!done) tx.rewind(before); // the calling action may continue
   return done;
 }
 
 result<void, refusal> erase(transaction& tx, const table& table, const value_list& key,
                             std::string_view reason) {
-  return erase_or_rewind(tx, table, key, reason, scope::named_row);
+  TALLYMESH_TRY(const auto encoded, key_of(table, key));
+  const auto is_same_owner =
+      [named = owners_in(table, encoded)](const value_map& owners) -> result<bool, refusal> {
+    return owners == named;
+  };
+  return erase_or_rewind(tx, {table, key, reason, is_same_owner});
 }
 
-static result<std::set<std::string>, refusal> fields_named(const table& table,
-                                                           const value& given) {
+/// Ascending.
+static result<std::vector<std::string>, refusal> fields_named(const table& table,
+                                                              const value& given) {
   const auto* names = given.as<value_list>();
-  if (names == nullptr || names->empty() || names->size() > table.fields.size())
+  if (names == nullptr || names->size() > table.fields.size())
     return refuse(outcome::malformed_arguments, "fields");
   std::set<std::string> fields;
   for (const auto& name : *names) {
@@ -267,11 +301,14 @@ static result<std::set<std::string>, refusal> fields_named(const table& table,
     if (text == nullptr) return refuse(outcome::malformed_arguments, "fields");
     const auto* declared = table.find_field(*text);
     if (declared == nullptr) return refuse(outcome::unknown_field, *text);
-    if (std::ranges::count(table.key, declared - table.fields.data()) > 0)
-      return refuse(outcome::malformed_arguments, *text);
+    if (!declared->is_personal) return refuse(outcome::forbidden, *text);
     fields.insert(*text);
   }
-  return fields;
+  if (names->empty())
+    for (const auto number : table.personal)
+      fields.insert(table.fields[number].name);
+  if (fields.empty()) return refuse(outcome::forbidden, "personal");
+  return std::vector(fields.begin(), fields.end());
 }
 
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
@@ -291,13 +328,70 @@ result<void, refusal> perform(transaction& tx, const contracts::contract& contra
   if (name == nullptr) return refuse(outcome::malformed_arguments, "table");
   const auto* table = contract.find_table(*name);
   if (table == nullptr) return refuse(outcome::unknown_table, *name);
-  TALLYMESH_CHECK(tx.charge_rights(table->erasers));
-  if (!may_erase(*table, acting(tx.facts()), owners_in(*table, *key)))
-    return refuse(outcome::forbidden, table->name);
-  TALLYMESH_TRY(const auto fields,
-                has_fields ? fields_named(*table, given[0].second) : std::set<std::string>());
-  return erase_or_rewind(tx, *table, *key, *reason,
-                         expects_absent ? scope::deleted_rows : scope::named_row, fields);
+  const auto may_reach = [&](const value_map& owners) -> result<bool, refusal> {
+    TALLYMESH_CHECK(tx.charge_rights(table->erasers));
+    return may_erase(*table, acting(tx.facts()), owners);
+  };
+  TALLYMESH_TRY(const bool is_allowed, may_reach(owners_in(*table, *key)));
+  if (!is_allowed) return refuse(outcome::forbidden, table->name);
+  request asked{*table, *key, *reason, may_reach,
+                expects_absent ? scope::deleted_rows : scope::named_row};
+  if (has_fields) {
+    TALLYMESH_TRY(asked.fields, fields_named(*table, given[0].second));
+  }
+  return erase_or_rewind(tx, asked);
+}
+
+/// A guard names its fields as they were called at the time of the order.
+static result<void> check_stays_personal(const table& before, const table& after) {
+  for (const auto number : before.personal) {
+    const auto& name = before.fields[number].name;
+    const auto* next = after.find_renamed(name);
+    if (next == nullptr) continue;
+    if (!next->is_personal)
+      return make_error(errc::bad_config, after.full_name + " can have anonymised rows, so "
+                                              + next->name + " must stay in `personal`");
+    for (const auto& [old_name, field] : before.renamed)
+      if (field == name && after.find_renamed(old_name) != next)
+        return make_error(errc::bad_config, after.full_name
+                                                + " can have rows that were anonymised when "
+                                                + name + " had another name; keep " + old_name
+                                                + " = \"" + next->name + "\" in `renamed`");
+  }
+  return {};
+}
+
+/// The conversion of a row does not know its guard, so it fills no personal field that has no
+/// value. A version that relies on that is refused, because it would silently lack the values.
+static result<void> check_needs_no_filling(const table& before, const table& after,
+                                           bool migrates) {
+  std::map<const field*, const field*> earlier; // by field of `after`
+  for (const auto& old : before.fields)
+    earlier[after.find_renamed(old.name)] = &old;
+  for (const auto number : after.personal) {
+    const auto& field = after.fields[number];
+    const auto* old = earlier[&field];
+    if (old != nullptr && old->needs_value()) continue;
+    if (field.is_required || (migrates && (old == nullptr || !old->is_personal)))
+      return make_error(errc::bad_config,
+                        "neither a default nor a migration fills the personal field "
+                            + field.name + " of " + after.full_name
+                            + (old != nullptr && old->is_personal
+                                   ? "; keep it optional"
+                                   : "; add it to `personal` in the version after this one"));
+  }
+  return {};
+}
+
+result<void> check_upgrade(const contracts::contract& now,
+                           const contracts::contract& candidate) {
+  for (const auto& before : now.tables)
+    if (const auto* after = candidate.find_table(before.name)) {
+      TALLYMESH_CHECK(check_stays_personal(before, *after));
+      TALLYMESH_CHECK(
+          check_needs_no_filling(before, *after, after->migrates_from == now.version));
+    }
+  return {};
 }
 
 tallymesh::erasure order_of(const value_map& row) {
@@ -313,11 +407,7 @@ tallymesh::erasure order_of(const value_map& row) {
   x.height = static_cast<block_height>(number_in(row, "height"));
   x.position = static_cast<std::uint32_t>(number_in(row, "position"));
   x.time_ms = number_in(row, "ordered_ms");
-  if (find(row, "created_height") != nullptr)
-    x.only_row = {static_cast<block_height>(number_in(row, "created_height")),
-                  static_cast<std::uint32_t>(number_in(row, "created_index"))};
-  if (find(row, "spared") != nullptr)
-    x.spared = decode<std::vector<change_place>>(bytes_in(row, "spared")).value();
+  static_cast<erasure_reach&>(x) = decode<erasure_reach>(bytes_in(row, "reach")).value();
   return x;
 }
 
@@ -385,6 +475,11 @@ static result<void, refusal> act(transaction& tx, std::string_view action,
   return {};
 }
 
-builtin contract() { return {.name = "erasure", .source = erasure_source, .perform = act}; }
+builtin contract() {
+  return {.name = "erasure",
+          .source = erasure_source,
+          .perform = act,
+          .check_upgrade = check_upgrade};
+}
 
 } // namespace tallymesh::contracts::erasure

@@ -16,18 +16,23 @@ constexpr std::string_view attestations_table = "erasure.attestations";
 constexpr std::uint8_t by_state = 0, by_height = 1, by_id = 2;
 
 /// The native action, with arguments {key: list, reason: text, table: text}. With {fields: list
-/// of text}, it anonymises: a new row takes the place of the erased one, and lacks only these.
-/// Refusals: malformed_arguments, unknown_table, unknown_field, forbidden, and those of `erase`
-/// and of a store.
+/// of text}, it anonymises: the row stays without these personal fields, or without all of them
+/// if the list is empty.
+/// Refusals: malformed_arguments, unknown_table, unknown_field, forbidden, and those of
+/// `erase`.
 result<void, refusal> perform(transaction& tx, const contracts::contract& contract,
                               const value_map& arguments);
 
 /// Deletes the row, if it still exists, and orders the erasure of its history, also under its
-/// earlier keys. The caller checks rights. Refusals: not_found (there never was such a row),
-/// wrong_state (it has a new key), out_of_range (no reason, or one that is too long), and those
-/// of a delete.
+/// earlier keys with the same owner. The caller checks rights. Refusals: not_found (there never
+/// was such a row), wrong_state (it has a new key), out_of_range (no reason, or one that is too
+/// long), and those of a delete.
 result<void, refusal> erase(transaction& tx, const table& table, const value_list& key,
                             std::string_view reason);
+
+/// Whether the next version keeps the guards of anonymised rows in force. Errors: bad_config.
+result<void> check_upgrade(const contracts::contract& now,
+                           const contracts::contract& candidate);
 
 /// Decodes a row of `orders_table`.
 tallymesh::erasure order_of(const value_map& row);

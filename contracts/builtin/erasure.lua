@@ -19,10 +19,7 @@ return {
                  reason = text{max=1000, min=1}, height = number, position = number,
                  ordered_ms = number, state = one_of{"ordered", "done"},
                  signers = bytes{max=32, min=32}, -- a row of mesh.signers
-                 -- If row_key is an earlier key: the change that has created the erased row.
-                 created_height = optional(number), created_index = optional(number),
-                 -- The rows that have left row_key for another key, and the anonymised one.
-                 spared = optional(bytes{max=12016}),
+                 reach = bytes{max=40960}, -- which changes it erases: an encoded erasure_reach
                  fields = optional(fields) }, -- if the row stays without these
       index = { {"state", "node", "author", "height", "position", "number"},
                 {"height"}, {"id"}, {"table"} },
@@ -40,10 +37,11 @@ return {
     erased_rows = {
       key = { "row" },
       fields = { row = bytes{max=32, min=32}, height = number,
-                 whole_height = optional(number) }, -- the last one that was not of an earlier key
+                 -- Changes before this place are erased, except those of rows in row_keys.
+                 before_height = optional(number), before_index = optional(number) },
       read = {},
     },
-    -- By the change that has created the row anew.
+    -- The guards of anonymised rows, by the change that has created the row.
     anonymised_rows = {
       key = { "created_height", "created_index" },
       fields = { created_height = number, created_index = number, fields = fields },
@@ -54,8 +52,11 @@ return {
       key = { "created_height", "created_index", "row" },
       fields = { created_height = number, created_index = number, row = bytes{max=32, min=32},
                  row_key = bytes{max=255}, left_height = number, left_index = number,
-                 keys = number, erased = bool },
-      index = { {"row", "erased", "left_height", "left_index"} },
+                 keys = number,
+                 -- The changes of the row under this key are erased before this place.
+                 before_height = optional(number), before_index = optional(number),
+                 closed = bool }, -- no later erasure has to reach it
+      index = { {"row", "closed", "left_height", "left_index"} },
       read = {},
     },
   },

@@ -23,6 +23,16 @@ value_map make_row(std::initializer_list<std::pair<std::string_view, value>> fie
   return row;
 }
 
+change_place place_in(const value_map& row, const std::string& name) {
+  return {static_cast<block_height>(number_in(row, name + "_height")),
+          static_cast<std::uint32_t>(number_in(row, name + "_index"))};
+}
+
+void put_place(value_map& row, const std::string& name, change_place place) {
+  put(row, name + "_height", static_cast<std::int64_t>(place.height));
+  put(row, name + "_index", std::int64_t{place.index});
+}
+
 std::int64_t number_in(const value_map& row, std::string_view field) {
   const auto* found = find(row, field);
   if (found == nullptr || found->is_null()) return 0;

@@ -12,6 +12,9 @@ value_map make_row(std::initializer_list<std::pair<std::string_view, value>> fie
 // The value of a field, or the empty value if it is missing. A field of another type ends the
 // process.
 std::int64_t number_in(const value_map& row, std::string_view field);
+/// The place in the fields NAME_height and NAME_index; height 0 if the row lacks them.
+change_place place_in(const value_map& row, const std::string& name);
+void put_place(value_map& row, const std::string& name, change_place place);
 std::int64_t units_in(const value_map& row, std::string_view field); ///< of a decimal
 const std::string& text_in(const value_map& row, std::string_view field);
 

@@ -10,10 +10,22 @@ namespace tallymesh::contracts {
 
 refusal changed_key() { return refuse(outcome::conflict, "key"); }
 
+/// The personal fields of `to` for which a row of the version before has no value.
+static std::vector<std::string> lacking_personal(const table& to, value_map row) {
+  rename_fields(to.renamed, row);
+  std::vector<std::string> names;
+  for (const auto number : to.personal)
+    if (find(row, to.fields[number].name) == nullptr) names.push_back(to.fields[number].name);
+  return names;
+}
+
 result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_entry& version,
                                           const table& to, bool migrates, bytes_view key,
                                           bytes_view row, std::uint64_t& gas_left) {
   auto fields = stored_row(row);
+  // The row may be anonymised. See erasure::check_upgrade for fields that are new.
+  const auto lacking =
+      to.personal.empty() ? std::vector<std::string>() : lacking_personal(to, fields);
   if (migrates) {
     TALLYMESH_INVARIANT(runner != nullptr);
     TALLYMESH_TRY(auto migrated, runner->migrate_row(version, to, fields, gas_left));
@@ -32,6 +44,8 @@ result<shared_bytes, refusal> convert_row(code_runner* runner, const contract_en
     }
   }
   rename_fields(to.renamed, fields);
+  for (const auto& name : lacking)
+    put(fields, name, value());
   for (const auto& each : to.fields) // an existing row keeps what it lacks, if it may
     if (each.optional && !each.default_value.is_null() && find(fields, each.name) == nullptr)
       put(fields, each.name, value());

@@ -374,17 +374,6 @@ result<void, refusal> check_may_carry(transaction& tx, const table& table, const
   return carried.empty() ? result<void, refusal>() : check_may_see(tx, table, carried, owners);
 }
 
-/// Or the right to delete a row would be enough to erase its history.
-result<void, refusal> check_gains_no_erasure(transaction& tx, const table& table,
-                                             const value_map& owners,
-                                             const value_map& new_owners) {
-  TALLYMESH_CHECK(tx.charge_rights(table.erasers));
-  const auto author = acting(tx.facts());
-  if (may_erase(table, author, new_owners) && !may_erase(table, author, owners))
-    return refuse(outcome::forbidden, table.name);
-  return {};
-}
-
 result<value, refusal> rekey_row(transaction& tx, const contract& contract, map_view given) {
   map_view::cursor next(given);
   const auto expected = next.take("expect"), encoded_key = next.take("key"),
@@ -403,10 +392,7 @@ result<value, refusal> rekey_row(transaction& tx, const contract& contract, map_
   TALLYMESH_CHECK(check_may_delete(tx, *table, owners));
   TALLYMESH_CHECK(check_may_store(tx, *table, new_owners));
   TALLYMESH_CHECK(replace_aliases(tx, *table, row));
-  if (owners != new_owners) {
-    TALLYMESH_CHECK(check_may_carry(tx, *table, row, owners));
-    TALLYMESH_CHECK(check_gains_no_erasure(tx, *table, owners, new_owners));
-  }
+  if (owners != new_owners) TALLYMESH_CHECK(check_may_carry(tx, *table, row, owners));
   if (!expected.empty()) TALLYMESH_CHECK(check_expected(tx, *table, expected, key, owners));
   TALLYMESH_CHECK(tx.rekey(*table, key, std::move(row)));
   return value();

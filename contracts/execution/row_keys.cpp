@@ -17,21 +17,23 @@ value_list entry_id(std::string_view table, bytes_view key, change_place created
   return {number(created.height), number(created.index), erased_row_id(table, key)};
 }
 
-change_place place_in(const value_map& entry, const std::string& name) {
-  return {static_cast<block_height>(number_in(entry, name + "_height")),
-          static_cast<std::uint32_t>(number_in(entry, name + "_index"))};
+value_map row_of(const table& table, const bytes& key, change_place created) {
+  auto row = make_row({{"row", erased_row_id(table.full_name, key)}, {"row_key", key}});
+  put_place(row, "created", created);
+  return row;
 }
 
-result<void, refusal> store(transaction& tx, const table& table, const bytes& key,
-                            change_place created, change_place departure, std::int64_t keys) {
-  return tx.put(table_name, make_row({{"created_height", number(created.height)},
-                                      {"created_index", number(created.index)},
-                                      {"row", erased_row_id(table.full_name, key)},
-                                      {"row_key", key},
-                                      {"left_height", number(departure.height)},
-                                      {"left_index", number(departure.index)},
-                                      {"keys", keys},
-                                      {"erased", false}}));
+result<void, refusal> store(transaction& tx, value_map row, change_place departure,
+                            std::int64_t keys) {
+  put_place(row, "left", departure);
+  put(row, "keys", keys);
+  put(row, "closed", false);
+  return tx.put(table_name, row);
+}
+
+entry entry_of(const value_map& row) {
+  return {*find(row, "row_key")->as<bytes>(), place_in(row, "created"), place_in(row, "left"),
+          *find(row, "closed") == value(true)};
 }
 
 result<std::vector<value_map>, refusal> rows_ending_at(transaction& tx, const table& table,
@@ -54,7 +56,12 @@ result<std::int64_t, refusal> note_departure(transaction& tx, const table& table
                                              change_place departure) {
   TALLYMESH_TRY(const auto known, tx.get(table_name, entry_id(table.full_name, key, created)));
   const auto keys = known ? number_in(*known, "keys") : 1;
-  TALLYMESH_CHECK(store(tx, table, key, created, departure, keys));
+  auto row = row_of(table, key, created);
+  // So far the row had no entry, so no order for this key has spared it.
+  if (const auto before = known ? change_place() : tx.erased_before(table, key);
+      created < before)
+    put_place(row, "before", before);
+  TALLYMESH_CHECK(store(tx, std::move(row), departure, keys));
   return keys;
 }
 
@@ -64,49 +71,59 @@ result<void, refusal> note_arrival(transaction& tx, const table& table, const by
   if (!known) ++keys;
   TALLYMESH_TRY(const auto deleted_here, rows_ending_at(tx, table, key));
   auto total = keys;
-  for (const auto& entry : deleted_here)
-    total += number_in(entry, "keys");
+  for (const auto& row : deleted_here)
+    total += number_in(row, "keys");
   if (total > max_keys) return refuse(outcome::out_of_range, "earlier keys");
-  return store(tx, table, key, created, never, keys);
+  return store(tx, row_of(table, key, created), never, keys);
 }
 
-result<std::vector<earlier_key>, refusal> moved_on(transaction& tx, const table& table,
-                                                   const bytes& key) {
-  TALLYMESH_TRY(const auto entries,
+result<std::vector<entry>, refusal> moved_on(transaction& tx, const table& table,
+                                             const bytes& key) {
+  TALLYMESH_TRY(const auto rows,
                 tx.find(table_name, by_departure, {erased_row_id(table.full_name, key), false},
                         max_keys, true));
-  std::vector<earlier_key> found;
-  for (const auto& entry : entries)
-    if (const auto departure = place_in(entry, "left"); departure != never)
-      found.push_back({key, place_in(entry, "created"), departure});
+  std::vector<entry> found;
+  for (const auto& row : rows)
+    if (auto other = entry_of(row); !other.is_last()) found.push_back(std::move(other));
   return found;
 }
 
-result<std::vector<earlier_key>, refusal> erase(transaction& tx, const table& table,
-                                                const bytes& key) {
-  std::vector<earlier_key> found;
+result<std::vector<entry>, refusal> keys_of(transaction& tx, change_place created) {
+  TALLYMESH_TRY(
+      const auto rows,
+      tx.range(table_name, {number(created.height), number(created.index)}, max_keys));
+  std::vector<entry> found;
+  std::ranges::transform(rows, std::back_inserter(found), entry_of);
+  return found;
+}
+
+result<std::vector<entry>, refusal> keys_of_rows_ending_at(transaction& tx, const table& table,
+                                                           const bytes& key) {
+  std::vector<entry> found;
   TALLYMESH_TRY(const auto rows, rows_ending_at(tx, table, key));
   for (const auto& row : rows) {
-    const auto created = place_in(row, "created");
-    TALLYMESH_TRY(
-        auto entries,
-        tx.range(table_name, {number(created.height), number(created.index)}, max_keys));
-    for (auto& entry : entries) {
-      if (const auto departure = place_in(entry, "left"); departure != never)
-        found.push_back({*find(entry, "row_key")->as<bytes>(), created, departure});
-      put(entry, "erased", true);
-      TALLYMESH_CHECK(tx.put(table_name, entry));
-    }
+    TALLYMESH_TRY(auto keys, keys_of(tx, place_in(row, "created")));
+    std::ranges::move(keys, std::back_inserter(found));
   }
   return found;
 }
 
-std::optional<bool> is_erased(const contract_set& rules, const table_source& tables,
-                              const change& changed) {
-  const auto entry =
+result<void, refusal> note_order(transaction& tx, const table& table, const entry& reached,
+                                 const erasure_reach& order) {
+  auto row = row_of(table, reached.key, reached.created);
+  put_place(row, "before", order.before);
+  // After an anonymising, a later erasure must find the key again, for the other fields.
+  if (order.fields.empty()) put(row, "closed", true);
+  return tx.put(table_name, row);
+}
+
+bool is_erased(const contract_set& rules, const table_source& tables, const change& changed,
+               change_place place) {
+  const auto known =
       tables.row(table_name, entry_key(rules, changed.table, changed.key, changed.created));
-  if (!entry.row) return std::nullopt;
-  return row_view(*entry.row).value_of("erased") == value(true);
+  if (known.row) return place < place_in(stored_row(*known.row), "before");
+  static const overlay nothing;
+  return place < erased_before(rules, nothing, tables, changed.table, changed.key);
 }
 
 } // namespace tallymesh::contracts::row_keys

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "contracts/execution/transaction.hpp"
+#include "messages/results/erasure.hpp"
 
 namespace tallymesh::contracts::row_keys {
 
@@ -23,21 +24,30 @@ result<std::int64_t, refusal> note_departure(transaction& tx, const table& table
 result<void, refusal> note_arrival(transaction& tx, const table& table, const bytes& key,
                                    change_place created, std::int64_t keys);
 
-struct earlier_key {
+/// One key of one row.
+struct entry {
   bytes key;
-  change_place created, departure;
+  change_place created;
+  change_place departure; ///< height 0: this is its last key
+  bool is_closed = false; ///< the row was erased under this key, and not only anonymised
+
+  bool is_last() const { return departure.height == 0; }
 };
-/// The rows that have left this key for another one, and are not erased. The last `max_keys`.
-result<std::vector<earlier_key>, refusal> moved_on(transaction& tx, const table& table,
-                                                   const bytes& key);
+/// The open entries of rows that have left this key for another one. The last `max_keys`.
+result<std::vector<entry>, refusal> moved_on(transaction& tx, const table& table,
+                                             const bytes& key);
+/// All keys of one row.
+result<std::vector<entry>, refusal> keys_of(transaction& tx, change_place created);
+/// All keys of the rows whose last key is `key`, unless they are closed there.
+result<std::vector<entry>, refusal> keys_of_rows_ending_at(transaction& tx, const table& table,
+                                                           const bytes& key);
+/// Notes that an order has reached this entry.
+result<void, refusal> note_order(transaction& tx, const table& table, const entry& reached,
+                                 const erasure_reach& order);
 
-/// Notes that the rows whose last key is `key` are erased, and returns their other keys.
-result<std::vector<earlier_key>, refusal> erase(transaction& tx, const table& table,
-                                                const bytes& key);
-
-/// Whether the change is of such a row. Nothing if the row has had only one key. It charges no
-/// gas.
-std::optional<bool> is_erased(const contract_set& rules, const table_source& tables,
-                              const change& changed);
+/// Whether one of the orders so far covers the change at `place`. This is erasure_reach::covers
+/// for a node that has the tables, but not the orders' blocks. It charges no gas.
+bool is_erased(const contract_set& rules, const table_source& tables, const change& changed,
+               change_place place);
 
 } // namespace tallymesh::contracts::row_keys

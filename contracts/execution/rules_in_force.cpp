@@ -26,17 +26,6 @@ std::vector<value_map> rows_of(std::string_view table, const table_source& table
   return rows;
 }
 
-/// A place is stored in two fields, such as since_height and since_index.
-change_place place_in(const value_map& row, const std::string& name) {
-  return {static_cast<block_height>(number_in(row, name + "_height")),
-          static_cast<std::uint32_t>(number_in(row, name + "_index"))};
-}
-
-void put_place(value_map& row, const std::string& name, change_place place) {
-  put(row, name + "_height", static_cast<std::int64_t>(place.height));
-  put(row, name + "_index", std::int64_t{place.index});
-}
-
 /// Reads versions of contracts from the tables.
 struct version_reader {
   const contract_set& genesis;

@@ -186,14 +186,16 @@ result<void, refusal> transaction::charge_size(const held_row& found) {
   return found.row ? charge(prices.byte * found.row->size()) : result<void, refusal>();
 }
 
-void transaction::note_if_deleted(const table& table, const bytes& key, const held_row& found) {
-  if (!found.row && (found.last_change.height != 0 || is_below_floor(table, key)))
-    sought_deleted_.emplace_back(table.full_name, key);
+void transaction::note_if_erasable(const table& table, const bytes& key,
+                                   const held_row& found) {
+  if (found.row ? !table.personal.empty()
+                : found.last_change.height != 0 || is_below_floor(table, key))
+    sought_.emplace_back(table.full_name, key);
 }
 
 bool transaction::has_sought_erased_row() const {
-  return std::ranges::any_of(sought_deleted_, [&](const auto& row) {
-    return erased_height(rules(), over_, below_, row.first, row.second) != 0;
+  return std::ranges::any_of(sought_, [&](const auto& row) {
+    return has_lost_values(rules(), over_, below_, row.first, row.second);
   });
 }
 
@@ -213,7 +215,7 @@ result<value_map, refusal> transaction::decoded(bytes_view row) {
 result<held_row, refusal> transaction::held(const table& table, const bytes& key) {
   TALLYMESH_CHECK(charge(prices.look_up));
   auto found = over_.row(table.full_name, key, below_);
-  note_if_deleted(table, key, found);
+  note_if_erasable(table, key, found);
   add_to_secret(table, found);
   TALLYMESH_CHECK(charge_size(found));
   if (table.change) TALLYMESH_CHECK(make_present(table, key, found));
@@ -245,7 +247,7 @@ result<transaction::opened_row, refusal> transaction::opened(const table& table,
   TALLYMESH_CHECK(charge(prices.look_up));
   opened_row row{&table, std::move(key), {}, {}};
   row.before = over_.look(table.full_name, row.key, below_, row.at);
-  note_if_deleted(table, row.key, row.before);
+  note_if_erasable(table, row.key, row.before);
   add_to_secret(table, row.before);
   TALLYMESH_CHECK(charge_size(row.before));
   if (table.change) TALLYMESH_CHECK(make_present(table, row.key, row.before));
@@ -496,6 +498,7 @@ result<void, refusal> transaction::check_again(const deferred_check& written) {
 
 result<void, refusal> transaction::check_deferred() {
   deferring_step_.reset();
+  first_change_ = over_.changes();
   if (!moving_.empty()) {
     const auto& [target, moving] = *moving_.begin();
     return refusal{outcome::conflict, rules().find_table(target.first)->name, moving.step};
@@ -596,7 +599,55 @@ result<bool, refusal> transaction::put(const table& to, given_row row, same_valu
   return put(std::move(at), row, then);
 }
 
+/// Databases replace a row by a delete and an insert. If that made a new row, it would end the
+/// guard of an anonymised one. Rows of built-in contracts that cannot be erased are exempt.
+std::optional<change_place> transaction::identity_at(const held_row& found) const {
+  if (found.row) return found.created;
+  const auto [height, index] = found.last_change;
+  if (height == 0 || height != over_.height() || index < first_change_
+      || departures_.contains(index))
+    return std::nullopt;
+  return over_.change_at(index).created;
+}
+
+/// `row` with null for the anonymised fields, so that none gets its default. An empty text is
+/// how files and some databases write the missing value. Refusals: wrong_state.
+static result<std::vector<given_field>, refusal>
+without_anonymised(given_row row, const std::vector<std::string>& anonymised) {
+  std::vector<given_field> fields;
+  for (const auto& each : row) {
+    const auto* text = each.content.as<std::string_view>();
+    if (!std::ranges::binary_search(anonymised, each.name, std::less<>()))
+      fields.push_back(each);
+    else if (!each.content.is_null() && !(text && text->empty()))
+      return refuse(outcome::wrong_state, each.name);
+  }
+  for (const auto& name : anonymised)
+    fields.push_back({name, {}});
+  std::ranges::sort(fields, {}, &given_field::name);
+  return fields;
+}
+
+/// Only anonymising takes the value of a required personal field away.
+static result<void, refusal> check_required(const table& table, const held_row& before,
+                                            const row_view& after,
+                                            const std::vector<std::string>& anonymised) {
+  for (const auto number : table.personal)
+    if (const auto& field = table.fields[number];
+        field.is_required && !after.has(field.name)
+        && (!before.row || row_view(*before.row).has(field.name))
+        && !std::ranges::binary_search(anonymised, field.name))
+      return refuse(outcome::missing_field, field.name);
+  return {};
+}
+
 result<bool, refusal> transaction::put(opened_row at, given_row row, same_values then) {
+  const auto identity = at.definition->is_salted ? identity_at(at.before) : std::nullopt;
+  return put_as(identity, std::move(at), row, then);
+}
+
+result<bool, refusal> transaction::put_as(std::optional<change_place> identity, opened_row at,
+                                          given_row row, same_values then) {
   const auto& to = *at.definition;
   if (to.is_dropped) return refuse(outcome::unknown_table, to.name);
   if (!erased_.empty() && erased_.contains({&to, at.key}))
@@ -605,20 +656,31 @@ result<bool, refusal> transaction::put(opened_row at, given_row row, same_values
   if (!at.exists() && is_below_floor(to, at.key)) // S42.2
     return refuse(outcome::retired, to.name);
   TALLYMESH_CHECK(charge_validation(to.fields));
+  const auto anonymised = identity ? anonymised_fields(rules(), over_, below_, to, *identity)
+                                   : std::vector<std::string>();
+  std::vector<given_field> cleared;
+  if (!anonymised.empty()) {
+    TALLYMESH_TRY(cleared, without_anonymised(row, anonymised));
+    row = cleared;
+  }
   row_merge merged(to);
   TALLYMESH_CHECK(merged.apply(row, at.before.row));
   const auto& after = merged.after();
+  if (!to.personal.empty()) {
+    TALLYMESH_CHECK(charge(prices.comparison * to.personal.size() * to.fields.size()));
+    TALLYMESH_CHECK(check_required(to, at.before, row_view(after), anonymised));
+  }
   if (then == same_values::keep && at.exists() && has_same_fields(*at.before.row, after))
     return false;
   // Also with the same values: `write_again` is for authors who must not learn that.
   if (to.is_append_only && at.exists()) return refuse(outcome::wrong_state, to.name);
   if (after.size() > limits::max_row_bytes) return refuse(outcome::too_large, to.name);
-  TALLYMESH_CHECK(check_stays_anonymised(to, at.key, at.before, row_view(after)));
   TALLYMESH_CHECK(may_change(to, at.key));
   TALLYMESH_CHECK(check_constraints(to, at.key, after));
   auto moved = merged.entries_moved(at.key);
   TALLYMESH_CHECK(
       write(to, std::move(at.key), std::move(at.before), merged.take(), moved, at.at));
+  if (identity) over_.continue_row(*identity);
   ++effects_.stored;
   return true;
 }
@@ -638,37 +700,38 @@ result<void, refusal> transaction::remove(const table& table, std::span<const va
   return write_deletion(std::move(at));
 }
 
-result<change_place, refusal> transaction::replace(const table& table, const bytes& key,
-                                                   const value_map& row) {
+result<transaction::cleared_row, refusal>
+transaction::begin_anonymising(const table& table, const bytes& key,
+                               std::span<const std::string> fields) {
   TALLYMESH_TRY(auto at, opened(table, key));
+  TALLYMESH_CHECK(may_change(table, key));
+  TALLYMESH_TRY(auto rest, decoded(*at.before.row));
+  std::erase_if(
+      rest, [&](const auto& cell) { return std::ranges::binary_search(fields, cell.first); });
   TALLYMESH_CHECK(write_deletion(std::move(at)));
-  const auto created = next_place();
-  TALLYMESH_CHECK(put(table, row));
-  return created;
+  --effects_.deleted;
+  return cleared_row{key, std::move(rest), over_.changes() - 1};
+}
+
+result<void, refusal> transaction::end_anonymising(const table& table, cleared_row row) {
+  TALLYMESH_TRY(auto at, opened(table, std::move(row.key)));
+  const shared_bytes after(encode(row.rest));
+  std::vector<index_change> moved;
+  append_index_changes(table, {.table = table.full_name, .key = at.key, .after = after}, moved);
+  TALLYMESH_CHECK(write(table, std::move(at.key), std::move(at.before), after, moved, at.at));
+  over_.link_write(row.departure);
+  ++effects_.stored;
+  return {};
+}
+
+change_place transaction::erased_before(const table& table, bytes_view key) const {
+  return contracts::erased_before(rules(), over_, below_, table.full_name, key);
 }
 
 std::vector<std::string> transaction::anonymised_fields_of(const table& table,
                                                            const held_row& stored) const {
-  if (!stored.row || table.erasers.empty()) return {};
+  if (!stored.row) return {};
   return anonymised_fields(rules(), over_, below_, table, stored.created);
-}
-
-result<void, refusal> transaction::check_stays_anonymised(const table& table, const bytes& key,
-                                                          const held_row& before,
-                                                          const row_view& after) {
-  if (migration_) return {};
-  for (const auto& name : anonymised_fields_of(table, before))
-    if (after.has(name) && after.value_of(name) != row_view(*before.row).value_of(name)) {
-      sought_deleted_.emplace_back(table.full_name, key); // the arguments can have the value
-      return refuse(outcome::wrong_state, name);
-    }
-  return {};
-}
-
-result<bool, refusal> transaction::is_creator_of(const held_row& stored) {
-  TALLYMESH_CHECK(charge(authorship_gas));
-  const auto creator = over_.authorship_of(stored.created, below_).author;
-  return creator.name == facts_.author.account && creator.home == home_of(facts_.author);
 }
 
 result<node_index, refusal> transaction::creator_of(const held_row& stored) {
@@ -706,11 +769,6 @@ result<void, refusal> transaction::write_deletion(opened_row at) {
   return {};
 }
 
-static value_map without_nulls(value_map row) {
-  std::erase_if(row, [](const auto& cell) { return cell.second.is_null(); });
-  return row;
-}
-
 result<void, refusal> transaction::rekey(const table& table, std::span<const value> key,
                                          value_map row) {
   TALLYMESH_TRY(const auto old_key, key_of(table, key));
@@ -727,10 +785,8 @@ result<void, refusal> transaction::rekey(const table& table, std::span<const val
     if (old != nullptr && field.is_encrypted) return refuse(outcome::missing_field, field.name);
     tallymesh::put(row, field.name, old != nullptr ? *old : value()); // null: not its default
   }
-  if (!anonymised_fields_of(table, before).empty())
-    TALLYMESH_CHECK(
-        check_stays_anonymised(table, old_key, before, row_view(encode(without_nulls(row)))));
   TALLYMESH_CHECK(remove(table, key));
+  departures_.insert(over_.changes() - 1);
   moving_row moving{std::move(row), before.created, over_.changes() - 1, 0,
                     deferring_step_.value_or(0)};
   TALLYMESH_TRY(moving.keys, row_keys::note_departure(*this, table, old_key, before.created,
@@ -747,7 +803,9 @@ result<void, refusal> transaction::admit(const table& table, const bytes& key) {
   const auto waiting = moving_.extract({table.full_name, key});
   if (!waiting) return {};
   const auto& moving = waiting.mapped();
-  TALLYMESH_CHECK(put(table, moving.row));
+  TALLYMESH_TRY(auto at, opened(table, key));
+  const given_fields row(moving.row);
+  TALLYMESH_CHECK(put_as(moving.created, std::move(at), row, same_values::keep));
   over_.link_write(moving.departure);
   return row_keys::note_arrival(*this, table, key, moving.created, moving.keys);
 }

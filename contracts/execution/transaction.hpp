@@ -176,16 +176,27 @@ public:
   result<bool, refusal> put(opened_row at, std::initializer_list<given_field> row) {
     return put(std::move(at), given_row(row.begin(), row.size()));
   }
-  /// Later stores of this row are refused (wrong_state), because the erasure covers all changes
-  /// of this operation.
+  /// Later stores of this row are refused (wrong_state), because the erasure takes the
+  /// arguments of this operation.
   void note_erased(const table& table, bytes key) { erased_.emplace(&table, std::move(key)); }
   bool has_erased(const table& table, const bytes& key) const {
     return erased_.contains({&table, key});
   }
-  /// Deletes the row, even if others refer to it, and stores `row` as a new one with its key.
-  /// Returns the place of that change. Refusals: those of the guards, and of `put`.
-  result<change_place, refusal> replace(const table& table, const bytes& key,
-                                        const value_map& row);
+  /// A row between the two changes that anonymise it.
+  struct cleared_row {
+    bytes key;
+    value_map rest;
+    std::uint32_t departure = 0; ///< the index of the first change
+  };
+  /// Takes the row out of its table, even if others refer to it. The caller writes the orders,
+  /// and then must call `end_anonymising` or rewind. The row must exist. Refusals: those of the
+  /// guards.
+  result<cleared_row, refusal> begin_anonymising(const table& table, const bytes& key,
+                                                 std::span<const std::string> fields);
+  /// Puts it back with its identity. No check applies, because only values are missing.
+  result<void, refusal> end_anonymising(const table& table, cleared_row row);
+  /// See contracts::erased_before.
+  change_place erased_before(const table& table, bytes_view key) const;
   /// The fields that the row has lost by an erasure. `put` and `rekey` refuse to give them a
   /// value again (wrong_state).
   std::vector<std::string> anonymised_fields_of(const table& table,
@@ -194,8 +205,7 @@ public:
   result<void, refusal> check_not_erased(const table& table, bytes_view key);
   /// Why `check_not_erased` has failed. This holds even if the calling action continues.
   const std::optional<refusal>& refusal_by_erasure() const { return refusal_by_erasure_; }
-  /// Whether the operation has looked for a row that is missing and was erased, or has tried to
-  /// bring back an anonymised value.
+  /// Whether the operation has looked for a row that was erased or anonymised.
   bool has_sought_erased_row() const;
   /// Refusals: not_found, referenced, and those of the guards.
   result<void, refusal> remove(std::string_view table, std::span<const value> key);
@@ -206,8 +216,6 @@ public:
 
   /// The party whose account has created the row, which must exist.
   result<node_index, refusal> creator_of(const held_row& stored);
-  /// Whether that account is the author of the operation.
-  result<bool, refusal> is_creator_of(const held_row& stored);
   /// Deletes the row even if it is settled; or instead, a row that refers to it and to which no
   /// other refers. Refusals: block_full; forbidden, if one of these rows is frozen or has
   /// another creator, or if the references are a cycle or more than 1,000 deep.
@@ -232,8 +240,9 @@ public:
   /// From now on, a write may break `unique` and `references` until `check_deferred`. `step`:
   /// for the refusal.
   void defer_constraints(std::uint16_t step = 0) { deferring_step_ = step; }
-  /// Checks the rows of these writes again. Refusals: not_unique, missing_reference,
-  /// referenced, breaks_next_version; conflict, if a row still waits for its new key.
+  /// Ends a transaction, and checks the rows of these writes again. Refusals: not_unique,
+  /// missing_reference, referenced, breaks_next_version; conflict, if a row still waits for its
+  /// new key.
   result<void, refusal> check_deferred();
   struct duplicate_row {
     bytes key;
@@ -368,7 +377,7 @@ private:
   result<void, refusal> charge_size(const held_row& found);
   void add_to_secret(const table& table, const held_row& found);
   shared_bytes salted(bytes_view row) const;
-  void note_if_deleted(const table& table, const bytes& key, const held_row& found);
+  void note_if_erasable(const table& table, const bytes& key, const held_row& found);
   result<const table*, refusal> table_named(std::string_view full_name) const;
   /// Index entries that this block removed cost as much as others.
   result<void, refusal> walk_index(const table& table, std::uint8_t index,
@@ -391,8 +400,11 @@ private:
   result<std::optional<referring_row>, refusal>
   find_referrer(const table& table, const row_view& row, const bytes* own_key = nullptr);
   result<void, refusal> check_referrers(const table& table, const row_view& row);
-  result<void, refusal> check_stays_anonymised(const table& table, const bytes& key,
-                                               const held_row& before, const row_view& after);
+  /// `identity`: of the row that is stored; none for a new one.
+  result<bool, refusal> put_as(std::optional<change_place> identity, opened_row at,
+                               given_row row, same_values then);
+  /// The row that has this key, or that the present transaction has deleted from it.
+  std::optional<change_place> identity_at(const held_row& found) const;
   /// Without any check.
   result<void, refusal> write_deletion(opened_row at);
   /// A write that has broken `unique` or `references`.
@@ -453,7 +465,11 @@ private:
   std::optional<std::uint16_t> deferring_step_;
   std::vector<deferred_check> deferred_; ///< not rewound, since checking again is harmless
   std::map<std::pair<std::string, bytes>, moving_row> moving_; ///< by table and new key
-  std::vector<std::pair<std::string, bytes>> sought_deleted_;  ///< tables and keys
+  std::set<std::uint32_t> departures_; ///< the changes by which rows have left for a new key
+  /// The first change of the present transaction. An operation can have several.
+  std::uint32_t first_change_ = over_.changes();
+  /// Tables and keys of deleted rows, and of those with personal fields.
+  std::vector<std::pair<std::string, bytes>> sought_;
   std::optional<refusal> refusal_by_erasure_;
   std::vector<expected_answers> answers_;
   std::unique_ptr<migration_facts> migration_; ///< with the proposer as author

@@ -106,7 +106,7 @@ error beyond_range(const contracts::field& field, bool below) {
 /// Converts a string to the type of the field.
 result<void> spelled(const contracts::field& field, std::string_view text,
                      bool blank_is_missing, value& out) {
-  if (text.empty() && field.optional && blank_is_missing) {
+  if (text.empty() && field.takes_blank_as_null() && blank_is_missing) {
     out.data = std::monostate();
     return {};
   }
@@ -727,10 +727,15 @@ private:
 
   result<void> read_erased_fields(const json::value& given) {
     const auto* names = given.if_array();
-    if (!names || names->empty() || names->size() > table_->fields.size()
-        || find(typed_, "expect") || !std::ranges::all_of(*names, &json::value::is_string))
+    if (!names || names->size() > table_->fields.size() || find(typed_, "expect")
+        || !std::ranges::all_of(*names, &json::value::is_string))
       return make_refusal(outcome::malformed_arguments,
                           R"("fields" must be a list of names, and cannot have "expect")");
+    if (table_->personal.empty())
+      return make_refusal(outcome::forbidden,
+                          table_->full_name
+                              + " has no field that can be anonymised; its contract must list "
+                                "them in `personal`");
     value_list fields;
     for (const auto& entry : *names) {
       const std::string name(std::string_view(entry.get_string()));
@@ -741,6 +746,12 @@ private:
       if (std::ranges::count(table_->key, declared - table_->fields.data()) > 0)
         return make_refusal(outcome::malformed_arguments,
                             in_quotes(name) + " is in the key, which stays on the chain");
+      if (!declared->is_personal)
+        return make_refusal(outcome::forbidden,
+                            in_quotes(name)
+                                + " cannot be anonymised, because the contract does "
+                                  "not list it in `personal` of "
+                                + table_->full_name);
       fields.emplace_back(name);
     }
     put(typed_, "fields", std::move(fields));

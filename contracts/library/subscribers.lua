@@ -26,6 +26,7 @@ return {
                  ["state.active"] = { en = "Active", zh = "正常" },
                  ["state.suspended"] = { en = "Suspended", zh = "停机" },
                  joined = { en = "Joined", zh = "入网时间" }, address = { en = "Address", zh = "地址" } },
+      personal = { "name", "address" },
       index  = { {"company", "state"}, {"company", "joined"} },
       read   = readers,
       hide   = { address = { own, role("auditor", "level1") } },

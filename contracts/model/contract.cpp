@@ -306,7 +306,7 @@ std::string field::type_text() const {
   auto text =
       std::string(names[static_cast<std::size_t>(kind)]) + "{" + options_text(*this) + "}";
   if (is_encrypted) text = "encrypted(" + text + ")";
-  return optional ? "optional(" + text + ")" : text;
+  return needs_value() ? text : "optional(" + text + ")";
 }
 
 } // namespace tallymesh::contracts

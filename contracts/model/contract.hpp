@@ -59,7 +59,18 @@ struct field {
   value default_value = {}; ///< for a new row that leaves the field out; null: none
   /// An amount of money has one of these: its currency, or the field that holds the currency.
   std::string currency = {}, currency_in = {};
+  /// It can be anonymised, which leaves it without a value. So it is always `optional`.
+  bool is_personal = false;
+  /// A personal field that is not declared optional: only an anonymised row lacks it.
+  bool is_required = false;
 
+  /// Whether it is declared without `optional`.
+  bool needs_value() const { return !optional || is_required; }
+  /// Whether an empty text in a file or a URL stands for no value.
+  bool takes_blank_as_null() const {
+    return optional
+           && !(is_required && (kind == field_kind::text || kind == field_kind::bytes));
+  }
   bool is_nested() const { return kind == field_kind::list || kind == field_kind::record; }
   bool is_float() const { return kind == field_kind::float32 || kind == field_kind::float64; }
   /// Whether it has integers or decimals, to which a store can add.
@@ -217,6 +228,7 @@ struct table {
   bool is_dropped = false;         ///< its rows can only be erased
   bool is_salted = true;           ///< its rows can be erased, now or under a later version
   field_numbers counters = {};     ///< `tally sync` sends the differences of these
+  field_numbers personal = {};     ///< ascending; see field::is_personal
   name_map renamed = {};           ///< by earlier name, the field
   name_map aliases = {};           ///< those of `renamed` that writers may still use
   sql_names sql = {};

@@ -286,7 +286,11 @@ void overlay::link_write(std::uint32_t departure) {
   auto &left = changes_.changes.at(departure), &arrived = changes_.changes.back();
   left.rekey = std::make_shared<const counterpart>(counterpart{arrived.key, changes() - 1});
   arrived.rekey = std::make_shared<const counterpart>(counterpart{left.key, departure});
-  journal_.back().at.row->second.created = arrived.created = left.created;
+  continue_row(left.created);
+}
+
+void overlay::continue_row(change_place created) {
+  journal_.back().at.row->second.created = changes_.changes.back().created = created;
 }
 
 authorship overlay::authorship_of(change_place changed, const table_source& below) const {

@@ -75,6 +75,10 @@ public:
   void retire_write(retirement kind);
   /// The last write has stored the row that the change with this index has removed.
   void link_write(std::uint32_t departure);
+  /// The last write has stored the row with this identity again.
+  void continue_row(change_place created);
+  /// A change of the current block.
+  const change& change_at(std::uint32_t index) const { return changes_.changes.at(index); }
   /// As in table_source. The author of a write that was not attributed is undefined.
   authorship authorship_of(change_place changed, const table_source& below) const;
   /// `changes` is moved from. It is harmless to add an entry twice, or to remove a missing one.

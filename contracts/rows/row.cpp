@@ -256,7 +256,7 @@ static std::optional<value> read_text(const field& field, std::string_view text)
 }
 
 result<value> value_from_text(const field& x, std::string_view text) {
-  if (text.empty() && x.optional) return value();
+  if (text.empty() && x.takes_blank_as_null()) return value();
   const auto given = read_text(x, text);
   auto converted =
       given ? convert(x, *given) : result<value, refusal>(refuse(outcome::wrong_type, x.name));

@@ -27,30 +27,49 @@ struct change_event {
   /// A rekey is a delete with new_key, and then a store with old_key, in one operation. Absent
   /// if the account may not read the row under that other key
   std::optional<key_values> old_key, new_key;
+  /// Of the row. It outlasts new keys and anonymising, and a delete that a store of the same
+  /// key follows in the same transaction
+  std::string identity;
+  /// The fields that were erased from the row. They take no value any more
+  std::optional<std::vector<std::string>> anonymised;
+  /// True if this store has anonymised the row. It has changed nothing else, and has no
+  /// `before`
+  std::optional<bool> anonymises;
 };
 BOOST_DESCRIBE_STRUCT(change_event, (),
                       (table, key, action, before, after, erased, author, operation, time_ms,
                        migration, before_form, after_form, independent, part_of, transaction,
-                       old_key, new_key))
+                       old_key, new_key, identity, anonymised, anonymises))
 
-/// Remove your copies of this row.
+/// Remove your copies of a row's values that you have from earlier events. An erasure has one
+/// such event for each key that the row has had.
 struct erase_event {
+  struct omitted_keys {
+    std::string owner; ///< Empty for further owners, if there are many
+    std::uint64_t count = 0;
+  };
+
   std::string table;
+  /// The last key of the row. Deleted rows that ended under it are erased too
   key_or_null key;
   std::string reason, author, operation;
   std::int64_t time_ms = 0;
-  /// Then `key` is null: the row once had this key, and another row can have it now. The
-  /// history of the key shows which of its changes are erased
+  /// Then `key` is null: the row once had this key, and another row can have it now. Only the
+  /// changes with `identity` are erased
   std::optional<key_values> earlier_key;
-  /// True if rows have left this key for another one. Their changes are not erased
-  std::optional<bool> spares_rows;
-  /// The fields that were erased, if the row stays without them. The two changes before this
-  /// event have deleted the row, and stored it again. The key is in `earlier_key`
+  std::optional<std::string> identity; ///< Absent if the row was deleted before
+  /// The identities of rows that have left `key` for another one. They are not erased
+  std::optional<std::vector<std::string>> spared;
+  /// Only these fields must go, because the row stays without them. A change with `anonymises`
+  /// follows, unless the row now belongs to another owner
   std::optional<std::vector<std::string>> anonymised;
+  /// Keys of the row that are left out, because the author may not erase under their owner
+  std::optional<std::vector<omitted_keys>> omitted;
 };
+BOOST_DESCRIBE_STRUCT(erase_event::omitted_keys, (), (owner, count))
 BOOST_DESCRIBE_STRUCT(erase_event, (),
-                      (table, key, reason, author, operation, time_ms, earlier_key, spares_rows,
-                       anonymised))
+                      (table, key, reason, author, operation, time_ms, earlier_key, identity,
+                       spared, anonymised, omitted))
 
 struct delivery_event {
   std::int64_t number = 0; ///< In the inbox of the account's party

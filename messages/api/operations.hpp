@@ -178,7 +178,8 @@ struct trace {
     std::optional<bool> erased; ///< True if the rows before and after were erased
     std::optional<api::migration> migration;
     std::optional<earlier_form> before_form, after_form;
-    std::optional<bool> retired; ///< True if the row was not deleted, but has retired
+    std::optional<bool> retired;    ///< True if the row was not deleted, but has retired
+    std::optional<bool> anonymises; ///< As in row_change
   };
 
   api::receipt receipt;
@@ -199,7 +200,7 @@ BOOST_DESCRIBE_STRUCT(trace::block_summary, (), (height, view, digest, time_ms, 
 BOOST_DESCRIBE_STRUCT(trace::batch_summary, (), (lane, seq))
 BOOST_DESCRIBE_STRUCT(trace::change, (),
                       (table, key, before, after, erased, migration, before_form, after_form,
-                       retired))
+                       retired, anonymises))
 BOOST_DESCRIBE_STRUCT(trace, (),
                       (receipt, block, batch, author, call, vote_arguments, changes,
                        changes_left_out))

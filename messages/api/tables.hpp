@@ -39,12 +39,14 @@ struct table_summary {
   std::optional<retention> retire; ///< Absent if the table keeps its rows for ever
   /// Its foreign keys, also those that only the databases enforce. Absent if it has none
   std::optional<std::vector<reference>> references;
+  /// The fields that can be anonymised. Then they have no value, even if their type needs one
+  std::optional<std::vector<std::string>> personal;
 };
 BOOST_DESCRIBE_STRUCT(table_summary::reference, (), (fields, table))
 BOOST_DESCRIBE_STRUCT(table_summary::retention, (), (by, after_days, floor))
 BOOST_DESCRIBE_STRUCT(table_summary, (),
                       (table, readable, all_rows, records, key, fields, defaults, indexes,
-                       hidden, label, labels, retire, references))
+                       hidden, label, labels, retire, references, personal))
 
 using table_list = std::vector<table_summary>;
 
@@ -61,9 +63,15 @@ struct row_entry {
   row_fields row;
   std::optional<change_summary> last_change; ///< Lists have it only with last_change=true
   std::optional<earlier_form> form;          ///< With `at`. A page has it once for all its rows
+  /// Of the row. It outlasts new keys and anonymising, and a delete that a store of the same
+  /// key follows in the same transaction
+  std::string identity;
+  /// The fields that were erased from the row. They take no value any more. If one row is read
+  /// by its key, they are null in `row`
+  std::optional<std::vector<std::string>> anonymised;
 };
 BOOST_DESCRIBE_STRUCT(row_entry::change_summary, (), (height, index, time_ms, author))
-BOOST_DESCRIBE_STRUCT(row_entry, (), (key, row, last_change, form))
+BOOST_DESCRIBE_STRUCT(row_entry, (), (key, row, last_change, form, identity, anonymised))
 
 struct row_page {
   std::vector<row_entry> rows;
@@ -93,10 +101,17 @@ struct row_change {
   /// A rekey is a delete with new_key, and a store with old_key. Absent if the account may not
   /// read the row under that other key
   std::optional<key_values> old_key, new_key;
+  std::string identity; ///< As in row_entry
+  /// The fields that were erased from the row. They take no value any more
+  std::optional<std::vector<std::string>> anonymised;
+  /// True if this store has anonymised the row. It has changed nothing else, and has no
+  /// `before`
+  std::optional<bool> anonymises;
 };
 BOOST_DESCRIBE_STRUCT(row_change, (),
                       (key, height, time_ms, operation, author, action, call, before, after,
-                       erased, migration, before_form, after_form, old_key, new_key))
+                       erased, migration, before_form, after_form, old_key, new_key, identity,
+                       anonymised, anonymises))
 
 struct change_page {
   std::vector<row_change> changes; ///< The newest first

@@ -2,7 +2,15 @@
 
 #include "messages/encoding/encoding_archive.hpp"
 
+#include <algorithm>
+
 namespace tallymesh {
+
+bool erasure_reach::covers(change_place place, change_place created) const {
+  return place < before
+         && (is_earlier_key ? created == identity
+                            : !std::ranges::binary_search(spared, created));
+}
 
 digest erasure_digest(const erasure& x) { return hash(digest_kind::erasure, encode(x)); }
 
@@ -16,5 +24,6 @@ bool check(const erasure& x, node_index signer, const signature& signature,
 }
 
 TALLYMESH_ENCODING(erasure);
+TALLYMESH_ENCODING(erasure_reach);
 
 } // namespace tallymesh

@@ -9,7 +9,41 @@
 
 namespace tallymesh {
 
-struct erasure {
+/// Keys of a row that an erasure leaves out, because its author may not erase under them.
+struct omitted_keys {
+  std::string owner; ///< the values that decide rights, with commas; empty: further owners
+  std::uint32_t count = 0;
+
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(owner, count);
+  }
+  bool operator==(const omitted_keys&) const = default;
+};
+
+/// Which changes of its key an order erases, and what it leaves. An erasure has one order for
+/// each key that the row has had. A row is named by its identity (change::created).
+struct erasure_reach {
+  change_place before; ///< this change and later ones stay
+  /// None if the row was deleted before the order.
+  std::optional<change_place> identity = {};
+  /// Then only `identity` is erased. Otherwise also the deleted rows that ended under the key.
+  bool is_earlier_key = false;
+  std::vector<change_place> spared = {};  ///< rows that have left the key; ascending
+  std::vector<std::string> fields = {};   ///< the row stays without these; none: it goes
+  std::vector<omitted_keys> omitted = {}; ///< only in the first order of an erasure
+
+  /// For the change of the order's key at `place`, which belongs to the row `created`.
+  bool covers(change_place place, change_place created) const;
+
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(before, identity, is_earlier_key, spared, fields, omitted);
+  }
+  bool operator==(const erasure_reach&) const = default;
+};
+
+struct erasure : erasure_reach {
   operation_id id;    ///< of the operation that ordered it
   std::string node;   ///< of the author
   std::string author; ///< an account of `node`
@@ -19,15 +53,11 @@ struct erasure {
   block_height height = 0;
   std::uint32_t position = 0; ///< of the operation in its block
   std::int64_t time_ms = 0;   ///< the block's
-  /// If `key` is an earlier key of the row: its change::created. Other rows that have had this
-  /// key, or have it now, are not erased.
-  std::optional<change_place> only_row = {};
-  /// Otherwise: change::created of the rows that have left `key` for another one. Ascending.
-  std::vector<change_place> spared = {};
 
   template <class Archive>
   void serialize(Archive& a) {
-    a(id, node, author, table, key, reason, height, position, time_ms, only_row, spared);
+    a(id, node, author, table, key, reason, height, position, time_ms);
+    erasure_reach::serialize(a);
   }
   bool operator==(const erasure&) const = default;
 };

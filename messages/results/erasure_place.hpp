@@ -1,6 +1,5 @@
 // What a node signs together with an erasure: its place among those of its operation, so that a
-// certificate cannot leave out some of the rows, and how far it reaches. Value type; any
-// thread.
+// certificate cannot leave out some of the rows. Value type; any thread.
 #pragma once
 
 #include "messages/protocol/signed_item.hpp"
@@ -10,8 +9,7 @@ namespace tallymesh {
 struct erasure_place {
   std::int64_t number = 0; ///< in erasure.erasures
   bool is_first = true, is_last = true;
-  std::string fields = {}; ///< of the order, if it anonymises
-  std::string syncs = {};  ///< of the attestation
+  std::string syncs = {}; ///< of the attestation
 
   /// Returns keys whose signatures also cover this place.
   credentials bind(credentials keys) const {
@@ -19,8 +17,7 @@ struct erasure_place {
                       + (is_last ? "]" : ")");
     auto& chain = keys.domain.chain;
     chain = hash(digest_kind::record, {chain.raw, as_bytes(text)});
-    if (!fields.empty() || !syncs.empty())
-      chain = hash(digest_kind::record, {chain.raw, as_bytes(fields), as_bytes(syncs)});
+    if (!syncs.empty()) chain = hash(digest_kind::record, {chain.raw, as_bytes(syncs)});
     return keys;
   }
 };

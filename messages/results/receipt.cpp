@@ -4,6 +4,8 @@
 #include "messages/results/action_result.hpp"
 #include "messages/results/prefetch.hpp"
 
+#include <charconv>
+
 namespace tallymesh {
 
 struct outcome_text {
@@ -60,6 +62,18 @@ static outcome_text text_of(outcome x) {
 }
 std::string_view to_string(outcome x) { return text_of(x).name; }
 std::string_view describe(outcome x) { return text_of(x).description; }
+
+std::string to_text(change_place place) {
+  return std::to_string(place.height) + "-" + std::to_string(place.index);
+}
+
+std::optional<change_place> change_place_from_text(std::string_view text) {
+  change_place place;
+  const auto* end = text.data() + text.size();
+  const auto height = std::from_chars(text.data(), end, place.height);
+  if (height.ptr != end) std::from_chars(height.ptr + 1, end, place.index);
+  return to_text(place) == text ? std::optional(place) : std::nullopt;
+}
 
 std::string detail_with_step(const receipt& x) {
   if (x.step == 0) return x.detail;

@@ -123,6 +123,9 @@ struct change_place {
   }
   auto operator<=>(const change_place&) const = default;
 };
+/// "HEIGHT-INDEX". Clients get the identity of a row (change::created) in this form.
+std::string to_text(change_place place);
+std::optional<change_place> change_place_from_text(std::string_view text);
 
 /// Who has given a row its values, and with which change.
 struct authorship {
@@ -163,7 +166,8 @@ enum class retirement : std::uint8_t {
 constexpr bool known(retirement x) { return x <= retirement::transient; }
 
 /// A row that gets a new key has two changes in one operation: it leaves the old key, and later
-/// arrives at the new one. Each of them names the other.
+/// arrives at the new one. Each of them names the other. An anonymised row leaves its key and
+/// arrives at the same one, so that no change has both the erased row and the one that stays.
 struct counterpart {
   bytes key;
   std::uint32_t index = 0; ///< in the same block
@@ -180,8 +184,9 @@ struct change {
   std::optional<shared_bytes> before, after; ///< see decode_row; empty: no row, or erased
   std::uint32_t position = 0;                ///< of the operation in its block
   change_place previous;
-  /// The change that created this row, perhaps under another key. After a delete, a new row
-  /// with the same key is another row, and may have another author.
+  /// The identity of the row: the change that created it, perhaps under another key. After a
+  /// delete, a row that a later transaction stores under the same key is another row, and may
+  /// have another author.
   change_place created;
   std::optional<digest> before_erased, after_erased; ///< row_digest of an erased row
   migration_ptr migration = {};                      ///< null for other changes
@@ -191,6 +196,8 @@ struct change {
 
   bool has_row_after() const { return after || after_erased; }
   bool is_retirement() const { return retires != retirement::none; }
+  /// True for both changes of an anonymising. Readers see only the second one.
+  bool anonymises() const { return rekey && rekey->key == key; }
   template <class Archive>
   void serialize(Archive& a) {
     a(table, key, position, previous, created,

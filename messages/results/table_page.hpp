@@ -4,6 +4,7 @@
 
 #include "messages/encoding/encoding.hpp"
 #include "messages/protocol/signed_item.hpp"
+#include "messages/results/receipt.hpp"
 
 namespace tallymesh {
 
@@ -21,10 +22,20 @@ struct keyed_row {
   bool operator==(const keyed_row&) const = default;
 };
 
+struct snapshot_row : keyed_row {
+  change_place identity = {};               ///< see change::created
+  std::vector<std::string> anonymised = {}; ///< the fields that take no value any more
+  template <class Archive>
+  void serialize(Archive& a) {
+    a(key, row, identity, anonymised);
+  }
+  bool operator==(const snapshot_row&) const = default;
+};
+
 /// Rows as they were after the block at `height`, in the order of their keys.
 struct table_page {
   block_height height = 0;
-  std::vector<keyed_row> rows;
+  std::vector<snapshot_row> rows;
   std::string next; ///< the cursor of the next page; empty at the end
   template <class Archive>
   void serialize(Archive& a) {

@@ -1,4 +1,5 @@
 // Erasing rows from the history: see README.md, "Erasing".
+#include "messages/encoding/encoding.hpp"
 #include "messages/results/action_result.hpp"
 #include "storage/archive/archive.hpp"
 #include "storage/ledger/retired_keys.hpp"
@@ -39,11 +40,11 @@ std::vector<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
   for (field_reader in{value ? open_record(unreadable_kind, key, *value) : bytes_view()};
        in.ok && !in.rest.empty();) {
     orders.push_back({in.integer<std::uint64_t>(), in.integer<std::uint32_t>()});
-    const change_place row{in.integer<std::uint64_t>(), in.integer<std::uint32_t>()};
-    if (row.height != 0) orders.back().only_row = row;
-    for (auto count = in.integer<std::uint32_t>(); count > 0 && in.ok; --count)
-      orders.back().spared.push_back(
-          {in.integer<std::uint64_t>(), in.integer<std::uint32_t>()});
+    const auto size = std::min<std::size_t>(in.integer<std::uint32_t>(), in.rest.size());
+    auto reach = decode<erasure_reach>(in.rest.first(size));
+    if (!reach) fail_damaged(unreadable_kind, key, "an order cannot be decoded");
+    orders.back().reach = std::move(*reach);
+    in.rest = in.rest.subspan(size);
   }
   return orders;
 }
@@ -51,16 +52,12 @@ std::vector<erase_bound> find_unreadable(const transaction& t, bytes_view key) {
 void put_unreadable(write_transaction& t, bytes_view key, std::span<const erase_bound> orders) {
   if (orders.empty()) return void(t.erase(unreadable, key));
   bytes content;
-  for (const auto& [height, position, only_row, spared] : orders) {
+  for (const auto& [height, position, reach] : orders) {
     put_integer(content, height);
     put_integer(content, position);
-    put_integer(content, only_row.value_or(change_place()).height);
-    put_integer(content, only_row.value_or(change_place()).index);
-    put_integer(content, static_cast<std::uint32_t>(spared.size()));
-    for (const auto& row : spared) {
-      put_integer(content, row.height);
-      put_integer(content, row.index);
-    }
+    const auto encoded = encode(reach);
+    put_integer(content, static_cast<std::uint32_t>(encoded.size()));
+    put_bytes(content, encoded);
   }
   t.put(unreadable, key, seal_record(unreadable_kind, key, content));
 }
@@ -70,10 +67,10 @@ bool is_within(const receipt& executed, const erase_bound& through) {
          <= std::pair(through.height, through.position);
 }
 
-bool is_unreadable(const transaction& t, block_height height, const change& change) {
+bool is_unreadable(const transaction& t, change_place place, const change& change) {
   return std::ranges::any_of(
       find_unreadable(t, unreadable_key(change.table, change.key)),
-      [&](const erase_bound& order) { return order.covers(height, change); });
+      [&](const erase_bound& order) { return order.covers(place, change); });
 }
 
 /// Whether the erasure of a row that the operation has read was ordered since.
@@ -229,7 +226,7 @@ change_place erase_change(execution_editor& now, const history_cursor& row, chan
   if (found.table != row.table || found.key != row.key || !(found.previous < place))
     fail_damaged(execution_kind, height_key(place.height),
                  "the history of a row leads to another row");
-  if (!row.through.covers(place.height, found)) return found.previous;
+  if (!row.through.covers(place, found)) return found.previous;
   auto& origin = receipt_of(block, found.position); // events can contain the same data
   now.forget_sources(origin);
   const bool rows_went = erase_rows(found), events_went = erase_events(origin);
@@ -260,7 +257,8 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
                                                   : std::nullopt;
     const auto previous = found ? erase_change(now, *row, *found, page)
                                 : search_before(t, row->table, place.height);
-    if (previous.height != 0 && previous >= row->through.only_row.value_or(previous))
+    const auto& reach = row->through.reach;
+    if (previous.height != 0 && (!reach.is_earlier_key || previous >= reach.identity))
       pending.emplace(previous, row);
   }
   now.finish();
@@ -332,8 +330,8 @@ void note_restored(write_transaction& t, block_height height) {
 void put_erasure_orders(write_transaction& t, const ledger_commit& commit) {
   for (const auto& each : commit.erasures) {
     const auto key = unreadable_key(each.table, each.key);
-    // An order for all rows of the key covers the earlier ones.
-    auto orders = each.through.only_row ? find_unreadable(t, key) : std::vector<erase_bound>();
+    auto orders = each.through.covers_earlier_orders() ? std::vector<erase_bound>()
+                                                       : find_unreadable(t, key);
     orders.push_back(each.through);
     put_unreadable(t, key, orders);
   }
@@ -344,7 +342,8 @@ void put_erasure_orders(write_transaction& t, const ledger_commit& commit) {
 change readable_execution::change_at(std::uint32_t index) const {
   auto stored = execution_view::change_at(index);
   first_values_.complete({&stored, 1});
-  if (t_.entries(unreadable) > 0 && is_unreadable(t_, block_, stored)) erase_rows(stored);
+  if (t_.entries(unreadable) > 0 && is_unreadable(t_, {block_, index}, stored))
+    erase_rows(stored);
   return stored;
 }
 
@@ -369,7 +368,7 @@ receipt readable_execution::readable(receipt stored) const {
       last = middle;
   }
   for (; first < end && position_of(part_kind::change, first) == stored.position; ++first)
-    if (is_unreadable(t_, block_, execution_view::change_at(first))) {
+    if (is_unreadable(t_, {block_, first}, execution_view::change_at(first))) {
       erase_events(stored);
       break;
     }
@@ -380,8 +379,9 @@ void remove_unreadable(const transaction& t, execution& stored) {
   if (t.entries(unreadable) == 0) return;
   for (auto& each : stored.receipts)
     if (has_unreadable_source(t, each)) conceal_result(each.events);
-  for (auto& each : stored.changes) {
-    if (!is_unreadable(t, stored.height, each)) continue;
+  for (std::uint32_t index = 0; index < stored.changes.size(); ++index) {
+    auto& each = stored.changes[index];
+    if (!is_unreadable(t, {stored.height, index}, each)) continue;
     erase_rows(each);
     erase_events(receipt_of(stored, each.position));
   }

@@ -10,7 +10,7 @@ from mesh import Mesh, run_tests
 
 CONTRACT = """local all = { "anyone" }
 return { contract = "shop", version = 1, tables = {
-  customers = { label = { zh = "客户" }, key = { "id" }, read = all, store = all, erase = { "hq" },
+  customers = { label = { zh = "客户" }, key = { "id" }, read = all, store = all, erase = { "hq" }, personal = { "name", "phone" },
     fields = { id = int64, name = text{max=20}, phone = optional(encrypted(text{max=20}, { "hq", "coop" })), city = text{max=20} },
     labels = { id = { zh = "编号" }, name = { zh = "姓名" }, phone = { zh = "手机号" }, city = { zh = "城市" } } },
   invoices = { label = { zh = "发票" }, key = { "id" }, fields = { id = text{max=20}, customer = int64 }, read = all, store = all,
@@ -39,7 +39,7 @@ class Forgetting(unittest.TestCase):
         browser.find("main a", "擦除个人信息").click()
         browser.find("main table", "FP-7")
         for label in ("姓名", "手机号"):
-            browser.find("main label.choice", label).click()
+            browser.find("main label.choice", label)
         browser.fill("main textarea", "工单 4711")
         self.assertEqual(browser.violations(), [])
         browser.find("main button.primary", "永久擦除").click()
@@ -50,11 +50,11 @@ class Forgetting(unittest.TestCase):
         mesh.tally("sync", "run", scratch / "crm.toml", "--once")
         self.assertIn("日志、空闲空间和备份", browser.find("main .card", "擦除已完成").text)
         copy = sqlite3.connect(scratch / "crm.db")
-        self.assertEqual(copy.execute("select name, phone, city from shop_customers").fetchall(), [("***", None, "杭州")])
+        self.assertEqual(copy.execute("select name, phone, city from shop_customers").fetchall(), [(None, None, "杭州")])
         browser.go("record/shop.customers/1")
         self.assertNotIn("王芳", browser.find("main", "杭州").text)
         self.assertEqual(browser.texts("main dd")[:4], ["1", "已擦除", "已擦除", "杭州"])
-        self.assertEqual(browser.texts("article .badge"), ["匿名化", "已擦除", "已擦除"])
+        self.assertEqual(browser.texts("article .badge"), ["匿名化", "已擦除"])
         self.assertEqual(browser.violations(), [])
         browser.find("main .notice a", "查看擦除结果").click()
         browser.find("main h2", "擦除已完成")

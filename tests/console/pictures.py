@@ -21,7 +21,7 @@ COMPANIES = {"hq": "华北电信集团有限公司", "coop": "东方合作通信
 CLERKS = {"li-na": ("hq", "李娜"), "chen-jie": ("coop", "陈杰")}
 CONTRACT = """local all, short = { "anyone" }, text{max=40}
 return { contract = "shop", version = 1, tables = {
-  customers = { label = { zh = "客户" }, key = { "id" }, read = all, store = all, erase = { "hq" },
+  customers = { label = { zh = "客户" }, key = { "id" }, read = all, store = all, erase = { "hq" }, personal = { "name", "address" },
     fields = { id = short, name = short, address = short, plan = short },
     labels = { id = { zh = "客户编号" }, name = { zh = "姓名" }, address = { zh = "地址" }, plan = { zh = "套餐" } } },
   invoices = { label = { zh = "发票" }, key = { "number" }, read = all, store = all, distribute = all,
@@ -183,8 +183,6 @@ def confirm_a_statement():
 def forget_a_customer():
     browser.go("record/shop.customers/K1001")
     click("main a", "擦除个人信息")
-    for label in ("姓名", "地址"):
-        click("main label.choice", label)
     browser.fill("main textarea", "客服工单 20261208-017")
     save_picture("forget", 700)
     click("main button.primary", "永久擦除")

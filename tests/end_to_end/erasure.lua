@@ -5,6 +5,7 @@ return {
     persons = {
       key = { "id" },
       fields = { id = text{max=16}, name = text{max=64}, note = optional(text{max=2000}) },
+      personal = { "name", "note" },
       index = { {"name"} },
       read = { "anyone" }, store = { "anyone" }, delete = { "anyone" }, erase = { "level1" },
     },

@@ -140,9 +140,14 @@ void command::option(std::string name, std::string& out, std::string help,
 }
 
 void command::option(std::string name, std::optional<std::string>& out, std::string help) {
-  const auto assign = [&out](const std::string& input) { out = input; };
+  static const std::string left_out(1, '\0'); // no argument can have this
+  const auto assign = [&out](const std::string& input) {
+    out = input == left_out ? "" : input;
+  };
   state_->app->add_option_function<std::string>(name, assign, help)
       ->expected(0, 1)
+      ->default_str(left_out)
+      ->check(check_not_empty)
       ->option_text("[TEXT]");
 }
 

@@ -545,7 +545,12 @@ result<api::change_page> connection::changes(std::string_view table, const param
 
 result<api::row_entry> connection::row_details(std::string_view table, const row_key& key,
                                                const parameters& query) {
-  return read<api::row_entry>(table_path(table, key), query);
+  TALLYMESH_TRY(auto entry, read<api::row_entry>(table_path(table, key), query));
+  if (auto* fields = entry.row.json.if_object(); fields && entry.anonymised)
+    for (const auto& name :
+         *entry.anonymised) // as in lists, where a field has a value or is absent
+      fields->erase(name);
+  return entry;
 }
 
 result<api::change_page> connection::history(std::string_view table, const row_key& key,

@@ -27,6 +27,7 @@ target_link_libraries(tallymesh_sync_dialects
 add_library(tallymesh_sync_planning STATIC
   model/binding.cpp
   model/columns.cpp
+  model/placeholder.cpp
   model/settings.cpp
   model/state.cpp
   model/table_diff.cpp

@@ -276,7 +276,8 @@ each_chain_row(client::connection& node, const table_binding& binding, std::uint
   const auto& table = binding.settings.chain;
   const auto visit_page = [&](const table_page& page) -> result<void> {
     if (on_page) TALLYMESH_CHECK(on_page(page.rows.size()));
-    for (const auto& [key, encoded] : page.rows) {
+    for (const keyed_row& stored : page.rows) {
+      const auto& [key, encoded] = stored;
       TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
       if (binding.has_constants(row, false)) TALLYMESH_CHECK(visit({table, to_hex(key)}, row));
     }

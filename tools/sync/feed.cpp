@@ -76,7 +76,7 @@ result<chain_event> change_feed::event_of(client::event received) {
               .time_ms = erased.time_ms};
     event.is_earlier_key = erased.earlier_key.has_value();
     if (erased.earlier_key) change.key.json = erased.earlier_key->json;
-    if (erased.earlier_key || erased.spares_rows) TALLYMESH_CHECK(find_erased_changes(event));
+    if (erased.earlier_key || erased.spared) TALLYMESH_CHECK(find_erased_changes(event));
     if (erased.anonymised) mark_anonymised(event, *erased.anonymised);
   } else if (event.kind == "contract") {
     TALLYMESH_TRY(const auto installed, api::from_json<api::contract_event>(std::move(data)));

@@ -52,6 +52,29 @@ api::receipt published(const receipt& executed, std::string_view lane,
   return out;
 }
 
+static api::erase_event published(const erase_event& erased, std::int64_t time_ms) {
+  const auto& reach = erased.reach;
+  api::erase_event out{.table = erased.table,
+                       .key = published_key(reach.is_earlier_key ? value() : erased.key),
+                       .reason = erased.reason,
+                       .author = erased.author,
+                       .operation = erased.operation.hex(),
+                       .time_ms = time_ms,
+                       .anonymised = if_any(reach.fields)};
+  if (const auto* key = erased.key.as<value_list>(); key && reach.is_earlier_key)
+    out.earlier_key = api::key_values{*key};
+  if (reach.identity) out.identity = to_text(*reach.identity);
+  std::vector<std::string> spared;
+  for (const auto row : reach.spared)
+    spared.push_back(to_text(row));
+  out.spared = if_any(std::move(spared));
+  std::vector<api::erase_event::omitted_keys> omitted;
+  for (const auto& [owner, count] : reach.omitted)
+    omitted.push_back({owner, count});
+  out.omitted = if_any(std::move(omitted));
+  return out;
+}
+
 api::event_data published(chain_event event) {
   using data = api::event_data;
   return std::visit(
@@ -76,22 +99,12 @@ api::event_data published(chain_event event) {
                                      .part_of = if_set(changed.part_of),
                                      .transaction = if_set(std::uint64_t{changed.transaction}),
                                      .old_key = changed.old_key(),
-                                     .new_key = changed.new_key()};
+                                     .new_key = changed.new_key(),
+                                     .identity = to_text(changed.identity),
+                                     .anonymised = if_any(std::move(changed.anonymised)),
+                                     .anonymises = if_set(changed.anonymises)};
           },
-          [&](const erase_event& erased) -> data {
-            api::erase_event out{
-                .table = erased.table,
-                .key = published_key(erased.is_earlier_key ? value() : erased.key),
-                .reason = erased.reason,
-                .author = erased.author,
-                .operation = erased.operation.hex(),
-                .time_ms = event.time_ms,
-                .spares_rows = if_set(erased.spares_rows)};
-            if (!erased.anonymised.empty()) out.anonymised = erased.anonymised;
-            if (const auto* key = erased.key.as<value_list>(); key && erased.is_earlier_key)
-              out.earlier_key = api::key_values{*key};
-            return out;
-          },
+          [&](const erase_event& erased) -> data { return published(erased, event.time_ms); },
           [](const delivery_event& delivery) -> data {
             return api::delivery_event{.number = delivery.number,
                                        .table = delivery.table,

@@ -152,8 +152,7 @@ result<encryptor::known_values*> encryptor::known_at(const encryption::argument&
   auto clear = context_.decrypt(*argument.table, argument.type(), argument.row_key, stored);
   if (encryption::unreadable_cause(clear).empty())
     known->push_back(
-        {std::move(clear), *stored.as<bytes>(), // a placeholder has no key
-         context_.data_key_of(*stored.as<bytes>()).value_or(encryption::data_key())});
+        {std::move(clear), *stored.as<bytes>(), *context_.data_key_of(*stored.as<bytes>())});
   return known;
 }
 

@@ -114,9 +114,6 @@ result<disclosure> disclose_value(const query_context& context, const row_name& 
     return make_error(cause == encryption::not_a_reader ? errc::forbidden : errc::conflict,
                       context.reader.full_name()
                           + " cannot read this value: " + std::string(cause));
-  if (!context.data_key_of(stored.ciphertext))
-    return make_error(errc::not_found,
-                      "this row is anonymised, and has only a placeholder in " + field);
   made.value_key =
       encryption::value_key_of(*context.data_key_of(stored.ciphertext),
                                stored.place_on(context.node.chain), stored.ciphertext);

@@ -3,7 +3,6 @@
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/erasure.hpp"
 #include "contracts/execution/builtin_rows.hpp"
-#include "contracts/execution/erased_rows.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/protocol/row_set.hpp"
 #include "messages/results/action_result.hpp"
@@ -240,13 +239,13 @@ contracts::visible_rows* event_reader::visible_in(const std::string& table) {
 /// A retirement is no event, because subscribers keep their copies of the row.
 void event_reader::read_change(const change& changed, const receipt& cause,
                                std::uint32_t transaction) {
-  if (changed.is_retirement()) return;
+  if (changed.is_retirement() || begins_anonymising(changed)) return;
   if (!filter_.wants("change") || !is_about(changed.table, changed.key)) return;
   auto* visible = visible_in(changed.table);
   if (visible == nullptr || !visible->has(changed)) return;
   const auto& table = visible->table();
   auto& versions = versions_.try_emplace(&table, context_, table).first->second;
-  auto part = visible_part(*visible, versions, changed, place_.height);
+  auto part = visible_part(context_, *visible, versions, changed, place_.height);
   if (!part) {
     failure_ = part.error();
     return;
@@ -271,13 +270,9 @@ void event_reader::read_erasure(const change& changed) {
   const auto seen =
       visible_in(changed.table)->fields({changed.key, changed.created}, *changed.after);
   if (!seen || find(*seen, "row_key") == nullptr) return;
-  // Subscribers that know no anonymising must not take it for the end of the row.
-  const auto* fields = find(*seen, "fields");
   add(erase_event{order.table, key_or_null(*table, order.key), order.reason,
-                  order.author + "@" + order.node, order.id, order.only_row || fields,
-                  !order.spared.empty(),
-                  contracts::names_listed_in(fields ? fields->to_text() : "")},
-      order.reason.size());
+                  order.author + "@" + order.node, order.id, order},
+      changed.after->size());
 }
 
 /// Only when it is handed out, not when its state changes.

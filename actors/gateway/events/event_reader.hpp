@@ -3,6 +3,7 @@
 #pragma once
 
 #include "actors/gateway/queries/queries.hpp"
+#include "messages/results/erasure.hpp"
 
 #include <map>
 #include <set>
@@ -39,9 +40,7 @@ struct erase_event {
   value key;
   std::string reason, author;
   operation_id operation;
-  bool is_earlier_key = false; ///< see erasure::only_row
-  bool spares_rows = false;
-  std::vector<std::string> anonymised{};
+  erasure_reach reach{};
 };
 struct delivery_event {
   std::int64_t number = 0;

@@ -16,16 +16,16 @@ constexpr std::size_t max_blocks_read = 200;
 /// Applies the erasures that a block orders to the block itself, as the ledger does when it
 /// is read. Otherwise the event that deletes an erased row would carry its values.
 static std::shared_ptr<const execution> without_erased(std::shared_ptr<const execution> block) {
-  std::multimap<std::pair<std::string, bytes>, storage::erase_bound> orders;
+  std::multimap<std::pair<std::string, bytes>, erasure> orders;
   for (const auto& order : contracts::erasure::orders_in(*block))
-    orders.insert({{order.table, order.key},
-                   {order.height, order.position, order.only_row, order.spared}});
+    orders.insert({{order.table, order.key}, order});
   if (orders.empty()) return block;
   auto copy = std::make_shared<execution>(*block);
-  for (auto& each : copy->changes) {
+  for (std::uint32_t index = 0; index < copy->changes.size(); ++index) {
+    auto& each = copy->changes[index];
     const auto [first, end] = orders.equal_range({each.table, each.key});
     if (std::none_of(first, end, [&](const auto& order) {
-          return order.second.covers(block->height, each);
+          return order.second.covers({block->height, index}, each.created);
         }))
       continue;
     erase_rows(each);

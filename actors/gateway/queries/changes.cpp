@@ -15,9 +15,10 @@ namespace {
 /// Changes to other authors' rows that a query for a row's history may skip.
 constexpr std::size_t max_skipped_changes = 1000;
 
-/// Only the key of a deleted row retires, which is no change for a reader.
-bool retires_only_key(const change& changed) {
-  return changed.is_retirement() && !changed.before && !changed.before_erased;
+/// If only the key of a deleted row retires, that is no change for a reader either.
+bool is_internal(const change& changed) {
+  return begins_anonymising(changed)
+         || (changed.is_retirement() && !changed.before && !changed.before_erased);
 }
 
 /// Finds which action an operation called.
@@ -84,7 +85,7 @@ public:
   result<void> add(contracts::visible_rows& visible, const storage::history_entry& entry,
                    std::size_t min_bytes = 0) {
     TALLYMESH_TRY(auto part,
-                  visible_part(visible, versions_, entry.change, entry.place.height));
+                  visible_part(context_, visible, versions_, entry.change, entry.place.height));
     page_.changes.push_back(
         {std::move(part), entry.place.height, entry.time_ms, entry.receipt.id,
          account_name(context_.mesh(), author_of_values(entry.change, entry.receipt)),
@@ -130,7 +131,7 @@ result<void> check_followed_field(const query_context& context, const contracts:
 /// Compares what the reader sees, so that the answer reveals no hidden value.
 bool matches(const change_query& query, contracts::visible_rows& visible,
              const storage::history_entry& entry) {
-  if (retires_only_key(entry.change) || !visible.has(entry.change)) return false;
+  if (is_internal(entry.change) || !visible.has(entry.change)) return false;
   if (query.author && (entry.change.migration || entry.receipt.author != *query.author))
     return false;
   if (!query.field) return true;
@@ -140,6 +141,9 @@ bool matches(const change_query& query, contracts::visible_rows& visible,
     const auto* found = fields ? find(*fields, *query.field) : nullptr;
     return found == nullptr ? value() : *found;
   };
+  if (entry.change.anonymises())
+    return visible.table().find_field(*query.field)->is_personal
+           && value_in(entry.change.after).is_null();
   return value_in(entry.change.before) != value_in(entry.change.after);
 }
 
@@ -205,7 +209,8 @@ result<receipt> receipt_named(const query_context& context, const operation_name
                                         + "; choose one with `author`");
 }
 
-result<visible_change> visible_part(contracts::visible_rows& visible, table_versions& versions,
+result<visible_change> visible_part(const query_context& context,
+                                    contracts::visible_rows& visible, table_versions& versions,
                                     const change& changed, block_height height) {
   auto key = decoded_key(visible.table(), changed.key);
   TALLYMESH_TRY(auto forms, versions.forms_of(changed, height));
@@ -213,9 +218,15 @@ result<visible_change> visible_part(contracts::visible_rows& visible, table_vers
   if (const auto& facts = changed.migration)
     migration = api::migration{facts->contract, facts->version, facts->proposal};
   std::optional<value_list> other_key;
-  if (changed.rekey && visible.has({changed.rekey->key, changed.created}))
+  if (changed.rekey && !changed.anonymises()
+      && visible.has({changed.rekey->key, changed.created}))
     if (auto values = decoded_key(visible.table(), changed.rekey->key))
       other_key = std::move(*values);
+  std::vector<std::string> anonymised;
+  if (changed.after) {
+    TALLYMESH_TRY(anonymised,
+                  context.anonymised_in(visible.table(), changed.created, *changed.after));
+  }
   return visible_change{visible.table().full_name,
                         key ? value(std::move(*key)) : value(),
                         changed.has_row_after(),
@@ -226,7 +237,10 @@ result<visible_change> visible_part(contracts::visible_rows& visible, table_vers
                         std::move(forms.first),
                         std::move(forms.second),
                         changed.is_retirement(),
-                        std::move(other_key)};
+                        std::move(other_key),
+                        changed.created,
+                        std::move(anonymised),
+                        changed.anonymises()};
 }
 
 result<change_page> row_history(const query_context& context, const row_name& name,
@@ -249,7 +263,7 @@ result<change_page> row_history(const query_context& context, const row_name& na
     if (!read && read.error().code != errc::not_found) return read.error();
     if (!read || read->entries.empty()) return no_such_row(*table);
     const auto& entry = read->entries.front();
-    if (retires_only_key(entry.change)) {
+    if (is_internal(entry.change)) {
       next = read->next;
       continue;
     }
@@ -269,8 +283,9 @@ result<change_page> row_history(const query_context& context, const row_name& na
     collector.last().has_earlier_key = entry.change.key != key;
     next = !earlier_key.empty() && entry.place == entry.change.created ? change_place()
                                                                        : read->next;
-    if (const auto& departure = entry.change.rekey;
-        departure && entry.change.has_row_after() && options.follows_row) {
+    if (const auto& departure = entry.change.rekey; departure && entry.change.has_row_after()
+                                                    && !entry.change.anonymises()
+                                                    && options.follows_row) {
       earlier_key = departure->key;
       next = collector.last().other_key ? change_place{entry.place.height, departure->index}
                                         : change_place();
@@ -329,7 +344,7 @@ result<operation_trace> trace_operation(const query_context& context,
                                                             next, context.page_bytes));
     for (const auto& changed : read.changes) {
       const auto* table = context.rules->find_table(changed.table);
-      if (!table || retires_only_key(changed)) continue;
+      if (!table || is_internal(changed)) continue;
       contracts::visible_rows visible(context.rights, *table);
       if (!visible.has(changed)) continue;
       if (page_bytes > context.page_bytes) {
@@ -337,7 +352,7 @@ result<operation_trace> trace_operation(const query_context& context,
         continue;
       }
       auto& past = versions.try_emplace(table, context, *table).first->second;
-      TALLYMESH_TRY(auto part, visible_part(visible, past, changed, executed.height));
+      TALLYMESH_TRY(auto part, visible_part(context, visible, past, changed, executed.height));
       page_bytes += json_size(trace.changes.emplace_back(std::move(part)));
     }
     next = read.next;

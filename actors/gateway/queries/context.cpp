@@ -4,10 +4,10 @@
 #include "contracts/encryption/unreadable.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/conversion.hpp"
+#include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/floors.hpp"
 #include "contracts/execution/members.hpp"
 #include "contracts/json/json_in.hpp"
-#include "contracts/rows/placeholder.hpp"
 #include "contracts/rows/row.hpp"
 #include "messages/base/unicode.hpp"
 #include "storage/ledger/ledger.hpp"
@@ -132,14 +132,28 @@ value query_context::clear_value(const contracts::table& declared, const contrac
   const auto* ciphertext = stored.as<bytes>();
   if (ciphertext == nullptr || !is_ciphertext_size(type, ciphertext->size()))
     return unreadable(invalid);
-  if (static const auto erased = contracts::placeholder_ciphertext(); *ciphertext == erased)
-    return contracts::placeholder_of(type);
   const auto& found = data_key_of(*ciphertext);
   if (!found) return unreadable(no_key);
   const place where{node.chain, declared.full_name, type.name, key};
   auto clear = contracts::encryption::decrypt(value_key_of(*found, where, *ciphertext), where,
                                               type, *ciphertext);
   return clear ? std::move(*clear) : unreadable(invalid);
+}
+
+result<std::vector<std::string>> query_context::anonymised_in(const contracts::table& declared,
+                                                              change_place identity,
+                                                              bytes_view row) const {
+  const auto has = [&](const std::string& name) { return contracts::row_view(row).has(name); };
+  if (std::ranges::all_of(declared.personal,
+                          [&](auto number) { return has(declared.fields[number].name); }))
+    return std::vector<std::string>();
+  TALLYMESH_TRY(const auto guard,
+                node.ledger.tables.row(contracts::anonymised_rows_table,
+                                       contracts::guard_key(*rules, identity)));
+  if (!guard.row) return std::vector<std::string>();
+  auto names = contracts::guarded_fields(declared, *guard.row);
+  std::erase_if(names, has); // under the key of another owner, the row keeps its values
+  return names;
 }
 
 std::optional<account_id> query_context::author_of(change_place change) const {

@@ -57,6 +57,10 @@ public:
   /// force (contracts::row_conversion). Errors: those of table_store::row_at.
   result<storage::stored_row> row_at(const contracts::table& declared, bytes_view key,
                                      block_height height = UINT64_MAX) const;
+  /// The fields that the row with this identity has lost by now, as far as `row`, which is one
+  /// of its stored forms, lacks them.
+  result<std::vector<std::string>> anonymised_in(const contracts::table& declared,
+                                                 change_place identity, bytes_view row) const;
   /// The date before which the rows of the table retire (S42.2); empty if it has none.
   result<std::string> floor_of(const contracts::table& declared,
                                block_height height = UINT64_MAX) const;

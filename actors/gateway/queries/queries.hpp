@@ -59,6 +59,8 @@ struct visible_row {
   value_list key;
   value_map fields;
   row_change last_change{};
+  change_place identity{};
+  std::vector<std::string> anonymised{};
 };
 
 /// `height`: the row as it was after this block. Errors: not_found.
@@ -115,6 +117,9 @@ struct visible_change {
   bool is_retirement = false; ///< never in events
   /// Of a rekey, if the reader may see the row under that key, too.
   std::optional<value_list> other_key{};
+  change_place identity{};
+  std::vector<std::string> anonymised{}; ///< the fields that `after` has lost
+  bool anonymises = false;
 
   std::optional<api::key_values> old_key() const { return published_if(is_store); }
   std::optional<api::key_values> new_key() const { return published_if(!is_store); }
@@ -122,8 +127,13 @@ struct visible_change {
     return applies && other_key ? std::optional(api::key_values{*other_key}) : std::nullopt;
   }
 };
+/// Readers see an anonymising as one change: the second one, which stores the rest of the row.
+inline bool begins_anonymising(const change& changed) {
+  return changed.anonymises() && !changed.has_row_after();
+}
 /// `height`: of the change.
-result<visible_change> visible_part(contracts::visible_rows& visible, table_versions& versions,
+result<visible_change> visible_part(const query_context& context,
+                                    contracts::visible_rows& visible, table_versions& versions,
                                     const change& changed, block_height height);
 /// That of the operation, or the one that a migration has kept.
 inline const account_id& author_of_values(const change& changed, const receipt& cause) {

@@ -139,7 +139,8 @@ result<api::trace> get_trace(const call& handled) {
                            .migration = std::move(change.migration),
                            .before_form = std::move(change.before_form),
                            .after_form = std::move(change.after_form),
-                           .retired = if_set(change.is_retirement)});
+                           .retired = if_set(change.is_retirement),
+                           .anonymises = if_set(change.anonymises)});
   return out;
 }
 

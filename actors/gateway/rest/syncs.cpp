@@ -37,17 +37,11 @@ result<bool> is_erased(const query_context& context, const contracts::table& tab
 result<std::vector<std::string>> anonymised_fields(const query_context& context,
                                                    const contracts::table& table,
                                                    const value_map& row) {
-  const auto& tables = context.node.ledger.tables;
-  TALLYMESH_TRY(const auto stored, tables.row(table.full_name, *contracts::key_of(table, row)));
+  const auto key = contracts::key_of(table, row);
+  if (!key) return std::vector<std::string>();
+  TALLYMESH_TRY(const auto stored, context.node.ledger.tables.row(table.full_name, *key));
   if (!stored.row) return std::vector<std::string>();
-  const auto& anonymised = *context.rules->find_table(contracts::anonymised_rows_table);
-  const auto id =
-      contracts::key_of(anonymised, value_list{static_cast<std::int64_t>(stored.created.height),
-                                               std::int64_t{stored.created.index}});
-  TALLYMESH_TRY(const auto found, tables.row(anonymised.full_name, *id));
-  if (!found.row) return std::vector<std::string>();
-  return contracts::names_listed_in(
-      contracts::text_in(contracts::stored_row(*found.row), "fields"));
+  return context.anonymised_in(table, stored.created, *stored.row);
 }
 
 /// An empty map stands for a value that the process has left out, or that does not fit its
@@ -97,9 +91,8 @@ result<node::sync_state::stuck_entry> stuck_entry_of(const query_context& contex
   std::vector<std::string> lost_fields;
   for (const auto* values : {&row, &before}) {
     TALLYMESH_TRY(const bool was_erased, is_erased(context, *table, *values));
-    if (!was_erased) continue;
     TALLYMESH_TRY(const auto names, anonymised_fields(context, *table, *values));
-    if (names.empty()) return entry;
+    if (was_erased && names.empty()) return entry;
     lost_fields.insert(lost_fields.end(), names.begin(), names.end());
   }
   for (const auto& name : lost_fields)

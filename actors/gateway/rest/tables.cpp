@@ -25,7 +25,10 @@ result<row_query> row_query_in(const call& handled) {
 }
 
 api::row_entry published_row(visible_row row) {
-  api::row_entry entry{.key = {std::move(row.key)}, .row = {std::move(row.fields)}};
+  api::row_entry entry{.key = {std::move(row.key)},
+                       .row = {std::move(row.fields)},
+                       .identity = to_text(row.identity),
+                       .anonymised = if_any(std::move(row.anonymised))};
   auto& [place, time_ms, author] = row.last_change;
   if (place.height == 0) return entry;
   entry.last_change =
@@ -123,7 +126,10 @@ api::change_page change_list(change_page page, bool with_keys) {
                            .before_form = std::move(change.before_form),
                            .after_form = std::move(change.after_form),
                            .old_key = change.old_key(),
-                           .new_key = change.new_key()});
+                           .new_key = change.new_key(),
+                           .identity = to_text(change.identity),
+                           .anonymised = if_any(std::move(change.anonymised)),
+                           .anonymises = if_set(change.anonymises)});
     if (auto* key = change.key.as<value_list>();
         key != nullptr && (with_keys || change.has_earlier_key))
       out.changes.back().key = api::key_values{std::move(*key)};
@@ -194,7 +200,8 @@ result<api::table_list> get_tables(const call& handled) {
                     .fields = types_of(table.fields),
                     .defaults = defaults_of(table),
                     .label = label_of(table.labels),
-                    .labels = part_labels_of(table.labels)});
+                    .labels = part_labels_of(table.labels),
+                    .personal = if_any(names_of(table.personal))});
     for (const auto& index : table.indexes)
       list.back().indexes.push_back(names_of(index));
     for (const auto* references : {&table.references, &table.sql.references})
@@ -239,6 +246,8 @@ result<api::row_entry> get_one_row(const call& handled) {
   if (with_last_change) {
     TALLYMESH_TRY(row.last_change, attribute(context, row.last_change.place));
   }
+  for (const auto& name : row.anonymised)
+    put(row.fields, name, value());
   auto entry = published_row(std::move(row));
   TALLYMESH_TRY(entry.form, form_at(context, handled.path[0], height));
   return entry;

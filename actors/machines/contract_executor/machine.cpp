@@ -366,9 +366,8 @@ private:
 
   bool is_erased(const named_row& row) const {
     return row.key
-           && contracts::erased_height(*in_force_, tables_.newer, tables_.below, row.table,
-                                       *row.key)
-                  != 0;
+           && contracts::has_lost_values(*in_force_, tables_.newer, tables_.below, row.table,
+                                         *row.key);
   }
 
   /// Whether the arguments can have values of a row that was erased. The rows of an action are

@@ -333,9 +333,7 @@ private:
     const auto number = contracts::number_in(x.row, "number");
     TALLYMESH_TRY(const auto has_previous, has_sibling(x, number - 1));
     TALLYMESH_TRY(const auto has_next, has_sibling(x, number + 1));
-    const auto* fields = find(x.row, "fields");
-    const erasure_place place{number, !has_previous, !has_next, fields ? fields->to_text() : "",
-                              syncs};
+    const erasure_place place{number, !has_previous, !has_next, syncs};
     const auto keys = place.bind(signer_for(context_, x.row));
     auto out = operation_on(x, "attest");
     if (!syncs.empty()) put(out.arguments, "syncs", syncs);

@@ -53,7 +53,12 @@ public:
     known_operations_ += moment.positions.size();
     moments_.emplace(all.front().height, std::move(moment));
     for (const auto& each : all) {
-      histories_[{each.table, each.key, each.only_row}] = contract_executor::history_of(each);
+      auto history = contract_executor::history_of(each);
+      const auto distinction = each.is_earlier_key ? each.identity
+                               : history.through.covers_earlier_orders()
+                                   ? std::nullopt
+                                   : std::optional(each.before);
+      histories_[{each.table, each.key, distinction}] = std::move(history);
       auto& last = orders_[{each.table, each.key}];
       if (std::tie(last.height, last.position) < std::tie(each.height, each.position))
         last = each;
@@ -141,7 +146,7 @@ private:
   std::multimap<std::pair<node_index, std::uint64_t>, deferred_batch> deferred_; ///< by batch
   std::set<own_id> origins_;
   std::map<std::pair<std::string, bytes>, erasure> orders_;
-  /// By table, key and erasure::only_row. The last order covers the earlier ones.
+  /// By table, key and a place that is equal only if the later order covers the earlier one.
   std::map<std::tuple<std::string, bytes, std::optional<change_place>>, storage::history_cursor>
       histories_;
   std::map<block_height, moment> moments_;

@@ -3,6 +3,7 @@ return {
   contract = "people", version = 1,
   tables = { persons = {
     key = { "id" }, fields = { id = text{max=16}, name = text{max=64}, phone = optional(text{max=20}) },
+    personal = { "name", "phone" },
     read = { "anyone" }, store = { "hq" }, erase = { "hq" },
   } },
 }

@@ -94,6 +94,7 @@ private:
   field& plain_field(table& owner, const std::string& path, const std::string& name) const;
   void read_defaults(table& into, const std::string& path);
   void read_counters(table& into, const std::string& path);
+  void read_personal(table& into, const std::string& path);
   void read_retention(table& into, const std::string& path);
   void check_currencies(const table& owner, const std::string& path) const;
   void read_renames(table& into, const std::string& path);
@@ -737,10 +738,10 @@ table declaration_parser::read_table(const std::string& contract_name,
     fail("tables",
          in_quotes(name) + " is no table name: use a-z, 0-9 and _, at most 64, a letter first");
   need_table(path, example);
-  only(path, {"key",         "fields",  "index",   "unique",  "references", "check",
-              "hide",        "read",    "store",   "delete",  "erase",      "distribute",
-              "settles",     "migrate", "label",   "labels",  "defaults",   "counters",
-              "append_only", "renamed", "aliases", "dropped", "sql",        "retire"},
+  only(path, {"key",     "fields", "index",    "unique",   "references",  "check",   "hide",
+              "read",    "store",  "delete",   "erase",    "distribute",  "settles", "migrate",
+              "label",   "labels", "defaults", "counters", "append_only", "renamed", "aliases",
+              "dropped", "sql",    "retire",   "personal"},
        example);
   table table{.name = name, .full_name = contract_name + "." + name};
   with("fields", [&] { table.fields = read_fields(path + ".fields"); });
@@ -781,6 +782,7 @@ table declaration_parser::read_table(const std::string& contract_name,
   with("migrate", [&] { read_migration(table, path + ".migrate"); });
   with("defaults", [&] { read_defaults(table, path + ".defaults"); });
   with("counters", [&] { read_counters(table, path + ".counters"); });
+  with("personal", [&] { read_personal(table, path + ".personal"); });
   with("append_only", [&] { table.is_append_only = read_flag(path + ".append_only"); });
   with("retire", [&] { read_retention(table, path + ".retire"); });
   read_renames(table, path);
@@ -835,6 +837,30 @@ void declaration_parser::read_counters(table& into, const std::string& path) {
     if (!field.is_exact_number()) fail(path, name + " is neither an int64 nor a decimal");
     into.counters.push_back(static_cast<field_number>(&field - into.fields.data()));
   }
+}
+
+/// Rights and `retire` depend only on fields of the key.
+void declaration_parser::read_personal(table& into, const std::string& path) {
+  if (lua_isnil(lua_, -1)) return;
+  for (const auto& name : text_list(path, max_fields, "personal = { \"name\", \"phone\" }")) {
+    const auto* found = into.find_field(name);
+    if (found == nullptr)
+      fail(path, "there is no field " + in_quotes(name) + " in this table's fields");
+    if (found->is_personal) fail(path, "names " + name + " twice; take one out");
+    const auto number = static_cast<field_number>(found - into.fields.data());
+    if (std::ranges::count(into.key, number) > 0)
+      fail(path,
+           "cannot name " + name + ", because it is in the key, which stays on the chain");
+    if (std::ranges::count(into.counters, number) > 0)
+      fail(path, "cannot name " + name + ", because it is a counter");
+    if (std::ranges::count(into.fields, name, &field::currency_in) > 0)
+      fail(path, "cannot name " + name + ", because it holds the currency of an amount");
+    auto& declared = into.fields[number];
+    declared.is_personal = true;
+    declared.is_required = !std::exchange(declared.optional, true);
+    into.personal.push_back(number);
+  }
+  std::ranges::sort(into.personal);
 }
 
 void declaration_parser::read_retention(table& into, const std::string& path) {

@@ -2,26 +2,26 @@
 // ../../README.md, "Erasing".
 #pragma once
 
-#include "messages/results/receipt.hpp"
+#include "messages/results/erasure.hpp"
 #include "storage/ledger/parts/ledger_part.hpp"
-
-#include <algorithm>
 
 namespace tallymesh::storage {
 
-/// Changes by operations up to this one are erased.
+/// What an order erases.
 struct erase_bound {
+  /// Of its operation. Results of the operations up to this one are erased, if they have read
+  /// the row.
   block_height height = 0;
   std::uint32_t position = 0;
-  std::optional<change_place> only_row{}; ///< only those with this change::created
-  std::vector<change_place> spared{};     ///< not those; ascending
+  erasure_reach reach{.before = {UINT64_MAX, 0}};
 
-  /// `changed`: of the erased key, in the block at this height.
-  bool covers(block_height changed_at, const change& changed) const {
-    return std::pair(changed_at, changed.position) <= std::pair(height, position)
-           && (!only_row || changed.created == *only_row)
-           && !std::ranges::binary_search(spared, changed.created);
+  /// `changed`: of the erased key, at this place.
+  bool covers(change_place place, const change& changed) const {
+    return std::pair(place.height, changed.position) <= std::pair(height, position)
+           && reach.covers(place, changed.created);
   }
+  /// Whether it erases all that earlier orders for its key do.
+  bool covers_earlier_orders() const { return !reach.is_earlier_key && reach.spared.empty(); }
 };
 /// A row whose history is being erased.
 struct history_cursor {

@@ -536,8 +536,9 @@ class RealNodes(WithProbe):
         answer = self.submit("erase", table="samples", key=[new], reason="asked", fields=["name", "day"])
         self.assertEqual(answer.get("result"), "done", answer)
         self.assertEqual(changes(new, "after", "erased")[:3], [[{"id": new, "count": 3}, False], [None, True], [None, True]])
-        event = self.ask("events", table="shop.samples", after=f"{changes(new, 'height')[0][0]}-0", count=3)["events"][2]
-        self.assertEqual((event["kind"], event["key"], event["earlier_key"], event["anonymised"]), ("erase", None, [new], ["day", "name"]))
+        event = self.ask("events", table="shop.samples", after=f"{changes(new, 'height')[0][0]}-0", count=1)["events"][0]
+        self.assertEqual((event["kind"], event["key"], event["earlier_key"], event["anonymised"]), ("erase", [new], None, ["day", "name"]))
+        self.assertEqual(self.ask("get", table="shop.samples", key=[new]), {"id": new, "count": 3})
         self.assertEqual(self.submit("erase", table="samples", key=[new], reason="asked").get("result"), "done")
         self.assertIsNone(self.ask("get", table="shop.samples", key=[new]))
 

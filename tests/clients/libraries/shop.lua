@@ -4,7 +4,7 @@ return {
   contract = "shop", version = 1,
   tables = {
     samples = {
-      key = { "id" },
+      key = { "id" }, personal = { "name", "day" },
       fields = {
         id = int64, name = optional(text{max=8}), count = optional(int64), percent = optional(int64{min=0, max=100}),
         price = optional(decimal{scale=2}), rate = optional(decimal{precision=6, scale=4}), fee = optional(decimal{scale=2, min=0, currency="CNY"}),

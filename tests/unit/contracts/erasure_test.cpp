@@ -1,6 +1,8 @@
 // Erasure orders on the chain: rights, recorded data, and the attestations of the nodes.
 #include "tests/unit/contracts/settlement_fixture.hpp"
 
+#include "contracts/execution/conversion.hpp"
+#include "contracts/execution/engine.hpp"
 #include "contracts/execution/test_runner.hpp"
 
 namespace erasure_tests {
@@ -159,56 +161,75 @@ local function ada(t)
   t.store("bills", { id = 7, person = 1 })
 end
 local function order(name, fields) return { table = name, key = { 1 }, fields = fields, reason = "asked" } end
+local function person(row) return { table = "persons", row = row } end
 return { contract = "people", version = 1, tables = {
   persons = { key = {"id"}, unique = { {"code"} }, defaults = { mail = "none" }, read = all, store = all, delete = all, erase = {"level1"},
+    personal = { "name", "code", "mail", "born" },
     fields = { id = int64, name = text{max=40, min=3}, code = text{max=12}, mail = optional(text{max=40}), born = date, city = text{max=9} } },
   bills = { key = {"id"}, fields = { id = int64, person = int64 }, references = { { fields = {"person"}, table = "persons" } },
-    append_only = true, read = all, store = all },
-  notes = { key = {"id"}, fields = { id = int64, body = text{max=9} }, read = {"author"}, store = all, erase = all } },
+    append_only = true, read = all, store = all, delete = all, erase = all },
+  payments = { key = {"id"}, fields = { id = int64, payer = text{max=9}, amount = int64 }, personal = { "payer" }, append_only = true,
+    check = function(row) return row.payer ~= nil end, read = all, store = all, erase = all } },
   tests = {
     ["a referenced row stays without the fields"] = function(t)
       ada(t)
       t.run("erase", order("persons", { "name", "mail", "born" }))
       local row = t.get("persons", 1)
-      assert(row.name == "***" and row.mail == nil and row.born == "1970-01-01" and row.city == "London")
+      assert(row.name == nil and row.mail == nil and row.born == nil and row.code == "A-1" and row.city == "London")
     end,
-    ["unique fields get distinct placeholders"] = function(t)
+    ["unique fields of several rows can be missing, and their values are free again"] = function(t)
       ada(t)
       t.store("persons", { id = 2, name = "Bob", code = "B-2", born = "1900-01-01", city = "York" })
       t.run("erase", order("persons", { "code" }))
       t.run("erase", { table = "persons", key = { 2 }, fields = { "code" }, reason = "asked" })
-      assert(t.get("persons", 1).code ~= "A-1" and t.get("persons", 2).code ~= "B-2")
+      t.store("persons", { id = 3, name = "Eve", code = "A-1", born = "1900-01-01", city = "York" })
     end,
     ["the fields take no value again, also after a second order"] = function(t)
       ada(t)
       t.run("erase", order("persons", { "mail" }))
       t.run("erase", order("persons", { "name" }))
-      t.refused("wrong_state", "store", { table = "persons", row = { id = 1, mail = "ada@x" } })
-      t.refused("wrong_state", "store", { table = "persons", row = { id = 1, name = "Ada" } })
-      t.store("persons", { id = 1, name = "***", city = "Paris" })
+      t.refused("wrong_state", "store", person{ id = 1, mail = "ada@x" })
+      t.refused("wrong_state", "store", person{ id = 1, name = "Ada" })
+      t.store("persons", { id = 1, name = "", city = "Paris" })
+      assert(t.get("persons", 1).name == nil and t.get("persons", 1).city == "Paris")
+    end,
+    ["only anonymising takes a required value away"] = function(t)
+      ada(t)
+      t.refused("missing_field", "store", person{ id = 1, name = none })
+      t.refused("missing_field", "store", person{ id = 2, code = "B-2", born = "1900-01-01", city = "York" })
     end,
     ["a new key brings no value back"] = function(t)
       t.as("clerk@hq", "level1")
       t.store("persons", { id = 1, name = "Ada", code = "A-1", born = "1815-12-10", city = "London" })
-      t.run("erase", order("persons", { "name" }))
+      t.run("erase", order("persons", { "name", "mail" }))
       t.refused("wrong_state", "rekey", { table = "persons", key = { 1 }, row = { id = 2, name = "Ada" } })
       t.run("rekey", { table = "persons", key = { 1 }, row = { id = 2 } })
-      t.refused("wrong_state", "store", { table = "persons", row = { id = 2, name = "Ada" } })
+      t.refused("wrong_state", "store", person{ id = 2, name = "Ada" })
+      assert(t.get("persons", 2).mail == nil)
     end,
-    ["it needs the right to erase, and fields outside of the key"] = function(t)
+    ["a delete and a store in one transaction keep the guard, and add no default"] = function(t)
       ada(t)
-      t.refused("malformed_arguments", "erase", order("persons", { "id" }))
+      t.run("erase", order("persons", { "name", "mail" }))
+      t.transaction{ { action = "delete", arguments = { table = "persons", key = { 1 } } },
+                     { action = "store", arguments = person{ id = 1, code = "A-2", born = "1815-12-10", city = "Paris" } } }
+      assert(t.get("persons", 1).mail == nil)
+      t.refused("wrong_state", "store", person{ id = 1, name = "Ada" })
+    end,
+    ["it needs the right to erase, and personal fields"] = function(t)
+      ada(t)
+      t.refused("forbidden", "erase", order("persons", { "id" }))
+      t.refused("forbidden", "erase", order("persons", { "city" }))
+      t.refused("forbidden", "erase", { table = "bills", key = { 7 }, fields = { "person" }, reason = "asked" })
       t.refused("unknown_field", "erase", order("persons", { "phone" }))
       t.as("clerk@coop", "level2")
       t.refused("forbidden", "erase", order("persons", { "name" }))
     end,
-    ["it does not take over the rights of the author"] = function(t)
+    ["neither a check nor append_only prevents it, and the amount stays"] = function(t)
       t.as("clerk@hq", "level1")
-      t.store("notes", { id = 1, body = "mine" })
-      t.transaction{ { action = "store", arguments = { table = "notes", row = { id = 2, body = "mine" } } },
-                     { action = "erase", arguments = { table = "notes", key = { 2 }, fields = { "body" }, reason = "asked" } } }
-      t.as("other@hq", "level1")
-      t.refused("forbidden", "erase", order("notes", { "body" }))
+      t.store("payments", { id = 1, payer = "Ada", amount = 5000 })
+      t.refused("forbidden", "erase", order("payments", { "amount" }))
+      t.run("erase", order("payments", { "payer" }))
+      assert(t.get("payments", 1).payer == nil and t.get("payments", 1).amount == 5000)
     end } })",
                                  "people");
   BOOST_TEST_REQUIRE(tests.has_value(), tests.error().context);
@@ -216,6 +237,69 @@ return { contract = "people", version = 1, tables = {
     const auto ended = (*tests)->run(sentence);
     BOOST_TEST(ended.ok(), sentence << ": " << ended.text);
   }
+}
+
+namespace {
+
+/// `fields`: beside the key. `rest`: further entries of the table.
+result<contracts::contract> people(int version, const std::string& fields,
+                                   const std::string& rest) {
+  return contracts::parse("return { contract = 'people', version = " + std::to_string(version)
+                              + ", tables = { persons = { key = {'id'}, fields = { id = int64, "
+                              + fields + " }, " + rest + " } } }",
+                          "people.lua");
+}
+
+} // namespace
+
+BOOST_AUTO_TEST_CASE(fields_on_which_others_depend_cannot_be_personal) {
+  const std::string fields =
+      "n = int64, unit = text{max=3}, fee = decimal{scale=2, currency_in='unit'}";
+  BOOST_TEST(people(1, fields, "personal = {'n'}").has_value());
+  for (const auto* rest : {"personal = {'id'}", "personal = {'n'}, counters = {'n'}",
+                           "personal = {'unit'}", "personal = {'x'}", "personal = {'n', 'n'}"})
+    BOOST_TEST(!people(1, fields, rest).has_value(), rest);
+}
+
+BOOST_AUTO_TEST_CASE(no_version_ends_a_guard_or_relies_on_filling_a_personal_field) {
+  const auto now = people(1, "tel = text{max=9}, city = text{max=9}",
+                          "personal = {'tel'}, renamed = { phone = 'tel' }")
+                       .value();
+  const auto accepts = [&](const std::string& fields, const std::string& rest) {
+    const auto next = people(2, "city = text{max=9}, " + fields, rest).value();
+    return contracts::erasure::check_upgrade(now, next).has_value();
+  };
+  const std::string tel = "tel = text{max=9}, ", renamed = "renamed = { phone = 'tel' }, ",
+                    migrate = "migrate = { from = 1, row = function(old) return old end }, ";
+  BOOST_TEST(accepts(tel, renamed + migrate + "personal = {'tel', 'city'}"));
+  BOOST_TEST(accepts("", ""));
+  BOOST_TEST(!accepts(tel, renamed));
+  BOOST_TEST(!accepts(tel, "personal = {'tel'}"));
+  BOOST_TEST(
+      accepts(tel + "mail = optional(text{max=9})", renamed + "personal = {'tel', 'mail'}"));
+  BOOST_TEST(!accepts(tel + "mail = text{max=9}", renamed + "personal = {'tel', 'mail'}"));
+  BOOST_TEST(!accepts(tel + "mail = optional(text{max=9})",
+                      renamed + migrate + "personal = {'tel', 'mail'}"));
+}
+
+BOOST_AUTO_TEST_CASE(a_migration_does_not_fill_an_anonymised_field) {
+  const std::string source =
+      R"(return { contract = "people", version = 2, tables = { persons = { key = {"id"},
+    fields = { id = int64, tel = text{max=9} }, personal = {"tel"}, renamed = { phone = "tel" },
+    migrate = { from = 1, row = function(old) return { id = old.id, tel = "+" .. (old.phone or "none") } end } } } })";
+  const contracts::contract_entry version{
+      .declared = contracts::parse(source, "people.lua").value(), .source = source};
+  const auto& table = version.declared.tables.front();
+  contracts::engine code;
+  const auto tel_of = [&](const value_map& row) {
+    std::uint64_t gas = 10'000'000;
+    const auto converted = contracts::convert_row(&code, version, table, true,
+                                                  *key_of(table, row), encode(row), gas);
+    BOOST_TEST_REQUIRE(converted.has_value());
+    return contracts::row_view(*converted).value_of("tel");
+  };
+  BOOST_TEST((tel_of(make_row({{"id", n(1)}, {"phone", "86"}})) == value("+86")));
+  BOOST_TEST(tel_of(make_row({{"id", n(1)}})).is_null());
 }
 
 } // namespace erasure_tests

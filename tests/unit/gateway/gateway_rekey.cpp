@@ -1,6 +1,9 @@
 // A row keeps its identity when its key changes: its values, history, author and erasure.
 #include "gateway_fixture.hpp"
 
+#include "contracts/execution/row_keys.hpp"
+#include "messages/results/table_page.hpp"
+
 namespace gateway_rekey_tests {
 
 using namespace tallymesh;
@@ -15,11 +18,13 @@ local own = party_in("site", { h = "hq", c = "coop" })
 local all = { "level1" }
 return { contract = "crm", version = 1, tables = {
   people = { key = {"id"}, read = all, store = all, delete = all, erase = { boss }, unique = { {"name"} },
-             defaults = { kind = "new" },
+             defaults = { kind = "new" }, personal = { "name" },
              fields = { id = text{max=8}, name = text{max=20}, kind = optional(text{max=8}) } },
   sited = { key = {"site", "id"}, fields = { site = text{max=1}, id = text{max=8}, name = text{max=20} },
             read = { boss, own }, store = { boss, own }, delete = { boss, own } },
-  cards = { key = {"site"}, fields = { site = text{max=1} }, read = all, store = all, delete = all, erase = { own } },
+  drafts = { key = {"id"}, fields = { id = text{max=8}, name = text{max=20} }, personal = { "name" },
+             read = { "author" }, store = all, erase = { boss } },
+  cards = { key = {"site"}, fields = { site = text{max=1}, name = text{max=20} }, read = all, store = all, delete = all, erase = { own } },
   badges = { key = {"site"}, fields = { site = text{max=1}, pin = text{max=20} }, hide = { pin = { boss, own } },
              read = all, store = all, delete = all },
 } })";
@@ -37,6 +42,12 @@ std::string rekey(const std::string& id, const std::string& new_id) {
 }
 std::string erase(const std::string& id) {
   return step("erase", "people", R"("key":[")" + id + R"("],"reason":"asked")");
+}
+std::string anonymise(const std::string& id, const std::string& table = "people") {
+  return step("erase", table, R"("key":[")" + id + R"("],"fields":[],"reason":"asked")");
+}
+std::string remove(const std::string& id) {
+  return step("delete", "people", R"("key":[")" + id + "\"]");
 }
 std::string rekey_to_site(const std::string& old_site, const std::string& new_site) {
   return step("rekey", "sited",
@@ -67,7 +78,7 @@ struct crm : test_gateway {
   }
 
   /// The oldest first, read in pages of one: "+1a" stores the name a under the key 1, "-1"
-  /// deletes, "?" is erased.
+  /// deletes, "?" is erased, "!" anonymises, and "_" stores an anonymised row.
   std::string history(const std::string& key, const std::string& query = "",
                       const std::string& table = "crm.people",
                       const std::string& token = operator_token) {
@@ -87,9 +98,29 @@ struct crm : test_gateway {
     const auto* after = change.if_contains("after");
     return (text_of(change, "action") == "store" ? "+" : "-")
            + (key ? std::string(key->at(0).as_string()) : asked_key.substr(0, 1))
-           + (change.contains("erased")     ? "?"
-              : after && after->is_object() ? text_of(*after, "name")
-                                            : "");
+           + (change.contains("erased")       ? "?"
+              : change.contains("anonymises") ? "!"
+              : change.contains("anonymised") ? "_"
+              : after && after->is_object()   ? text_of(*after, "name")
+                                              : "");
+  }
+
+  std::string identity(const std::string& key) {
+    return text_of(get("/v1/tables/crm.people/rows/" + key).json(), "identity");
+  }
+
+  /// A node that fetches old blocks has only the tables to tell what must be missing in them.
+  void check_that_the_tables_tell_what_is_erased() {
+    const contract_executor::ledger_tables tables(*node.ledger, [](const error&) {});
+    for (block_height height = 1; height <= node.ledger->head()->height; ++height) {
+      const auto block = node.ledger->blocks.execution_of(height).value();
+      for (std::uint32_t index = 0; const auto& each : block.changes) {
+        const change_place place{height, index++};
+        BOOST_TEST(contracts::row_keys::is_erased(*node.rules, tables, each, place)
+                       == (each.before_erased || each.after_erased),
+                   to_text(place));
+      }
+    }
   }
 
   std::string events(const std::string& token = operator_token) {
@@ -113,7 +144,9 @@ BOOST_FIXTURE_TEST_SUITE(gateway_rekey, crm)
 BOOST_AUTO_TEST_CASE(the_row_keeps_its_values_and_a_null_gets_no_default) {
   apply({store("1", "a"), step("store", "people", R"("row":{"id":"1","kind":null})"),
          rekey("1", "2")});
-  BOOST_TEST(rows() == R"([{"key":["2"],"row":{"id":"2","name":"a"}}])");
+  BOOST_TEST(rows()
+             == R"([{"key":["2"],"row":{"id":"2","name":"a"},"identity":")" + identity("2")
+                    + "\"}]");
 }
 
 BOOST_AUTO_TEST_CASE(rows_swap_their_keys_in_one_transaction) {
@@ -206,9 +239,105 @@ BOOST_AUTO_TEST_CASE(an_erasure_by_the_old_key_must_say_that_it_means_deleted_ro
   BOOST_TEST(history("1") == "+1? -1? +1a -1");
 }
 
-BOOST_AUTO_TEST_CASE(a_new_key_gives_its_author_no_right_to_erase) {
-  apply({step("store", "cards", R"("row":{"site":"c"})")});
-  BOOST_TEST(run(step("rekey", "cards", R"("key":["c"],"row":{"site":"h"})")) == "forbidden");
+BOOST_AUTO_TEST_CASE(an_erasure_leaves_the_history_under_another_owner_and_says_so) {
+  apply({step("store", "cards", R"("row":{"site":"c","name":"a"})"),
+         step("rekey", "cards", R"("key":["c"],"row":{"site":"h","name":"b"})"),
+         step("erase", "cards", R"("key":["h"],"reason":"asked")")});
+  BOOST_TEST(history("h", "", "crm.cards") == "+ca -c +h? -h?");
+  BOOST_TEST(has(events(), R"("omitted":[{"owner":"c","count":1}])"));
+  check_that_the_tables_tell_what_is_erased();
+}
+
+BOOST_AUTO_TEST_CASE(the_former_owner_of_a_row_erases_its_own_part) {
+  apply({step("store", "cards", R"("row":{"site":"h","name":"a"})"),
+         step("rekey", "cards", R"("key":["h"],"row":{"site":"c","name":"b"})"),
+         step("erase", "cards", R"("key":["h"],"reason":"asked")")});
+  BOOST_TEST(history("c", "", "crm.cards") == "+h? -h? +cb");
+  BOOST_TEST(has(events(), R"("earlier_key":["h"])"));
+  BOOST_TEST(has(events(), R"("omitted":[{"owner":"c","count":1}])"));
+  check_that_the_tables_tell_what_is_erased();
+}
+
+BOOST_AUTO_TEST_CASE(anonymising_is_one_change_of_the_same_row_after_its_orders) {
+  apply({store("1", "SECRET"), rekey("1", "2")});
+  const auto before = identity("2");
+  apply({anonymise("2")});
+  BOOST_TEST(history("2") == "+1? -1? +2? +2!");
+  BOOST_TEST(json::serialize(get("/v1/tables/crm.people/rows/2").json().at("row"))
+             == R"({"id":"2","kind":"new","name":null})");
+  BOOST_TEST(has(rows(), R"("identity":")" + before + R"(","anonymised":["name"])"));
+  const auto all = events();
+  BOOST_TEST(!has(all, "SECRET"));
+  const auto order =
+      all.find(R"("earlier_key":["1"],"identity":")" + before + R"(","anonymised":["name"])");
+  BOOST_TEST(order < all.find(R"("anonymises":true)"));
+  BOOST_TEST(has(all, R"("anonymises":true)"));
+  BOOST_TEST(!has(all, R"("table":"crm.people","key":["2"],"action":"delete")"));
+}
+
+BOOST_AUTO_TEST_CASE(a_snapshot_has_the_identity_and_the_guard) {
+  apply({store("1", "a"), anonymise("1")});
+  const auto answer =
+      get("/v1/tables/crm.people/snapshot?at=" + std::to_string(node.ledger->head()->height));
+  const auto page = decode<table_page>(as_bytes(answer.get().body));
+  BOOST_TEST_REQUIRE(page.has_value(), answer.get().body);
+  BOOST_TEST(to_text(page->rows.at(0).identity) == identity("1"));
+  BOOST_TEST(page->rows.at(0).anonymised == std::vector<std::string>{"name"});
+}
+
+BOOST_AUTO_TEST_CASE(an_anonymised_row_keeps_its_author) {
+  BOOST_TEST(run(step("store", "drafts", R"("row":{"id":"1","name":"a"})"), reader_token)
+             == "done");
+  apply({anonymise("1", "drafts")});
+  BOOST_TEST(get("/v1/tables/crm.drafts/rows/1", reader_token).get().status == 200u);
+  BOOST_TEST(get("/v1/tables/crm.drafts/rows/1").get().status == 404u);
+  BOOST_TEST(has(events(reader_token), "event: erase"));
+}
+
+BOOST_AUTO_TEST_CASE(later_changes_stay_until_a_later_erasure_reaches_all_keys) {
+  apply({store("1", "a"), rekey("1", "2"), anonymise("2"),
+         step("store", "people", R"("row":{"id":"2","kind":"old"})"), rekey("2", "1"),
+         rekey("1", "3")});
+  BOOST_TEST(history("3") == "+1? -1? +2? +2! +2_ -2 +1_ -1 +3_");
+  check_that_the_tables_tell_what_is_erased();
+  apply({erase("3")});
+  BOOST_TEST(history("3") == "+1? -1? +2? +2? +2? -2? +1? -1? +3? -3?");
+  check_that_the_tables_tell_what_is_erased();
+}
+
+BOOST_AUTO_TEST_CASE(an_order_that_spares_an_anonymised_row_does_not_reveal_its_history) {
+  apply({store("1", "SECRET"), anonymise("1"), rekey("1", "2"), store("1", "b"), erase("1")});
+  BOOST_TEST(history("2") == "+1? +1! -1 +2_");
+  BOOST_TEST(has(events(), R"("spared":[")" + identity("2") + "\"]"));
+  check_that_the_tables_tell_what_is_erased();
+}
+
+BOOST_AUTO_TEST_CASE(a_delete_and_a_store_are_the_same_row_only_in_one_transaction) {
+  apply({store("1", "a"), anonymise("1")});
+  const auto first = identity("1");
+  BOOST_TEST(run(together(remove("1"), store("1", "a"))) == "wrong_state");
+  apply({together(remove("1"), step("store", "people", R"("row":{"id":"1"})"))});
+  BOOST_TEST(identity("1") == first);
+  apply({R"({"order":[[1],[2]],"steps":[)" + remove("1") + "," + store("1", "b") + "]}"});
+  BOOST_TEST(identity("1") != first);
+}
+
+BOOST_AUTO_TEST_CASE(a_store_under_the_key_that_a_row_has_left_is_a_new_row) {
+  apply({store("1", "a"), store("2", "b")});
+  const auto moved = identity("1");
+  apply({R"({"steps":[)" + rekey("1", "2") + "," + store("1", "c") + "," + remove("2") + "]}"});
+  BOOST_TEST(identity("2") == moved);
+  BOOST_TEST(identity("1") != moved);
+}
+
+BOOST_AUTO_TEST_CASE(a_refused_store_of_an_anonymised_row_is_erased_also_under_a_new_key) {
+  apply({store("1", "a"), anonymise("1"), rekey("1", "2")});
+  post(step("store", "people", R"("row":{"id":"2","name":"a"},"expect":"absent")"),
+       "?wait=finalized", "application/json");
+  const auto block = node.make_block();
+  executed(block);
+  BOOST_TEST((block->receipts.at(0).result == outcome::conflict));
+  BOOST_TEST(block->receipts.at(0).events_erased.has_value());
 }
 
 BOOST_AUTO_TEST_CASE(the_parts_of_a_transaction_say_so_in_their_events) {

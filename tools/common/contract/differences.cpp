@@ -53,6 +53,8 @@ declarations declared_by(const contracts::table& table) {
   }
   for (const auto number : table.counters)
     all[{"counter", table.fields[number].name}];
+  for (const auto number : table.personal)
+    all[{"personal field", table.fields[number].name}];
   for (const auto& [old, field] : table.renamed)
     all[{"rename of", old}] = field;
   for (const auto& [old, field] : table.aliases)

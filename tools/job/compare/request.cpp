@@ -103,7 +103,7 @@ result<configs::field_rule> rule_of(const json::value& rule, const contracts::fi
     out.values = values_of(rule);
   } else {
     out.trim = flag_at(rule, "trim");
-    if (!field.optional) out.blank = configs::blank_as::empty;
+    if (!field.takes_blank_as_null()) out.blank = configs::blank_as::empty;
   }
   return out;
 }

@@ -83,6 +83,7 @@ const json::value& row_of_change(const api::row_change& change) {
 
 const char* name_of_change(const api::row_change& change) {
   if (row_of_change(change).is_null()) return "erased";
+  if (change.anonymises) return "anonymised";
   if (change.migration) return "migration";
   if (change.action == "retire") return "retired";
   if (change.action != "store") return "delete";

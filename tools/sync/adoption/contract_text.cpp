@@ -111,17 +111,18 @@ std::string entry_line(std::string_view name, const std::string& content) {
 /// These entries of a table are written from its draft.
 constexpr std::string_view drafted_entries[] = {
     "key",     "fields",  "index", "unique", "defaults", "counters", "append_only",
-    "renamed", "aliases", "sql",   "label",  "labels",   "dropped"};
+    "renamed", "aliases", "sql",   "label",  "labels",   "dropped",  "personal"};
 
 std::string declarations_of(const table_draft& table, const std::string& head) {
   std::string text, fields, labels;
   const auto add = [&](std::string_view name, bool is_needed, const std::string& content) {
     if (is_needed) text += entry_line(name, content);
   };
-  name_list defaults, aliases, sql;
+  name_list defaults, personal, aliases, sql;
   for (const auto& field : table.fields) {
     fields += item_indent + lua_key(field.type.name) + lua_type(field, head)
               + (field.comment.empty() ? "," : ", " + lua_comment(field.comment)) + "\n";
+    if (field.is_personal) personal.push_back(field.type.name);
     if (!field.type.default_value.is_null())
       defaults.push_back(lua_key(field.type.name) + lua_value(field.type.default_value));
   }
@@ -151,6 +152,7 @@ std::string declarations_of(const table_draft& table, const std::string& head) {
   add("fields", true, "{\n" + fields + entry_indent + "}");
   add("defaults", !defaults.empty(), "{ " + joined(defaults) + " }");
   add("counters", !table.counters.empty(), lua_list(table.counters));
+  add("personal", !personal.empty(), lua_list(personal));
   add("unique", !table.unique.empty(), "{ " + join(table.unique, lua_list) + " }");
   add("index", !table.indexes.empty(), "{ " + join(table.indexes, lua_list) + " }");
   add("labels", !labels.empty(), "{\n" + labels + entry_indent + "}");
@@ -160,6 +162,16 @@ std::string declarations_of(const table_draft& table, const std::string& head) {
   return text;
 }
 
+const std::string erasers_start = "\nlocal erasers = ",
+                  owning_erasers_start = "\nlocal function owning_erasers(field)";
+
+/// Empty unless the head of the file says who erases.
+std::string erase_entry(const table_draft& table, const std::string& head) {
+  if (table.has_owner && head.find(owning_erasers_start) != head.npos)
+    return " erase = owning_erasers(" + lua_string(table.key.front()) + "),";
+  return head.find(erasers_start) != head.npos ? " erase = erasers," : "";
+}
+
 std::string table_text(const table_draft& table, const std::string& head) {
   auto text = table_indent + lua_key(table.name) + "{\n";
   for (const auto& comment : table.comments)
@@ -167,8 +179,8 @@ std::string table_text(const table_draft& table, const std::string& head) {
   const auto writers =
       table.has_owner ? "owners(" + lua_string(table.key.front()) + ")" : "writers";
   return text + declarations_of(table, head) + entry_indent + "read = readers, store = "
-         + writers + (table.is_append_only ? "" : ", delete = " + writers) + ", erase = "
-         + (table.has_owner ? writers : "erasers") + ",\n" + table_indent + "},\n";
+         + writers + (table.is_append_only ? "" : ", delete = " + writers) + ","
+         + erase_entry(table, head) + "\n" + table_indent + "},\n";
 }
 
 /// The lines of a table's block, with the drafted entries replaced. An entry ends where the
@@ -236,6 +248,9 @@ table_draft draft_of(const contracts::table& declared) {
                     declared.is_dropped};
   for (const auto* field : in_declared_order(declared.fields)) {
     auto& drafted = table.fields.emplace_back(field_draft{*field});
+    drafted.type.optional = !field->needs_value();
+    drafted.type.is_required = false;
+    drafted.is_personal = std::exchange(drafted.type.is_personal, false);
     if (const auto* encrypted = declared.find_encrypted(field->name))
       drafted.readers =
           "{ " + join(encrypted->readers, std::bind_front(lua_reader, std::cref(declared)))
@@ -265,8 +280,10 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
         "local readers = "
       + lua_list(rights.readers.empty() ? name_list{"anyone"} : rights.readers)
       + "\nlocal writers = "
-      + lua_list(rights.only_account.empty() ? rights.writers : name_list{rights.only_account})
-      + "\nlocal erasers = " + lua_list({rights.adopter}) + "\n";
+      + lua_list(rights.only_account.empty() ? rights.writers : name_list{rights.only_account});
+  auto erasers = rights.erasers;
+  const bool owners_erase = std::erase(erasers, row_owners) > 0;
+  text += (erasers.empty() ? "" : erasers_start + lua_list(erasers)) + "\n";
   if (any_field([](const field_draft& field) { return field.type.is_encrypted; }))
     text += "local key_holders = "
             + lua_list(rights.readers.empty() ? rights.writers : rights.readers)
@@ -275,11 +292,15 @@ std::string contract_text(const std::string& name, const std::vector<table_draft
       owned != tables.end()) {
     const bool are_numbers =
         table_draft(*owned).find(owned->key.front())->type.kind == field_kind::int64;
-    text += "local function owners(field) -- who writes a row, by the value of this field\n  "
-            "return { "
-            + join(
-                rights.unlimited, [](const auto& node) { return lua_string(node) + ", "; }, "")
-            + "party_in(field" + lua_owners(rights.owners, are_numbers) + ") }\nend\n";
+    const auto with_owner = [&](const name_list& others) {
+      return "\n  return { "
+             + join(
+                 others, [](const auto& node) { return lua_string(node) + ", "; }, "")
+             + "party_in(field" + lua_owners(rights.owners, are_numbers) + ") }\nend";
+    };
+    text += "local function owners(field) -- who writes a row, by the value of this field"
+            + with_owner(rights.unlimited)
+            + (owners_erase ? owning_erasers_start + with_owner(erasers) : "") + "\n";
   }
   text += '\n';
   for (const auto& named : named_types)

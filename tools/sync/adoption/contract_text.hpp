@@ -9,9 +9,10 @@ namespace tallymesh::tally::sync {
 using name_list = std::vector<std::string>;
 
 struct field_draft {
-  contracts::field type;
+  contracts::field type; ///< as it is declared, so not optional for being personal
   std::string readers = "key_holders"; ///< in Lua, if it is encrypted
   std::string comment{};
+  bool is_personal = false;
 };
 
 /// A foreign key that only the databases enforce.
@@ -42,8 +43,11 @@ struct table_draft {
 
 table_draft draft_of(const contracts::table& declared);
 
+/// Among the erasers: the party that a row's key names.
+constexpr std::string_view row_owners = "owners";
+
 struct rights_draft {
-  std::string adopter;         ///< a node
+  name_list erasers;           ///< empty: no one; can have `row_owners`
   name_list readers;           ///< empty: anyone
   name_list writers;           ///< all nodes that write
   name_list unlimited;         ///< those that also write the rows of other owners

@@ -103,6 +103,8 @@ struct version_drafter {
         type = std::move(*wider);
         has_changed = true;
       }
+      if (choices.personal.has(listed.local, column))
+        has_changed = !std::exchange(table.find(field)->is_personal, true) || has_changed;
       if (now == nullptr)
         has_changed =
             !std::exchange(type.optional, true) || has_changed; // old rows keep their values
@@ -127,6 +129,7 @@ struct version_drafter {
       type.optional = true;
       type.default_value = {};
       name_column(table, type.name, column);
+      choose_personal(table, *added, present, *present.find(column), catalog, choices);
     }
     return has_changed ? std::optional(std::move(table)) : std::nullopt;
   }

@@ -322,6 +322,8 @@ result<void> column_choices::check_used() const {
   TALLYMESH_CHECK(types.check_used("--type"));
   TALLYMESH_CHECK(encrypted.check_used("--encrypt"));
   TALLYMESH_CHECK(cleaned.check_used("--cleaned"));
+  std::ignore = personal.has("none"); // it needs no column
+  TALLYMESH_CHECK(personal.check_used("--personal"));
   return counters.check_used("--counters");
 }
 
@@ -410,13 +412,65 @@ result<std::optional<contracts::field>> chosen_type(const std::string& table,
                                            + name);
 }
 
-result<field_draft*> add_field(table_draft& table, const local_table& present,
-                               const local_column& column, const catalog_view& catalog,
-                               const column_choices& choices) {
-  const bool is_link = std::ranges::any_of(catalog.foreign_keys, [&](const foreign_key& key) {
+static bool refers_to_other_row(const local_table& present, const local_column& column,
+                                const catalog_view& catalog) {
+  return std::ranges::any_of(catalog.foreign_keys, [&](const foreign_key& key) {
     return key.child_table == present.sql_name
            && std::ranges::count(key.parts, column.name, &foreign_key::part::child) > 0;
   });
+}
+
+static bool has_any_word(const std::string& name,
+                         std::initializer_list<std::string_view> words) {
+  const auto parts = parts_of_name(name);
+  return std::ranges::any_of(words, [&](std::string_view word) {
+    const bool is_latin = word.front() >= 'a' && word.front() <= 'z';
+    return is_latin ? std::ranges::count(parts, word) > 0 : name.find(word) != name.npos;
+  });
+}
+
+static bool names_personal_data(const local_column& column) {
+  const auto content = private_content_of(column);
+  return (!content.empty() && content != "passwords" && content != "secrets")
+         || has_any_word(column.name, {"surname", "firstname", "lastname", "fullname", "姓名"})
+         || (has_any_word(column.name, {"name"})
+             && has_any_word(column.name, {"first", "last", "given", "family", "middle"}));
+}
+
+/// A name or an address is personal only in a table of people.
+static bool seems_personal(const local_table& present, const local_column& column) {
+  if (names_personal_data(column)) return true;
+  return has_any_word(column.name, {"name", "address", "street", "地址", "住址"})
+         && (std::ranges::any_of(present.columns, names_personal_data)
+             || has_any_word(present.name,
+                             {"customer", "customers", "user", "users", "person", "persons",
+                              "people", "employee", "employees", "contacts", "patients",
+                              "subscribers", "客户", "用户"}));
+}
+
+void choose_personal(table_draft& table, field_draft& field, const local_table& present,
+                     const local_column& column, const catalog_view& catalog,
+                     const column_choices& choices) {
+  if (!choices.personal.given.empty()) {
+    field.is_personal = choices.personal.has(present.name, column.name);
+    return;
+  }
+  const auto has_it = [&](const name_list& names) {
+    return std::ranges::count(names, field.type.name) > 0;
+  };
+  // A column that cannot be NULL needs a placeholder, and only texts have distinct ones.
+  const bool can_be_cleared =
+      field.type.optional || field.type.kind == field_kind::text
+      || (field.type.kind == field_kind::date && std::ranges::none_of(table.unique, has_it));
+  field.is_personal = can_be_cleared && !has_it(table.key) && !has_it(table.counters)
+                      && !refers_to_other_row(present, column, catalog)
+                      && seems_personal(present, column);
+}
+
+result<field_draft*> add_field(table_draft& table, const local_table& present,
+                               const local_column& column, const catalog_view& catalog,
+                               const column_choices& choices) {
+  const bool is_link = refers_to_other_row(present, column, catalog);
   TALLYMESH_TRY(const auto chosen, chosen_type(present.name, column, choices));
   auto type = chosen.value_or(field_for(catalog.product, column, is_link));
   type.name = new_field_name(table, column.name);
@@ -446,7 +500,13 @@ void name_column(table_draft& table, const std::string& field, const std::string
 result<table_draft> draft_table(const local_table& present, const name_list& taken,
                                 const catalog_view& catalog, const column_choices& choices,
                                 const std::string& owner) {
-  return table_drafter(present, catalog, choices).run(taken, owner);
+  TALLYMESH_TRY(auto table, table_drafter(present, catalog, choices).run(taken, owner));
+  // No erasure finds the rows of a table without a key in a database.
+  if (table.is_append_only && choices.personal.given.empty()) return table;
+  for (auto& field : table.fields)
+    if (const auto* column = present.find(column_of(table, field.type.name)))
+      choose_personal(table, field, present, *column, catalog, choices);
+  return table;
 }
 
 std::string local_content_of(const local_table& table) {
@@ -498,6 +558,21 @@ std::string private_content_of(const local_column& column) {
                        "signing"})))
     return "secrets";
   return personal_data_named(column.name);
+}
+
+std::string personal_data_in(std::string_view text) {
+  constexpr std::size_t max_address_bytes = 254, min_phone_digits = 9, max_phone_digits = 15;
+  if (text.size() > max_address_bytes) return {};
+  if (const auto at = text.find('@'); at != text.npos && at > 0 && at == text.rfind('@')
+                                      && text.find('.', at + 2) != text.npos
+                                      && text.find_first_of(" /:") == text.npos)
+    return "e-mail addresses";
+  const auto digits = static_cast<std::size_t>(
+      std::ranges::count_if(text, [](char c) { return c >= '0' && c <= '9'; }));
+  return text.starts_with('+') && text.find_first_not_of("0123456789 -()", 1) == text.npos
+                 && digits >= min_phone_digits && digits <= max_phone_digits
+             ? "phone numbers"
+             : "";
 }
 
 std::string secret_in(std::string_view text) {

@@ -28,9 +28,10 @@ private:
 /// What a person has decided about columns.
 struct column_choices {
   name_option except, as_text, encrypted, counters;
-  name_option cleaned; ///< tables
-  std::string owner;   ///< the column that says who writes a row, in each table that has it
-  name_option types;   ///< TABLE.COLUMN=TYPE, or the same for all columns of a type
+  name_option personal; ///< replaces the proposed ones; "none" is no column
+  name_option cleaned;  ///< tables
+  std::string owner;    ///< the column that says who writes a row, in each table that has it
+  name_option types;    ///< TABLE.COLUMN=TYPE, or the same for all columns of a type
   std::vector<std::string> keys; ///< TABLE=COLUMN,COLUMN
 
   /// The columns that identify a row of the table (R7.10); empty if nobody has named them.
@@ -65,6 +66,12 @@ result<field_draft*> add_field(table_draft& table, const local_table& present,
                                const local_column& column, const catalog_view& catalog,
                                const column_choices& choices);
 
+/// Marks the field of this column as personal, if a person has chosen it; without any such
+/// choice, if the names suggest it. The table must have its key and its unique indexes.
+void choose_personal(table_draft& table, field_draft& field, const local_table& present,
+                     const local_column& column, const catalog_view& catalog,
+                     const column_choices& choices);
+
 /// Makes sql.columns name this column for the field.
 void name_column(table_draft& table, const std::string& field, const std::string& column);
 
@@ -83,7 +90,9 @@ std::string local_content_of(const local_table& table);
 
 /// What the name of a column suggests, such as "phone numbers". Empty for most.
 std::string private_content_of(const local_column& column);
-/// The same by the form of a value, such as "private keys". Only its beginning is read.
+/// "e-mail addresses" or "phone numbers", if the value has that form; otherwise empty.
+std::string personal_data_in(std::string_view text);
+/// What the form of a value suggests, such as "private keys". Only its beginning is read.
 std::string secret_in(std::string_view text);
 
 } // namespace tallymesh::tally::sync

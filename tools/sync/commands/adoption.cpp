@@ -113,6 +113,8 @@ void declare_columns(command& to, column_choices& choices) {
             "TABLE.COLUMN: only readers and writers can decrypt it");
   to.option("--counters", choices.counters.given,
             "TABLE.COLUMN: send its differences, so that additions never conflict");
+  to.option("--personal", choices.personal.given,
+            "TABLE.COLUMN, or none: it can be anonymised (default: as the names suggest)");
   to.option("--cleaned", choices.cleaned.given,
             "TABLE: the application deletes many of its rows regularly, so that never pauses");
   to.option("--as-text", choices.as_text.given,
@@ -302,7 +304,7 @@ bool needs_triggers(const first_options& tried, const plan& planned, first_optio
 
 struct adopt_options : first_options {
   std::string contract;
-  name_option writers, readers;
+  name_option writers, readers, erasers;
 };
 
 std::string contract_name_for(local_database& local) {
@@ -320,7 +322,7 @@ std::string contract_name_for(local_database& local) {
 }
 
 rights_draft rights_of(const adopt_options& options, const std::string& node) {
-  rights_draft rights{node, options.readers.all(), {node}};
+  rights_draft rights{options.erasers.all(), options.readers.all(), {node}};
   const auto add = [](name_list& names, const std::string& name) {
     if (std::ranges::count(names, name) == 0) names.push_back(name);
   };
@@ -410,6 +412,10 @@ public:
           .push_back(name);
     for (const auto& column : present.columns)
       add_column(name, column);
+    for (const auto& field : table.fields)
+      if (field.is_personal)
+        lists_["these are personal, so they can be anonymised (see --personal)"].push_back(
+            name + "." + field.type.name);
   }
 
   void append_to(std::vector<std::string>& notes) const {
@@ -491,6 +497,17 @@ void note_secrets(const table_binding& binding, const row_image& row,
   }
 }
 
+/// `unmarked`: by column that is not personal, what its values look like.
+void note_personal_data(const table_binding& binding, const row_image& row,
+                        std::map<std::string, std::string>& unmarked) {
+  for (const auto& [name, content] : row.values)
+    if (const auto* shared = binding.column_of(name);
+        shared && !shared->field->is_personal && content.as<std::string>()
+        && std::ranges::count(binding.rules.key, name) == 0)
+      if (auto data = personal_data_in(*content.as<std::string>()); !data.empty())
+        unmarked.emplace(shared->column.name, std::move(data));
+}
+
 /// Reads all rows, to name those that the first load would refuse, and the columns with
 /// secrets.
 result<void> check_rows(const table_binding& binding, local_database& local,
@@ -500,7 +517,7 @@ result<void> check_rows(const table_binding& binding, local_database& local,
   auto& rows = found.rows[table];
   std::uint64_t refused = 0, large = 0;
   std::set<std::string> keys; // R7.10
-  std::map<std::string, std::string> secrets;
+  std::map<std::string, std::string> secrets, unmarked;
   progress bar("reading " + table, 0);
   TALLYMESH_CHECK(local.each_row(
       "read_rows", binding.arguments(local.sql()), [&](database::session::row values) {
@@ -508,6 +525,7 @@ result<void> check_rows(const table_binding& binding, local_database& local,
         const auto text = local.sql().restored(values["row_json"].value_or(""));
         const auto row = binding.read(text);
         if (rows <= sampled_rows) note_secrets(binding, row, secrets);
+        if (rows <= sampled_rows) note_personal_data(binding, row, unmarked);
         auto why = misfit_of(binding, row);
         if (why.empty() && binding.rules.has_declared_key && !keys.insert(row.key.hex).second)
           why = "another row has the same key; both would be refused";
@@ -518,6 +536,9 @@ result<void> check_rows(const table_binding& binding, local_database& local,
       }));
   for (const auto& [column, content] : secrets)
     found.notes.push_back(exposure_text(content) + ": " + table + "." + column);
+  for (const auto& [column, content] : unmarked)
+    found.notes.push_back(table + "." + column + " seems to have " + content
+                          + ", and cannot be anonymised unless --personal names it");
   if (refused > max_named)
     misfits.push_back(table + ": " + counted(refused - max_named, "more row", "more rows"));
   if (large > 0)
@@ -539,6 +560,9 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
   if (!rights.owners.empty() && choices.owner.empty())
     return make_error(errc::bad_config,
                       "--writers has values, so name their column with --owner");
+  if (std::ranges::count(rights.erasers, row_owners) > 0 && choices.owner.empty())
+    return make_error(errc::bad_config,
+                      "--erasers has owners, so name their column with --owner");
   TALLYMESH_TRY(auto keys, local.sql().foreign_keys(local.session()));
   const catalog_view catalog{local.session().kind(), std::move(keys),
                              rights.writers.size() > 1};
@@ -595,6 +619,9 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
                               : "only these may read: " + joined(rights.readers))
       + "; only " + (rights.only_account.empty() ? joined(rights.writers) : rights.only_account)
       + " may write");
+  found.notes.push_back(rights.erasers.empty()
+                            ? "no one may erase or anonymise rows (see --erasers)"
+                            : "these may erase and anonymise rows: " + joined(rights.erasers));
   notes.append_to(found.notes);
 
   if (file.kafka && file.kafka->transaction_topic.empty())
@@ -1149,6 +1176,9 @@ void add_adoption(command& parent) {
   adopt_command.option(
       "--writers", adopting->writers.given,
       "PARTY, or PARTY=VALUE of --owner: it may write too (default: only yours)");
+  adopt_command.option("--erasers", adopting->erasers.given,
+                       "Parties, accounts or tiers that may erase and anonymise rows; with "
+                       "--owner, `owners` lets each erase its own (default: no one)");
   declare_columns(adopt_command, adopting->choices);
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");

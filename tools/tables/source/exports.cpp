@@ -85,7 +85,7 @@ export_marker::export_marker(const contracts::table& table,
 bool export_marker::is_misread(const contracts::field& field,
                                const std::string& content) const {
   if (content.empty())
-    return field.optional || field.kind != contracts::field_kind::text
+    return field.takes_blank_as_null() || field.kind != contracts::field_kind::text
            || std::ranges::count(table_.key, &field - table_.fields.data()) > 0;
   return configs::is_blank(content) || configs::is_rounded_number(content)
          || content == unreadable_mark || unmarked_text(content)

@@ -237,7 +237,7 @@ void row_reader::bind_fields(const row_source& source) {
     for (const auto& field : source.fields) {
       if (field.name != rules_[i].rule.field) continue;
       targets_[i].kind = field.kind;
-      targets_[i].is_optional = field.optional;
+      targets_[i].is_optional = field.takes_blank_as_null();
       targets_[i].currency = configs::symbol_of(field.currency);
       for (const auto& other : rules_)
         if (other.rule.field == field.currency_in) targets_[i].currency_rule = other;

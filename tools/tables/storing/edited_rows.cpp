@@ -14,7 +14,8 @@ result<edited_rows> edited_rows::read(client::connection& client, const contract
   out.table_ = &table;
   for (const bool is_export : {true, false}) {
     const auto keep = [&](const table_page& page) -> result<void> {
-      for (const auto& [key, row] : page.rows) {
+      for (const keyed_row& stored : page.rows) {
+        const auto& [key, row] = stored;
         TALLYMESH_CHECK(decode<value_map>(row));
         auto& known = out.rows_[std::string(as_text(key))];
         if (is_export) known.exported = row;

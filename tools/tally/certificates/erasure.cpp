@@ -16,14 +16,11 @@ constexpr std::size_t max_erasures = 100'000;
 
 json::object order_json(const json::value& row) {
   json::object out;
-  for (const auto* text : {"id", "node", "author", "table", "row_key", "reason", "signers"})
+  for (const auto* text :
+       {"id", "node", "author", "table", "row_key", "reason", "signers", "reach"})
     out[text] = text_at(row, text);
   for (const auto* number : {"number", "height", "position", "ordered_ms"})
     out[number] = number_at(row, number);
-  for (const auto* number : {"created_height", "created_index"})
-    if (member(row, "created_height") != nullptr) out[number] = number_at(row, number);
-  for (const auto* text : {"spared", "fields"})
-    if (!text_at(row, text).empty()) out[text] = text_at(row, text);
   return out;
 }
 
@@ -70,18 +67,10 @@ result<erasure> order_of(const json::value& document) {
   out.height = static_cast<block_height>(height);
   out.position = static_cast<std::uint32_t>(position);
   out.time_ms = number_at(document, "ordered_ms");
-  if (member(document, "spared") != nullptr) {
-    const auto encoded = from_hex(text_at(document, "spared"));
-    auto spared = decode<std::vector<change_place>>(encoded ? *encoded : bytes());
-    if (!spared) return malformed_certificate("an erasure has no valid list in spared");
-    out.spared = std::move(*spared);
-  }
-  if (member(document, "created_height") == nullptr) return out;
-  const auto index = number_at(document, "created_index", -1);
-  if (index < 0 || index > UINT32_MAX)
-    return malformed_certificate("an erasure has no created_index");
-  out.only_row = {static_cast<block_height>(number_at(document, "created_height")),
-                  static_cast<std::uint32_t>(index)};
+  const auto encoded = from_hex(text_at(document, "reach"));
+  auto reach = decode<erasure_reach>(encoded ? *encoded : bytes());
+  if (!reach) return malformed_certificate("an erasure has no valid reach");
+  static_cast<erasure_reach&>(out) = std::move(*reach);
   return out;
 }
 
@@ -101,8 +90,7 @@ erasure_place place_in(std::span<const json::value> orders, std::size_t index) {
            && number_at(earlier, "number") + 1 == number_at(later, "number");
   };
   return {number_at(order, "number"), index == 0 || !is_sibling(orders[index - 1], order),
-          index + 1 == orders.size() || !is_sibling(order, orders[index + 1]),
-          std::string(text_at(order, "fields"))};
+          index + 1 == orders.size() || !is_sibling(order, orders[index + 1])};
 }
 
 result<signer_list::signer> attester_of(const erasure& erasure, erasure_place place,
@@ -150,7 +138,7 @@ result<proven_erasure> prove(const json::value& document, const erasure_place& p
   }
   proven_erasure out{erasure, {}, {}, {}};
   TALLYMESH_TRY(out.basis, asked->basis(all, erasure.height, erasure.time_ms));
-  out.fields = contracts::names_listed_in(place.fields);
+  out.fields = erasure.fields;
   for (const auto& attestation : list_at(document, "nodes"))
     if (out.basis.counts(std::string(text_at(attestation, "node"))))
       add_syncs(attestation, out.syncs);

@@ -117,7 +117,12 @@ result<visible_row> get_row(const query_context& context, const row_name& name,
       stored ? visible.fields_if_any({key, stored->created}, stored->row) : std::nullopt;
   if (!fields) return missing_row(context, *table, key, height.value_or(UINT64_MAX));
   TALLYMESH_TRY(auto values, decoded_key(*table, key));
-  return visible_row{std::move(values), std::move(*fields), {stored->last}};
+  TALLYMESH_TRY(auto anonymised, context.anonymised_in(*table, stored->created, *stored->row));
+  return visible_row{std::move(values),
+                     std::move(*fields),
+                     {stored->last},
+                     stored->created,
+                     std::move(anonymised)};
 }
 
 /// Pages do not end at other authors' rows, because that would reveal how many there are and
@@ -157,7 +162,9 @@ result<row_page> list_rows(const query_context& context, const row_query& query)
       if (!fields) continue;
       TALLYMESH_TRY(auto key, decoded_key(*table, entry.row_key));
       page_bytes += text::json_size(*fields) + entry.row_key.size();
-      page.rows.push_back({std::move(key), std::move(*fields)});
+      TALLYMESH_TRY(auto anonymised, context.anonymised_in(*table, entry.created, entry.row));
+      page.rows.push_back(
+          {std::move(key), std::move(*fields), {}, entry.created, std::move(anonymised)});
       if (query.with_last_change) {
         TALLYMESH_TRY(page.rows.back().last_change, attribute(context, entry.last));
       }

@@ -177,7 +177,11 @@ private:
     auto fields = visible.fields({stored.key, stored.created}, stored.row);
     if (!fields) return {};
     TALLYMESH_TRY(auto key, decoded_key(visible.table(), stored.key));
-    add(visible.table(), {std::move(key), std::move(*fields)}, is_exact);
+    TALLYMESH_TRY(auto anonymised,
+                  context_.anonymised_in(visible.table(), stored.created, stored.row));
+    add(visible.table(),
+        {std::move(key), std::move(*fields), {}, stored.created, std::move(anonymised)},
+        is_exact);
     return {};
   }
 

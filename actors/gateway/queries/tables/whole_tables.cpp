@@ -188,7 +188,10 @@ result<table_page> read_snapshot(const query_context& context, const std::string
       if (with_last_change) {
         TALLYMESH_TRY(row, add_last_change(context, *row, each.last));
       }
-      page.rows.push_back({std::move(each.key), {row->begin(), row->end()}});
+      TALLYMESH_TRY(auto anonymised, context.anonymised_in(*declared, each.created, each.row));
+      page.rows.push_back({{std::move(each.key), {row->begin(), row->end()}},
+                           each.created,
+                           std::move(anonymised)});
       page_bytes += row->size();
     }
     return {};

@@ -79,7 +79,7 @@ class Operation:
 
     @staticmethod
     def erase(table: str, key: Any, reason: str, *, fields: Sequence[str] | None = None, id: str | UUID | None = None) -> Operation:
-        """Removes a row and the values in its history for good. With `fields`, the row stays without these: it is anonymised."""
+        """Removes a row and the values in its history for good. With `fields`, the row stays without these personal fields: it is anonymised."""
         return Operation._on(table, "erase", id, key=listed(key), reason=reason, fields=fields)
 
     @staticmethod

@@ -43,8 +43,9 @@ class Event:
     key: tuple[Any, ...] | None = None
     before: dict[str, Any] | None = None
     after: dict[str, Any] | None = None
-    earlier_key: tuple[Any, ...] | None = None  # remove the old values that had this key, but keep the row that has it now
-    anonymised: tuple[str, ...] = ()  # the erased fields, if the row stays without them; its key is `earlier_key`
+    earlier_key: tuple[Any, ...] | None = None  # remove the values that the row `identity` had under this key
+    anonymised: tuple[str, ...] = ()  # the erased fields, if the row stays without them
+    identity: str | None = None  # of the row; it stays the same under a new key
 
 
 @dataclass(frozen=True)
@@ -72,11 +73,12 @@ class Change:
     migration: Migration | None
     old_key: tuple[Any, ...] | None  # a change of the key is a delete with `new_key`, and then a store with `old_key`
     new_key: tuple[Any, ...] | None
+    anonymises: bool = False  # this store has taken personal fields away, and has no `before`
 
 
 def untyped_event(event_id: str, kind: str, data: Any) -> Event:
     anonymised = member(data, "anonymised", list) if "anonymised" in data else ()
-    return Event(event_id, kind, dict(data), data.get("table"), anonymised=tuple(anonymised))
+    return Event(event_id, kind, dict(data), data.get("table"), anonymised=tuple(anonymised), identity=data.get("identity"))
 
 
 @dataclass(frozen=True)
@@ -100,7 +102,7 @@ class Decoder:
 
     def row(self, fields: Any, form: Any = None) -> dict[str, Any]:
         """A value that had another type in an earlier version of the contract stays a text."""
-        return {name: self._value(name, received, form) for name, received in fields.items()}
+        return {name: self._value(name, received, form) for name, received in fields.items() if received is not None}
 
     def key(self, values: list[Any]) -> tuple[Any, ...]:
         if len(values) != len(self.table.key_fields):
@@ -139,4 +141,5 @@ class Decoder:
             migration=migration,
             old_key=self._key_in(data, "old_key"),
             new_key=self._key_in(data, "new_key"),
+            anonymises="anonymises" in data and member(data, "anonymises", bool),
         )

@@ -131,8 +131,8 @@ result<void> applier_driver::load_mirror(const table_binding& binding, std::uint
         page.rows,
         [&](const auto& part) -> result<void> {
           std::vector<mirrored_row> rows;
-          for (const auto& [key, row] : part) {
-            TALLYMESH_TRY(auto values, decode<value_map>(row));
+          for (const auto& stored : part) {
+            TALLYMESH_TRY(auto values, decode<value_map>(stored.row));
             rows.push_back({.values = std::move(values), .is_new = true});
           }
           TALLYMESH_CHECK(load_mirror_rows(replica_, binding, rows));
@@ -248,7 +248,8 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
             page.rows,
             [&](const auto& part) -> result<void> {
               applying::batch_received batch;
-              for (const auto& [key, encoded] : part) {
+              for (const keyed_row& stored : part) {
+                const auto& [key, encoded] = stored;
                 TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
                 const row_key name{binding.settings.chain, to_hex(key)};
                 if (!binding.has_constants(row, false) || binding.is_logged(name)

@@ -411,7 +411,8 @@ private:
     const debezium::event_origin origin{cursor.height, 0, wall_clock_ms()};
     progress bar("sending " + cursor.table, 0);
     const auto send_page = [&](const table_page& page) -> result<void> {
-      for (const auto& [key, encoded] : page.rows) {
+      for (const keyed_row& stored : page.rows) {
+        const auto& [key, encoded] = stored;
         TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
         vanished.erase(writer.key_of(row));
         if (to_hex(key) <= cursor.last_key) continue;

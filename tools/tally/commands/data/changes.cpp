@@ -58,6 +58,9 @@ std::vector<std::vector<cell>> fields_of(const api::row_change& change,
   static const json::object nothing;
   const auto *before = change.before.json.if_object(), *after = change.after.json.if_object();
   if (change.erased.value_or(false)) return {{"erased", cell::missing(), cell::missing()}};
+  if (change.anonymises)
+    return {{"anonymised", cell::missing(),
+             joined(change.anonymised.value_or(std::vector<std::string>()))}};
   if (only_field.empty() && before == nullptr && after != nullptr)
     return {{change.old_key ? "new key" : "new row", cell::missing(), row_text(*after)}};
   if (only_field.empty() && after == nullptr && before != nullptr)

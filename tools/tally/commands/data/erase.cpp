@@ -19,7 +19,7 @@ namespace {
 struct erase_options {
   place where;
   std::string table, key, reason, certificate, to, sign_off;
-  std::vector<std::string> anonymise; ///< a list of fields for each use of the option
+  std::optional<std::string> anonymise; ///< fields, with commas; empty: all personal ones
   bool only_deleted = false, is_confirmed = false;
   trust_options trust{.allows_few_voters = true};
 };
@@ -122,10 +122,9 @@ exit_code run_order(const erase_options& options, const invocation& args) {
   json::object arguments{
       {"table", table->table}, {"key", std::move(key)}, {"reason", options.reason}};
   if (options.only_deleted) arguments["expect"] = "absent";
-  std::vector<std::string> fields;
-  for (const auto& list : options.anonymise)
-    std::ranges::copy(key_parts(list), std::back_inserter(fields));
-  if (!fields.empty()) arguments["fields"] = json::value_from(fields);
+  const auto fields = options.anonymise.value_or("").empty() ? std::vector<std::string>()
+                                                             : key_parts(*options.anonymise);
+  if (options.anonymise) arguments["fields"] = json::value_from(fields);
   const auto gateway = find_gateway(options.where);
   if (!gateway) return report(gateway.error());
   client::connection client(gateway->target);
@@ -134,20 +133,21 @@ exit_code run_order(const erase_options& options, const invocation& args) {
                              : referrers_of(client, options);
   if (!referrers) return report(referrers.error());
   if (!referrers->empty()) print_referrers(*referrers, args.json() ? std::cerr : std::cout);
-  if (!referrers->empty() && fields.empty()) {
-    report(
-        make_error(errc::refused,
-                   "nothing was erased, because the row is referenced. To keep it without "
-                   "some fields, add --anonymise FIELD,FIELD. Or delete those rows first. With "
-                   "--yes, databases that have them wait for a person"));
+  if (!referrers->empty() && !options.anonymise) {
+    report(make_error(errc::refused,
+                      "nothing was erased, because the row is referenced. To keep it without "
+                      "its personal fields, add --anonymise. Or delete those rows first. With "
+                      "--yes, databases that have them wait for a person"));
     return exit_code::differs;
   }
   const client::operation order{table->contract, "erase", std::move(arguments)};
   const auto done = act(client, order, args);
   if (done != exit_code::ok || args.json()) return done;
-  std::cout << (fields.empty() ? "the row is unreadable now, and the nodes remove it"
-                               : "the row stays without " + printable(joined(fields))
-                                     + ", and the nodes remove its history")
+  std::cout << (!options.anonymise
+                    ? "the row is unreadable now, and the nodes remove it"
+                    : "the row stays without "
+                          + (fields.empty() ? "its personal fields" : printable(joined(fields)))
+                          + ", and the nodes remove its history")
             << " from their files; see who has finished: tally erase --certificate " << order.id
             << '\n';
   return done;
@@ -214,7 +214,7 @@ result<void> check_answer(client::connection& client, const std::vector<proven_e
     TALLYMESH_TRY(key, contracts::key_from_text(*table, table->key, key_parts(options.key)));
   }
   for (const auto& each : all)
-    if (each.order.table == options.table && !each.order.only_row
+    if (each.order.table == options.table && (!each.order.is_earlier_key || &each == all.data())
         && (!key || each.order.key == *key))
       return {};
   return make_error(errc::conflict, "the certificate of this operation does not cover "
@@ -301,7 +301,7 @@ json::array as_json(const std::vector<proven_erasure>& all) {
                                {"height", proven.order.height},
                                {"erased_by", std::move(erased_by)},
                                {"missing", std::move(missing)}});
-    if (proven.order.only_row) out.back().get_object()["earlier_key"] = true;
+    if (proven.order.is_earlier_key) out.back().get_object()["earlier_key"] = true;
     if (!proven.fields.empty())
       out.back().get_object()["anonymised"] = json::value_from(proven.fields);
     auto& syncs = out.back().get_object()["synchronisations"].emplace_array();
@@ -343,7 +343,7 @@ void print(const std::vector<proven_erasure>& all) {
     std::vector<std::vector<cell>> lines{
         {"operation", erasure.id.hex()},
         {"table", erasure.table},
-        {erasure.only_row ? "earlier key (encoded)" : "key (encoded)",
+        {erasure.is_earlier_key ? "earlier key (encoded)" : "key (encoded)",
          to_hex(erasure.key) + reading_of(erasure.key)},
         {"reason", erasure.reason},
         {"ordered by", erasure.author + "@" + erasure.node + " at height "
@@ -474,9 +474,10 @@ void add_erase(command& program) {
       "KEY", options->key,
       "Key of the row; separate its parts by commas, and write \\, for a comma");
   erase.option("--reason", options->reason, "Reason; stays on the chain permanently");
-  erase.option("--anonymise", options->anonymise,
-               "Keep the row without these fields, separated by commas; required ones get a "
-               "placeholder");
+  erase.option(
+      "--anonymise", options->anonymise,
+      "Keep the row without its personal fields, or without those of them that follow, "
+      "separated by commas");
   erase.flag("--yes", options->is_confirmed, "Do not look for rows that refer to this one");
   erase.option("--sign-off", options->sign_off,
                "ACCOUNT/NAME of a synchronisation that is gone; no erasure waits for it any "

@@ -214,6 +214,7 @@ exit_code run_tables(const query_options& options, const invocation& args) {
 }
 
 std::string action_text(const api::row_change& change) {
+  if (change.anonymises) return "anonymise";
   if (change.old_key) return "rekey from " + joined(client::texts_of(change.old_key->json));
   if (change.new_key) return "rekey to " + joined(client::texts_of(change.new_key->json));
   return change.action == "retire" ? "retired" : change.action.c_str();
@@ -287,9 +288,10 @@ void print_trace(const api::trace& trace, const api::table_list& tables) {
   for (auto each : trace.changes) {
     table_view(tables, each.table).localize_change(each);
     lines.push_back({each.table
-                         + (each.migration ? " (migration)"
-                            : each.retired ? " (retired)"
-                                           : ""),
+                         + (each.migration    ? " (migration)"
+                            : each.anonymises ? " (anonymised)"
+                            : each.retired    ? " (retired)"
+                                              : ""),
                      shown(each.key.json), row_text(each, each.before),
                      row_text(each, each.after)});
   }

@@ -55,8 +55,8 @@ export function Diff({ table, before, after }) {
 }
 
 /** A change from a history or a trace. `children` say which row it is, and `end` closes the first line. */
-export function Change({ table, of, anonymises, end, children }) {
-  const kind = of.erased ? 'erased' : anonymises ? 'anonymised' : of.migration ? 'migrated' : isRetirement(of) ? 'retired' : of.old_key ? 'arrived' : of.new_key ? 'left' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
+export function Change({ table, of, end, children }) {
+  const kind = of.erased ? 'erased' : of.anonymises ? 'anonymised' : of.migration ? 'migrated' : isRetirement(of) ? 'retired' : of.old_key ? 'arrived' : of.new_key ? 'left' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
   // Both sides are the same row, so a field that one of them shows is not hidden in the other.
   const unhidden = { ...inForms(table, of.before_form, of.after_form), hidden: {} };
   return html`

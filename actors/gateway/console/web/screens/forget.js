@@ -16,9 +16,8 @@ const covers = (names, table) => namesIn(names).some((name) => name === '*' || n
 
 /** The last order that has anonymised the row, if `changes` of its history reach back to it. `orders` are all of that operation. */
 export async function loadOrder(name, changes) {
-  const place = changes.findIndex((change) => change.erased);
-  // A row that was deleted and stored anew is another one.
-  if (place < 0 || changes.slice(1, place).some((change) => !change.after)) return null;
+  const place = changes.findIndex((change) => change.anonymises && change.identity === changes[0].identity);
+  if (place < 0) return null;
   const orders = await rowsOf('erasure.erasures', { id: changes[place].operation }).catch((failure) => (failure.status === 403 ? [] : Promise.reject(failure)));
   const order = orders.find((found) => found.table === name && found.fields);
   return order && { ...order, fields: namesIn(order.fields), orders };
@@ -40,18 +39,18 @@ async function load(name, key) {
   const [table, { changes }, contracts] = await Promise.all([describeTable(name), get(`${path}/history`, { limit: 100 }), get('/v1/contracts')]);
   const row = changes[0]?.after;
   const [order, access] = await Promise.all([loadOrder(name, changes), row && get(`${path}/access`)]);
-  return { table, row, order: order && await withProgress(name, order), contract: contracts.find((found) => found.tables.includes(name)),
+  return { table, row, anonymised: changes[0]?.anonymised ?? [], order: order && await withProgress(name, order), contract: contracts.find((found) => found.tables.includes(name)),
     mayErase: access?.rights.some(({ right, given }) => right === 'erase' && given) };
 }
 
-function Choice({ table, row, rowKey, contract, order, mayErase }) {
-  const [marked, setMarked] = useState([]);
+function Choice({ table, row, rowKey, contract, anonymised, order, mayErase }) {
+  const [kept, setKept] = useState([]);
   const [reason, setReason] = useState('');
-  const offered = table.columns.filter((name) => !table.key.includes(name) && !order?.fields.includes(name));
-  const fields = offered.filter((name) => marked.includes(name));
+  const offered = table.columns.filter((name) => table.personal?.includes(name) && !anonymised.includes(name));
+  const fields = offered.filter((name) => !kept.includes(name));
   const labels = (names) => list(names.map((name) => isolated(labelOf(table, name))));
   const about = t('forget.confirm', { names: labels(fields), table: isolated(titleOf(table)), key: isolated(keyText(table, rowKey)) });
-  const toggle = (name, isChosen) => setMarked(isChosen ? [...marked, name] : marked.filter((other) => other !== name));
+  const toggle = (name, isChosen) => setKept(isChosen ? kept.filter((other) => other !== name) : [...kept, name]);
   return mayErase && offered.length > 0 && html`
     <${Card} title=${t(order ? 'forget.choose_more' : 'forget.choose')}>
       <${Facts} of=${offered.map((name) => [

@@ -30,7 +30,7 @@ async function load(name, key, before) {
     ? (await rowsOf(name, Object.fromEntries(table.key.map((field, i) => [`${field}.eq`, key[i]])), 1))[0]
     : history.changes[0]?.after;
   const [access, sent, order] = row ? await Promise.all([get(`${path}/access`), get(`${path}/deliveries`), loadOrder(name, history.changes)]) : [];
-  return { table, history, row, rights: access?.rights, sent, order, contract: contracts.find((x) => x.tables.includes(name)) };
+  return { table, history, row, anonymised: history.changes[0]?.anonymised ?? [], rights: access?.rights, sent, order, contract: contracts.find((x) => x.tables.includes(name)) };
 }
 
 const hasRetired = ({ changes }) => changes.some((x) => isRetirement(x) && !x.erased);
@@ -44,12 +44,12 @@ const [mayStore, mayErase] = ['store', 'erase'].map(hasRight);
 const mayExpect = (rights, name) => rights.every(({ right, by }) => !['read', `see ${name}`].includes(right) || !/\bauthor\)?$/.test(by));
 
 /** Sends the edited fields with their old values, so it overwrites nothing that others have changed meanwhile. */
-function Correction({ table, row, rights, contract, order, loadRow }) {
+function Correction({ table, row, rights, contract, anonymised, loadRow }) {
   const clearRow = '.clear'; // among the values of the form; no field has this name
   const oldValue = (values, name) => fieldOf((isMasked(fieldOf(row, name)) && values[clearRow]) || row, name);
   // The input for an unreadable value starts empty, so the value can be replaced, but not cleared.
   const textOf = (value) => (isUnreadable(value) ? '' : String(value ?? ''));
-  const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name) && !order?.fields.includes(name));
+  const editable = table.columns.filter((name) => !table.key.includes(name) && !isHidden(rights, name) && !anonymised.includes(name));
   const Form = ({ values, set, error, field }) => editable.map((name) => {
     const old = oldValue(values, name);
     const text = fieldOf(values, name) ?? textOf(old);
@@ -78,18 +78,18 @@ function Correction({ table, row, rights, contract, order, loadRow }) {
       Form=${Form} args=${args} fieldAt=${(error) => refusedField(editable, error)} />`;
 }
 
-function Now({ table, row, rights, order }) {
+function Now({ table, row, rights, anonymised }) {
   const [expanded, setExpanded] = useState(false);
   const names = expanded ? table.columns : table.columns.slice(0, firstFields);
   const shown = forRow(table, rights);
-  const valueOf = (name) => (order?.fields.includes(name) ? html`<${Badge}>${t('change.erased')}<//>` : html`<${FieldValue} table=${shown} name=${name} row=${row} />`);
+  const valueOf = (name) => (anonymised.includes(name) ? html`<${Badge}>${t('change.erased')}<//>` : html`<${FieldValue} table=${shown} name=${name} row=${row} />`);
   return html`
     <${Facts} of=${names.map((name) => [html`<${Label} owner=${table} name=${name} />`, valueOf(name)])} />
     ${names.length < table.columns.length && html`
       <footer><button class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: table.columns.length })}</button></footer>`}`;
 }
 
-function History({ table, path, before, changes, next, order }) {
+function History({ table, path, before, changes, next }) {
   // Newer changes can be waiting to be shown.
   const [clear, button] = useReveal(changes, async (options) =>
     (await get(`${path}/history`, { before, calls: true }, options)).changes.filter((x) => x.height <= changes[0].height));
@@ -108,7 +108,7 @@ function History({ table, path, before, changes, next, order }) {
   return html`
     <${Card} title=${t('history')} actions=${[changes.length > 1 && html`<small>${t('compare.hint')}</small>`, button]}>
       ${changes.map((x, place) => html`
-        <${Change} table=${table} of=${clear[place] ?? x} anonymises=${order && x.operation === order.id && !x.before} end=${html`
+        <${Change} table=${table} of=${clear[place] ?? x} end=${html`
           <input type="checkbox" aria-label=${t('compare.choose', x)} checked=${isChosen(x)} onChange=${() => toggle(x, place)} />`} />`)}
       <${Pager} name="before" next=${next} />
       ${newer && html`
@@ -162,7 +162,7 @@ export function Record({ parts: [name, ...key], query: { before } }) {
   const [row, button] = useReveal(newest?.row, loadRow, newest?.history.changes[0]?.height);
   return html`
     <${Page} title=${keyText(table, key) || t('value.empty')} back=${[to(['table', name]), titleOf(table)]}
-      actions=${newest?.row && html`${mayErase(newest.rights) && html`<a class="button" href=${to(['forget', name, ...key])}>${t('forget')}</a>`}
+      actions=${newest?.row && html`${newest.table.personal && mayErase(newest.rights) && html`<a class="button" href=${to(['forget', name, ...key])}>${t('forget')}</a>`}
         <${Forms} ...${newest} />${mayStore(newest.rights) && html`<${Correction} ...${newest} row=${row} loadRow=${loadRow} />`}`}>
       <${Loaded} from=${loaded}>${(data) => html`
         ${newest.order && html`
@@ -179,7 +179,7 @@ export function Record({ parts: [name, ...key], query: { before } }) {
           </div>
           <div class="cards">
             ${newest.row && html`<${Referrers} table=${table} rowKey=${key} />`}
-            <${History} table=${table} path=${rowPath(name, key)} before=${before} order=${newest.order} ...${data.history} />
+            <${History} table=${table} path=${rowPath(name, key)} before=${before} ...${data.history} />
           </div>
         </div>`}
       <//>

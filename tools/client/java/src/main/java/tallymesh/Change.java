@@ -10,7 +10,7 @@ public final class Change {
   private final Instant time;
   private final String operationId, author, action;
   private final Row before, after;
-  private final boolean isErased;
+  private final boolean isErased, anonymises;
   private final Migration migration;
 
   Change(Map<String, Object> data, List<String> requestedKey, Decoder decoder) {
@@ -25,6 +25,7 @@ public final class Change {
     before = decoder.rowIn(data, "before");
     after = decoder.rowIn(data, "after");
     isErased = data.containsKey("erased") && Json.member(data, "erased", Boolean.class);
+    anonymises = data.containsKey("anonymises") && Json.member(data, "anonymises", Boolean.class);
     migration = data.get("migration") == null ? null : new Migration(data.get("migration"));
   }
 
@@ -46,6 +47,8 @@ public final class Change {
   public Optional<Row> after() { return Optional.ofNullable(after); }
   /** {@return whether its values were erased} */
   public boolean erased() { return isErased; }
+  /** {@return whether this store has taken personal fields away} Then it has no row before it. */
+  public boolean anonymises() { return anonymises; }
   /** {@return the migration, if one has made it} */
   public Optional<Migration> migration() { return Optional.ofNullable(migration); }
   /** {@return the key from which the row has come} */

@@ -26,6 +26,7 @@ final class Decoder {
   Row row(Object received, Object form) {
     Map<String, Object> row = new LinkedHashMap<>();
     Json.map(received).forEach((field, sent) -> {
+      if (sent == null) return; // anonymised
       Object value = value(field, sent, form);
       // The other reasons depend on the account, so its own node would give them, too.
       if (isFallback && value instanceof Encrypted && ((Encrypted) value).reason().equals("no_key")) {

@@ -35,10 +35,12 @@ public final class Event {
   public Row before() { return before; }
   /** {@return the row after the change} */
   public Row after() { return after; }
-  /** {@return the key of an erasure that spares the row that has this key now} Remove only the old values. */
+  /** {@return a key that the erased row has left} Remove only the values of the row with this {@link #identity}. */
   public List<Object> earlierKey() { return earlierKey; }
-  /** {@return the erased fields if the row stays without them, under {@link #earlierKey}; otherwise an empty list} */
+  /** {@return the erased fields if the row stays without them; otherwise an empty list} */
   public List<String> anonymised() { return Collections.unmodifiableList(anonymised); }
+  /** {@return the identity of the row, which stays the same under a new key} */
+  public String identity() { return (String) data.get("identity"); }
 
   @Override
   public String toString() {

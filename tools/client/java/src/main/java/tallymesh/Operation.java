@@ -86,7 +86,7 @@ public final class Operation {
    * @param table "contract.table"
    * @param key one value for each field of the key
    * @param reason it stays on the chain
-   * @param fields at least one name, and none of the key
+   * @param fields at least one of those that the contract lists as personal
    * @return a new operation
    */
   public static Operation erase(String table, List<?> key, String reason, Collection<String> fields) {

@@ -1,20 +1,20 @@
-#include "contracts/rows/placeholder.hpp"
+#include "tools/sync/model/placeholder.hpp"
 
 #include "contracts/rows/row.hpp"
 
 #include <algorithm>
 
-namespace tallymesh::contracts {
+namespace tallymesh::tally::sync {
 
 /// `pattern` is cut at its beginning, or filled up there.
-static std::string fitted_to(const field& declared, const std::string& pattern) {
+static std::string fitted_to(const contracts::field& declared, const std::string& pattern) {
   const auto size = std::clamp<std::size_t>(pattern.size(), declared.min, declared.max);
   return size <= pattern.size() ? pattern.substr(pattern.size() - size)
                                 : std::string(size - pattern.size(), '*') + pattern;
 }
 
 /// A distinct one is in the highest or lowest sixteenth of the range, which real data avoids.
-static std::int64_t placeholder_units(const field& declared,
+static std::int64_t placeholder_units(const contracts::field& declared,
                                       const std::optional<digest>& distinct) {
   if (!distinct) return std::clamp<std::int64_t>(0, declared.min, declared.max);
   std::uint64_t number = 0;
@@ -26,7 +26,7 @@ static std::int64_t placeholder_units(const field& declared,
   return declared.min < 0 ? declared.min + offset : declared.max - offset;
 }
 
-value placeholder_of(const field& declared, const std::optional<digest>& distinct) {
+value placeholder_of(const contracts::field& declared, const std::optional<digest>& distinct) {
   if (!distinct && !declared.default_value.is_null()) return declared.default_value;
   const auto digits = distinct.value_or(digest()).hex();
   const auto stars = distinct ? "***" + digits.substr(0, 16) : "***";
@@ -34,6 +34,7 @@ value placeholder_of(const field& declared, const std::optional<digest>& distinc
     const auto found = value_from_text(declared, text);
     return found ? *found : value();
   };
+  using contracts::field_kind;
   switch (declared.kind) {
   case field_kind::text:
     return fitted_to(declared, stars);
@@ -63,6 +64,4 @@ value placeholder_of(const field& declared, const std::optional<digest>& distinc
   }
 }
 
-bytes placeholder_ciphertext() { return bytes(ciphertext_overhead_bytes + padding_bytes); }
-
-} // namespace tallymesh::contracts
+} // namespace tallymesh::tally::sync
