@@ -77,12 +77,11 @@ void print_erasure(const proven_erasure& proven) {
        to_hex(order.key) + reading_of(order.key)}};
   if (!order.fields.empty()) lines.push_back({"row stays without", joined(order.fields)});
   if (!order.spared.empty())
-    lines.push_back({"spared", counted(order.spared.size(), "row", "rows")
-                                   + " that had this key, and got another one"});
+    lines.push_back({"spared rows", std::to_string(order.spared.size())});
   for (const auto& omitted : order.omitted)
     lines.push_back(
-        {"omitted", counted(omitted.count, "earlier key", "earlier keys") + " of "
-                        + (omitted.owner.empty() ? "further owners" : omitted.owner)});
+        {"omitted keys", std::to_string(omitted.count) + " of "
+                             + (omitted.owner.empty() ? "further owners" : omitted.owner)});
   lines.push_back({"reason", order.reason});
   lines.push_back({"ordered by", order.author + "@" + order.node + " at height "
                                      + std::to_string(order.height) + ", "
@@ -156,7 +155,7 @@ result<void> check_covers_request(client::connection& client,
     TALLYMESH_TRY(key, contracts::key_from_text(*table, table->key, key_parts(request.key)));
   }
   for (const auto& each : all)
-    if (each.order.table == request.table && !each.order.is_earlier_key
+    if (each.order.table == request.table && (!each.order.is_earlier_key || &each == all.data())
         && (!key || each.order.key == *key))
       return {};
   return make_error(errc::conflict, "the certificate of this operation does not cover "
@@ -181,7 +180,8 @@ result<erasure_certificate> fetch_certificate(client::connection& client,
   return certificate;
 }
 
-void print_next_steps(client::connection& client, const erasure_certificate& certificate) {
+void print_advice_on_waiting(client::connection& client,
+                             const erasure_certificate& certificate) {
   bool awaits_copy = false;
   for (const auto& each : certificate.places.places()) {
     if (each.state != place_state::waiting || each.kind == contracts::erasure::place_kind::node)
@@ -220,7 +220,7 @@ exit_code show_erasure(const certificate_request& request, const place& where,
   const auto certificate = fetch_certificate(client, request, anchor);
   const auto code = show_checked(certificate, args);
   if (certificate && code == exit_code::differs && !args.json())
-    print_next_steps(client, *certificate);
+    print_advice_on_waiting(client, *certificate);
   return code;
 }
 
