@@ -27,6 +27,7 @@ target_link_libraries(tallymesh_sync_dialects
 add_library(tallymesh_sync_planning STATIC
   model/binding.cpp
   model/columns.cpp
+  model/placeholder.cpp
   model/settings.cpp
   model/state.cpp
   model/table_diff.cpp
@@ -63,15 +64,17 @@ add_library(tallymesh_sync STATIC
   chain.cpp
   chain_reports.cpp
   copy_registration.cpp
+  erasure/erased_rows.cpp
+  erasure/eraser.cpp
   feed.cpp
   local_database.cpp
   operation_text.cpp
-  outbox/anonymising.cpp
   outbox/corrections.cpp
   outbox/decisions.cpp
   outbox/declared_keys.cpp
   outbox/dependents.cpp
   outbox/entries.cpp
+  outbox/erasing.cpp
   outbox/maintenance.cpp
   outbox/split_transactions.cpp
   statement_watch.cpp

@@ -68,11 +68,8 @@ result<void> each_change(client::connection& node, const contracts::table& decla
 
 /// The rows that are being erased. Their history shows this only a moment later.
 result<std::set<row_key>> ordered_erasures(client::connection& node);
-/// As row_key::hex. Another row can have such a key by now.
-result<std::set<std::string>> anonymised_keys(client::connection& node,
-                                              const std::string& table);
 
-/// By row_key::hex, the height of the last erasure of each key that has had one.
+/// By row_key::hex, the height of the last erasure of a whole row under each key.
 result<std::map<std::string, std::uint64_t>> erasure_heights(client::connection& node,
                                                              const std::string& table);
 
@@ -94,6 +91,8 @@ struct last_change {
   std::string author{};
   std::vector<json::value> past{}; ///< what changes after the height `since` have replaced
   bool is_erased_later = false;    ///< it stored a row, whose erasure has come after `through`
+  std::string identity{};
+  field_names anonymised{};
 };
 result<last_change> last_change_of(client::connection& node, const contracts::table& declared,
                                    const row_key& key, std::uint64_t through = UINT64_MAX,

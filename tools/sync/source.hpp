@@ -2,6 +2,7 @@
 // sends each exactly once. Errors are those of the database and the gateway. One thread.
 #pragma once
 
+#include "tools/sync/erasure/erased_rows.hpp"
 #include "tools/sync/machines/sender.hpp"
 
 #include <functional>
@@ -39,7 +40,10 @@ public:
   virtual result<std::uint64_t> end_position() = 0;
   /// Whether changes before it are still to be sent. Those that wait for a person are not.
   virtual result<bool> has_unsent(std::uint64_t position) = 0;
-  /// Every few seconds: follows erasures, and looks for changes that were not captured.
+  /// Follows an erased row through the changes that the chain lacks, and purges its values from
+  /// the source's own stores.
+  virtual result<row_trail> follow(erased_row& row, whereabouts where) = 0;
+  /// Every few seconds: looks for changes that were not captured.
   virtual result<void> maintain() = 0;
 };
 

@@ -19,7 +19,7 @@ a_copy_runs_only_when_an_administrator_has_registered_it() {
   out_has 'tally copy register hq/sync --account erp --kind database --contracts trade'
   without_administrator on 2 run --once
   err_has 'tally copy register hq/sync'
-  db_gives 'select count(*) from trade_items' 0
+  db_gives "select count(*) from sqlite_master where name = 'trade_items'" 0
   expect 1 "$tally" copy register sync --account erp --contracts trade --as erp
   expect 0 "$tally" copy register hq/sync --account erp --kind database --contracts trade
   without_administrator once

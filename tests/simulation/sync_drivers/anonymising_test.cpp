@@ -14,7 +14,7 @@ constexpr char people_contract[] = R"(
 local all = { "anyone" }
 return { contract = "shop", version = 1, tables = {
   people = { key = {"id"}, fields = { id = int64, name = text{max=20}, city = text{max=20}, visits = int64, grade = int64{max=9} },
-             counters = {"visits"}, read = all, store = all, delete = all, erase = all },
+             counters = {"visits"}, personal = {"name"}, read = all, store = all, delete = all, erase = all },
 } })";
 
 settings people_file() {
@@ -69,14 +69,13 @@ struct two_databases {
   bool could_report(organisation& actor) const {
     const auto state = actor.administrator().state().value();
     return anonymised_at > 0 && state.erased_through >= anonymised_at
-           && state.local_height >= anonymised_at
-           && !actor.administrator().exists("has_waiting_erasures").value();
+           && actor.query("select 1 from tally_erasures where stage <> 'erased'").empty();
   }
 
   void check_erased(organisation& actor) const {
     BOOST_TEST_REQUIRE(could_report(actor), actor.name << " cannot report the erasure");
     for (const auto* table :
-         {"people", "tally_outbox", "tally_inbox", "tally_undo", "tally_history"})
+         {"people", "tally_outbox", "tally_inbox", "tally_erasures", "tally_undo", "tally_history"})
       for (const auto& row : actor.query(std::string("select * from ") + table))
         BOOST_TEST_REQUIRE(row.find("SECRET") == row.npos,
                            actor.name << " has in " << table << ": " << row);
@@ -224,22 +223,22 @@ BOOST_FIXTURE_TEST_CASE(a_row_whose_delete_waits_is_anonymised, two_databases) {
   settle();
 
   check_erased(ours);
-  BOOST_TEST(first_row(ours) == "1  old 0 0");
+  BOOST_TEST(first_row(ours) == "1 *** old 0 0");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_placeholder_that_the_table_rejects_is_not_reported_as_erased,
                         two_databases) {
-  ours.commit("insert into people values (3, '***', 'old', 0, 0); create unique index names on "
-              "people (name);"
-              "update people set grade = 10 where id = 1");
-  settle();
+  ours.commit("create unique index names on people (name);"
+              "create table cards (name text references people (name));"
+              "insert into cards values ('SECRET')");
+  ours.crash();
 
   anonymise();
   settle();
 
   BOOST_TEST(!could_report(ours));
-  BOOST_TEST(ours.query("select 1 from tally_inbox where status = 'rejected'").size() == 1u);
-  ours.commit("delete from people where id = 3");
+  BOOST_TEST(ours.query("select 1 from tally_erasures where problem is not null").size() == 1u);
+  ours.commit("delete from cards");
   settle();
   check_erased(ours);
 }
@@ -286,16 +285,43 @@ BOOST_FIXTURE_TEST_CASE(a_later_row_with_the_key_of_an_anonymised_one_keeps_its_
   BOOST_TEST(on_chain("name") == "renamed");
 }
 
-BOOST_FIXTURE_TEST_CASE(a_row_with_an_unsent_new_key_stays_and_is_reported, two_databases) {
+BOOST_FIXTURE_TEST_CASE(a_row_is_anonymised_under_its_unsent_new_key, two_databases) {
   ours.commit("update people set id = 5, city = 'new' where id = 1");
+  ours.commit("insert into people values (1, 'second', 'old', 0, 0)");
 
   anonymise();
   settle();
 
-  BOOST_TEST(first_row(ours) == "1 *** old 0 0");
-  BOOST_TEST(ours.query("select city from people where id = 5")
-             == std::vector<std::string>{"new"});
-  BOOST_TEST(ours.query("select 1 from tally_tables where suspicion is not null").size() == 1u);
+  for (auto* actor : {&ours, &theirs}) {
+    check_erased(*actor);
+    BOOST_TEST(join(actor->query("select id, name, city from people"), std::identity())
+               == "1 second old, 2 other old, 5 *** new");
+  }
+}
+
+BOOST_FIXTURE_TEST_CASE(a_row_that_is_deleted_and_inserted_again_stays_anonymised, two_databases) {
+  ours.commit("delete from people where id = 1; insert into people values (1, 'SECRET', 'new', 0, 0)");
+
+  anonymise();
+  settle();
+
+  check_erased(ours);
+  check_erased(theirs);
+  BOOST_TEST(first_row(theirs) == "1 *** new 0 0");
+}
+
+BOOST_FIXTURE_TEST_CASE(a_placeholder_is_no_condition_and_never_leaves, two_databases) {
+  anonymise();
+  settle();
+
+  ours.commit("update people set id = 5 where id = 1");
+  settle();
+
+  BOOST_TEST(!chain.connect("guest-member").find_row("shop.people", {"5"}).value()->text("name").starts_with("*"));
+  BOOST_TEST(ours.count_differences() + theirs.count_differences() == 0u);
+  theirs.commit("delete from people where id = 5");
+  settle();
+  BOOST_TEST(ours.query("select id from people") == std::vector<std::string>{"2"});
 }
 
 } // namespace tallymesh::sync_drivers

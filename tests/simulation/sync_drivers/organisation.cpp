@@ -1,5 +1,6 @@
 #include "tests/simulation/sync_drivers/organisation.hpp"
 
+#include "tools/sync/erasure/eraser.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/outbox/outbox_source.hpp"
 #include "tools/sync/targets/tables/comparison.hpp"
@@ -62,6 +63,7 @@ struct organisation::process {
   chain_view chain, followed;
   plan planned{};
   std::unique_ptr<source> outbox{};
+  std::optional<eraser> erasures{};
   std::optional<applier_driver> applier{};
   change_feed feed{followed};
 };
@@ -128,6 +130,7 @@ result<void> organisation::start() {
   TALLYMESH_TRY(process_->outbox, open_source
                                       ? open_source(planned, local, process_->chain)
                                       : open_outbox(file_, planned, local, process_->chain));
+  process_->erasures.emplace(planned, local, process_->chain, *process_->outbox, [this] { return open_session(true); });
   TALLYMESH_CHECK(process_->outbox->load({[](auto&&...) { return true; }, [](auto&&...) {}}));
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(auto second, open_session(true));
@@ -164,7 +167,11 @@ void organisation::send() {
 }
 
 void organisation::maintain() {
-  step(is_sending_, [&] { return process_->outbox->maintain(); });
+  step(is_sending_, [&]() -> result<void> {
+    TALLYMESH_CHECK(process_->outbox->maintain());
+    TALLYMESH_CHECK(process_->erasures->advance(std::chrono::hours(1)));
+    return {};
+  });
 }
 
 /// Not applier_driver::advance, which asks the clock whether the inbox is due.

@@ -28,6 +28,7 @@ std::vector<named_wait> status::waits() const {
       {"paused_from_chain", "paused deletes of the chain", count(inbox_status::paused)},
       {"referenced", "deleted rows that others refer to", count(inbox_status::referenced)},
 
+      {"erased", "erased rows whose values the database may still have", stuck_erasures},
       {"lost_rows", "recoveries whose lost rows the mirrors keep", keeps_lost_rows},
       {"unverified", "tables that may differ from the chain", unverified.size()},
       {"schema_changes", "tables whose schema has changed", schema_changes.size()},
@@ -39,6 +40,8 @@ std::vector<named_wait> status::waits() const {
   if (count(entry_status::waiting) > 0 && !holds_local_changes())
     all.push_back({"behind", "changes that wait behind others", count(entry_status::waiting),
                    itself, oldest_waiting_ms});
+  if (open_erasures > 0)
+    all.push_back({"erasing", "erasures that are being carried out", open_erasures, itself, oldest_erasure_ms});
   // Whatever a row of the inbox waits for, the limit of the lag applies to it.
   if (inbox_rows > 0)
     all.push_back(
@@ -141,6 +144,19 @@ static result<void> read_inbox(local_database& local, status& now) {
   return {};
 }
 
+static result<void> read_erasures(local_database& local, status& now) {
+  TALLYMESH_TRY(const auto counts, local.select("count_open_erasures"));
+  for (const auto& row : counts) {
+    (row.is_true("needs_person") ? now.stuck_erasures : now.open_erasures) = row.number("row_count");
+    if (!row.is_true("needs_person")) now.oldest_erasure_ms = row.number("age_ms");
+  }
+  if (now.stuck_erasures == 0) return {};
+  TALLYMESH_TRY(const auto rows, local.select("first_erasure_problems"));
+  for (const auto& row : rows)
+    now.erased_rows.push_back({.key = row_key::from_text(row["local_key"]), .problem = row["problem"], .name = row["local_key"]});
+  return {};
+}
+
 /// Only where something is amiss, because a narrow column may never get a value that it
 /// rejects.
 static void add_remedies(const dialect& sql, const plan& planned, status& now) {
@@ -172,6 +188,7 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   TALLYMESH_CHECK(read_outbox(local.ours(), with_finished, now));
   TALLYMESH_CHECK(read_held_status(local.ours(), now));
   TALLYMESH_CHECK(read_inbox(local.ours(), now));
+  TALLYMESH_CHECK(read_erasures(local.ours(), now));
   TALLYMESH_TRY(now.copies, with_finished ? local.ours().number("count_copies") : 0);
   if (local.has_topics()) now.notes = local.topics().notes();
   if (planned == nullptr) return now;

@@ -28,7 +28,6 @@ enum class treatment {
   skip,       ///< the chain has it, so only its key matters
   pause,      ///< a delete that waits for a person, whatever the brake says
   repair,     ///< only a repair can send its transaction
-  anonymised, ///< L7: it has values that the chain has erased
   give_up,    ///< a person has discarded it
 };
 

@@ -157,6 +157,20 @@ bool needs_another_way(const unit& entries, const entry& change, const chain_row
                                               : insert_way::replace);
 }
 
+/// R4.7: whether it has a value for one of these fields, also as a placeholder or a condition.
+bool has_any_of(const entry& change, const field_names& fields) {
+  std::vector<const value_map*> rows;
+  for (const auto* image : {&change.before, &change.after})
+    if (*image) rows.push_back(&(*image)->values);
+  for (const auto& sent : change.steps)
+    rows.insert(rows.end(), {sent.arguments.as<value_map>(), sent.expect.as<value_map>()});
+  return std::ranges::any_of(rows, [&](const value_map* row) {
+    return row != nullptr && std::ranges::any_of(*row, [&](const auto& field) {
+             return fields.contains(field.first) && !field.second.is_null();
+           });
+  });
+}
+
 } // namespace
 
 void row_balance::add(const entry& change, std::uint64_t count) {
@@ -606,7 +620,7 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
   } else if (answer.result == too_large) {
     refuse_as_too_large(std::move(decided));
   } else if (answer.result == conflict || answer.result == not_found
-             || answer.result == retired) {
+             || answer.result == retired || answer.reason == "wrong_state") {
     if (answer.result == conflict) decided.status = entry_status::conflict;
     round_.failures.push_back(std::move(decided));
   } else {
@@ -615,6 +629,15 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
 }
 
 void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_chain) {
+  constexpr std::uint64_t max_attempts = 20;
+  bool has_anonymised_values = false;
+  for (const auto* change : failure.entries)
+    if (const auto row = on_chain.find(expected_key(*change));
+        row != on_chain.end() && change->attempts < max_attempts && has_any_of(*change, row->second.anonymised)) {
+      round_.unsaved.anonymised.insert(row->first);
+      has_anonymised_values = true;
+    }
+  if (has_anonymised_values) return send_again(failure.entries);
   const bool is_conflict = failure.status == entry_status::conflict;
   for (auto* change : failure.entries) {
     const auto found = on_chain.find(expected_key(*change));

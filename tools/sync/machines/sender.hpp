@@ -137,6 +137,8 @@ struct persist {
   std::optional<sync::brake> brake{};
   std::vector<const entry*> splits{}; ///< the first entries of transactions to split
   std::optional<split_stage> stage{}; ///< of the window's split transaction
+  /// R4.7: anonymised rows. Their entries are sent again when they have lost these fields.
+  std::set<row_key> anonymised{};
 };
 
 struct submit {

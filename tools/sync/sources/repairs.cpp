@@ -198,6 +198,8 @@ private:
                   : action == remedy::remove ? removal_of(key, row)
                                              : std::move(*now);
     change.is_erased = action == remedy::withhold;
+    if (change.is_erased && row.version()->is_inserted) // it stays in doubt (R4.9)
+      change = as_new(std::move(change));
     if (action == remedy::write || action == remedy::insert) {
       // An insert that is read again (L6) takes no erased key, but the brake must count it.
       if (row.version() != nullptr && row.version()->is_inserted)
@@ -413,8 +415,10 @@ private:
                                                 : std::string());
     // L7
     TALLYMESH_TRY(const auto* orders, job_.erasures_of(table_));
-    TALLYMESH_TRY(anonymised_,
-                  orders->empty() ? std::set<std::string>() : anonymised_keys(node, table_));
+    erased_rows erasures(job_.planned, job_.local, job_.chain);
+    TALLYMESH_CHECK(erasures.read_new_orders());
+    TALLYMESH_TRY(open_erasures_, erasures.open_in(binding_));
+    std::erase_if(open_erasures_, [](const erased_row& row) { return row.key.hex.empty(); });
     for (const auto& [hex, height] : *orders) {
       if (hex.empty() || on_chain_.rest().contains(hex)) continue;
       TALLYMESH_TRY(const auto last, last_change_of(node, declared_, {table_, hex}));
@@ -444,8 +448,6 @@ private:
             || (hex.empty() && unkeyed_.decision == decision::discard)))
       return {};
     change.is_erased = action == remedy::withhold;
-    if (action == remedy::write && anonymised_.contains(hex))
-      change.treatment = treatment::anonymised;
     return emit(std::move(change));
   }
 
@@ -464,7 +466,26 @@ private:
     if (theirs && row.opaque.empty() && *theirs == content_of(binding_, row)) return {};
     const auto action = repairing::remedy_from_local(
         {.is_local = true, .on_chain = theirs ? presence::present : absence_of(row.key)});
-    return action == remedy::none ? result<void>() : store_row(std::move(row), action);
+    if (action == remedy::none) return {};
+    TALLYMESH_TRY(const bool is_in_doubt, may_be_erased(row, theirs.has_value()));
+    return store_row(std::move(row), is_in_doubt ? remedy::withhold : action);
+  }
+
+  /// R4.9: in a gap, a row whose erasure is open can have got any key. So each row is in doubt
+  /// that the chain lacks, or has with other values in the erased fields. Under its own key, the
+  /// chain refuses these.
+  result<bool> may_be_erased(const row_image& row, bool is_on_chain) {
+    if (open_erasures_.empty() || row.key.empty()) return false;
+    TALLYMESH_TRY(const auto last, is_on_chain ? last_change_of(job_.chain.node, declared_, row.key) : last_change());
+    const chain_row theirs{.values = is_present(last) ? typed_row(declared_, last.row).value_or(value_map()) : value_map()};
+    return std::ranges::any_of(open_erasures_, [&](const erased_row& order) {
+      auto values = order.erased_values(binding_, row.values);
+      std::erase_if(values, [&](const auto& field) {
+        return last.anonymised.contains(field.first)
+               || (is_on_chain && !declared_.personal.empty() && !declared_.find_field(field.first)->is_personal);
+      });
+      return !has_values(theirs, values);
+    });
   }
 
   result<void> compare() {
@@ -539,7 +560,8 @@ private:
   table_diff on_chain_;
   std::unordered_set<std::string> of_others_;
   row_counts counts_;
-  std::set<std::string> held_keys_, discarded_rows_, discarded_deletes_, anonymised_;
+  std::set<std::string> held_keys_, discarded_rows_, discarded_deletes_;
+  std::vector<erased_row> open_erasures_;
   std::set<std::string> erased_; ///< absent rows whose last change is an erasure
   std::string floor_;
 };

@@ -34,7 +34,6 @@ result<std::unique_ptr<source>> open_source(const settings& file, const plan& pl
   };
   const auto maintain_copies = [&]() -> result<void> {
     if (!file.has_state_in_database) return {};
-    TALLYMESH_CHECK(apply_erasures(local, chain, planned));
     return remove_old_copies(local, file.keep_days);
   };
   return open_stream(planned, local, chain, make_source,

@@ -51,6 +51,9 @@ public:
       return needs_repair();
     });
   }
+  result<row_trail> follow(erased_row& row, whereabouts where) override {
+    return when_open([&] { return sender_->follow(row, where); });
+  }
   result<void> maintain() override {
     if (maintain_) TALLYMESH_CHECK(maintain_());
     return when_open([&]() -> result<void> {

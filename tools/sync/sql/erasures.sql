@@ -3,11 +3,17 @@
 -- name: is_open_erasure
 stage not in ('erased', 'kept')
 
+-- name: erased_through
+select value from {tally_state} where name = 'erased_through'
+
 -- name: read_erasures
 select * from {tally_erasures} where {condition} order by number
 
 -- name: is_erasure_under_keys
 {is_open_erasure} and local_key in {keys}
+
+-- name: is_erasure_after
+{is_open_erasure} and number > {number}
 
 -- name: is_erasure_in_table
 {is_open_erasure} and local_table = {table_name}
@@ -20,9 +26,13 @@ where number = {number} and stage <> 'kept'
 -- name: delete_erasures
 delete from {tally_erasures} where number in {numbers}
 
+-- name: delete_lost_erasures
+-- A recovery has lost these orders, and their places are used again.
+delete from {tally_erasures} where height > {height}
+
 -- name: accept_lost_erasures
 update {tally_erasures} set stage = 'kept', problem = 'a person has accepted a table that may have the row'
-where local_table = {table_name} and stage in ('lost', 'present')
+where local_table = {table_name} and stage in ('open', 'lost', {stage})
 
 -- name: count_open_erasures
 select case when problem is null then 0 else 1 end as needs_person, count(*) as row_count, max({age_ms}) as age_ms

@@ -266,6 +266,9 @@ delete from {tally_outbox} where number in {numbers};
 -- name: has_discarded_insert
 select 1 from {tally_outbox} where {is_discarded_insert} and row_key = {key} limit 1
 
+-- name: has_insert_discarded_since
+select 1 from {tally_outbox} where {is_discarded_insert} and row_key = {key} and coalesce(height, {height} + 1) > {height} limit 1
+
 -- name: own_operation
 operation_id, case action when 'insert' then row_key end as inserted_key,
   case decision when 'overwrite' then 1 else 0 end as is_overwrite, case when {is_unsent} then 1 else 0 end as is_in_flight
@@ -297,12 +300,21 @@ select 1 from {tally_outbox} where operation_id = {operation} and ({is_unsent} o
 -- name: is_finished_of_rows
 status in ('done', 'discarded') and (row_key in {keys} or old_key in {keys})
 
+-- name: is_finished_before_erasure
+{is_finished_of_rows} and coalesce(height, 0) <= {height}
+
+-- name: begin_another_transaction
+-- SQLite counts the changes of a connection, and a counter that does not grow begins a transaction.
+update {tally_outbox} set transaction_id = case when transaction_id like '~%' then '~0' else 'from ' || {number} end
+where is_split = 0 and (number = {number} or number > {number} and transaction_id = {transaction} and transaction_id not like '~%')
+
 -- name: forget_chain_rows
 -- What a conflict has shown of the erased row, also in the entries of other rows.
 update {tally_outbox} set chain_row = null where {is_stuck} and height <= {height} and (row_key in {keys} or old_key in {keys})
 
 -- name: forget_finished_calls
 update {tally_outbox} set arguments = null, request = null where action = 'call' and status = 'done' and height <= {height}
+  and arguments is not null
 
 -- name: discard_erased_entry
 update {tally_outbox} set status = 'discarded', operation_id = null, row_key = {key}, old_key = {old_key} where number = {number}
@@ -328,7 +340,7 @@ where status not in ('pending', 'loading') and coalesce(reason, '') <> 'erased' 
 -- name: forget_finished_values
 -- A discarded insert keeps its reason, which shows that the local row is another one (R1.5).
 update {tally_outbox} set arguments = null, expect = null, request = null, chain_row = null, detail = null, links = null
-where {is_finished_of_rows}
+where {is_finished_of_rows} and coalesce(arguments, expect, request, chain_row, detail) is not null
 
 -- name: forget_trigger_values
 

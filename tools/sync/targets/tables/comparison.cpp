@@ -1,6 +1,7 @@
 #include "tools/sync/targets/tables/comparison.hpp"
 
 #include "contracts/execution/floors.hpp"
+#include "tools/sync/erasure/erased_rows.hpp"
 #include "tools/sync/outbox/entries.hpp"
 #include "tools/sync/targets/tables/keyless.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
@@ -32,6 +33,7 @@ public:
           {difference::kind::only_local, key, key_text(*binding_.declared, key)});
     }
     if (options_.log != nullptr) TALLYMESH_CHECK(skip_unsent());
+    TALLYMESH_CHECK(skip_open_erasures());
     std::ranges::stable_sort(out_.differences, {}, &difference::key);
     std::erase_if(skipped_,
                   [&](const row_key& key) { return key.table != binding_.settings.chain; });
@@ -92,6 +94,17 @@ private:
     for (const auto& hex : retired)
       rows_here_.take({declared.full_name, hex});
     out_.retired = retired.size();
+    return {};
+  }
+
+  /// R4.8: `status` lists these rows by themselves, and no repair may send them.
+  result<void> skip_open_erasures() {
+    if (out_.differences.empty() || !binding_.settings.sends()) return {};
+    TALLYMESH_TRY(const auto rows, erased_rows(plan_, local_, chain_).open_in(binding_));
+    std::set<row_key> keys;
+    for (const auto& row : rows)
+      if (row.stage == erasure_stage::present) keys.insert(row.local_key);
+    std::erase_if(out_.differences, [&](const difference& found) { return keys.contains(found.key); });
     return {};
   }
 
