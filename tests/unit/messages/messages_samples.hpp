@@ -223,8 +223,16 @@ public:
   }
 
   erasure some_erasure() {
-    return {some_id(),      some_text(6),  some_text(6), some_text(8),
-            some_bytes(12), some_text(20), any(),        static_cast<std::uint32_t>(any()),
+    const change_place place{any(), static_cast<std::uint32_t>(any())};
+    return {{place, place, false, {place}, {some_text(6)}, {{some_text(4), 1}}},
+            some_id(),
+            some_text(6),
+            some_text(6),
+            some_text(8),
+            some_bytes(12),
+            some_text(20),
+            any(),
+            static_cast<std::uint32_t>(any()),
             some_integer()};
   }
 
