@@ -24,10 +24,13 @@ export function findingsOf(node, why) {
   });
 }
 
-/** Lists {what, advice} for the keys of encrypted fields. These findings belong to no node. */
-export const keyFindings = (why) => (why?.findings ?? [])
-  .filter(({ code }) => ['keys_lost', 'only_reader', 'keys_missing'].includes(code))
-  .map(({ code, parameters }) => ({ what: t(`finding.${code}`, parameters), advice: withCode(t(`advice.${code}`, parameters)) }));
+// These findings belong to no node. Each function lists {what, advice}.
+const worded = ({ code, parameters }) => ({
+  what: t(`finding.${code}`, { ...parameters, time: duration(parameters.for_ms ?? 0) }), advice: withCode(t(`advice.${code}`, parameters)),
+});
+const findingsWith = (codes) => (why) => (why?.findings ?? []).filter(({ code }) => codes.includes(code)).map(worded);
+export const keyFindings = findingsWith(['keys_lost', 'only_reader', 'keys_missing']);
+export const erasureFindings = findingsWith(['erasure_open', 'erasure_excepts']);
 
 /** Returns [tone, sentence]. */
 function verdictOf(mesh, sick) {
