@@ -51,7 +51,7 @@ function briefly(node, mesh) {
   return [t(node.node === mesh.node ? 'link.self' : 'link.connected'), ' · ', lagOf(node)];
 }
 
-const Findings = ({ title, of }) => of.length > 0 && html`
+const MeshFindings = ({ title, of }) => of.length > 0 && html`
   <${Card} title=${title}>${of.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`;
 
 export function Mesh() {
@@ -71,8 +71,8 @@ export function Mesh() {
             </a>`)}
         </div>`}
       ${mesh?.upgrade && html`<${Upgrade} of=${mesh} />`}
-      <${Findings} title=${t('keys')} of=${keyFindings(why)} />
-      <${Findings} title=${t('open_erasures')} of=${erasureFindings(why)} />
+      <${MeshFindings} title=${t('keys')} of=${keyFindings(why)} />
+      <${MeshFindings} title=${t('open_erasures')} of=${erasureFindings(why)} />
       <${Loaded} from=${parties}>${(all) => html`<${OpenLists} ...${all} /><${HostedParties} parties=${presentIn(all)} />`}<//>
       <${Links} />
       <${Load} />
