@@ -187,13 +187,14 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
     if (last.state == unknown && change.action == "retire" && before.is_object()) {
       last = {retired, before, change.height, change.author};
     } else if (last.state == unknown) {
-      last = {after.is_object()               ? present
+      last = {after.is_object()                  ? present
               : change.erased && !change.new_key ? erased
-                                              : deleted,
+                                                 : deleted,
               after, change.height, change.author};
       last.is_erased_later = last.state == erased && change.action == "store";
       last.identity = change.identity;
-      if (change.anonymised) last.anonymised = {change.anonymised->begin(), change.anonymised->end()};
+      if (change.anonymised)
+        last.anonymised = {change.anonymised->begin(), change.anonymised->end()};
     }
     if (change.height <= since) return false;
     if (before.is_object()) last.past.push_back(before);

@@ -336,7 +336,7 @@ debezium_sink() {
       -1234567890123456789012345678.0123456789, gen_random_uuid(), '{\"b\": [1, 2.50]}', '\\x00ff', -1.28, '1969-12-31', true, E'中\\n\"', 9007199254740993);
     insert into samples (id) values (2), (3); insert into counts select i, 'p', 0 from generate_series(1, 3000) i"
   "$postgres_bin/pg_dump" -h "$scratch/pg" -U erp --schema-only "${shared}_hq" | at coop postgresql_script > /dev/null
-  adopt 0 --cleaned counts
+  adopt 0 --cleaned counts --erasers hq
   vote "$shared.lua"
   at hq once
   expect 0 "$tally" sync init coop.toml --node coop --kafka "$brokers" --topics 'mesh.*' --mirror "$shared.samples=samples" --mirror "$shared.counts=counts"

@@ -147,7 +147,7 @@ the_statements_of_a_compressed_transaction_share_a_position() {
 
 scenario an_event_out_of_order_is_no_repeat sqlite
 an_event_out_of_order_is_no_repeat() {
-  share_topic 3
+  share_topic 3 --erasers hq
   binlog_position=300
   emit u 1 "$(named newer)"
   once
@@ -573,7 +573,7 @@ held_values() { sqlite3 sync.state 'select row_values from tally_held' | while r
 
 scenario events_wait_with_their_transaction_and_lose_erased_values sqlite
 events_wait_with_their_transaction_and_lose_erased_values() {
-  more_topics=erp.transaction:1 share_topic 3
+  more_topics=erp.transaction:1 share_topic 3 --erasers hq
   cp sync.state older
   transaction='{"id":"a:1"}'
   emit u 1 "$(named much_too_long SECRET)" && emit u 2 "$(named first)"
@@ -635,7 +635,7 @@ a_deferred_key_without_transaction_metadata_is_reported() {
 
 scenario an_erased_row_does_not_return sqlite
 an_erased_row_does_not_return() {
-  share_topic 2
+  share_topic 2 --erasers hq
   expect 0 "$tally" erase shop.items 1 --reason asked
   emit u 1 "$(named updated)"
   once 1

@@ -314,7 +314,7 @@ long_values_that_the_log_lacks_stay() {
 scenario the_log_brings_no_erased_row_back postgresql
 the_log_brings_no_erased_row_back() {
   db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'b', 2, 0), (3, 'OTHER SECRET', 3, 0)"
-  share_log
+  share_log --erasers hq
   expect 0 "$tally" erase app.items 1 --reason asked
   expect 0 "$tally" erase app.items 3 --reason asked
   db 'update items set quantity = 7 where id < 3'
@@ -328,7 +328,9 @@ the_log_brings_no_erased_row_back() {
   out_satisfies '.entries | map(.steps[0].arguments.row.id) | sort == ["11", "3"]'
   app_gives 'select id, quantity from items' '2|7.00'
   ! grep -aq SECRET sync.state* || fail 'the file of the state has values'
-  db "delete from items where id <> 2; insert into items values (3, 'new', 1, 0)"
+  db 'delete from items where id <> 2'
+  once
+  db "insert into items values (3, 'new', 1, 0)"
   once
   app_gives 'select id, name from items' '2|b' '3|new'
 }
@@ -336,15 +338,33 @@ the_log_brings_no_erased_row_back() {
 scenario the_log_brings_no_anonymised_value_back postgresql
 the_log_brings_no_anonymised_value_back() {
   db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'b', 2, 0)"
-  share_log
+  share_log --personal items.name --erasers hq
   anonymise app.items 1 name
-  db 'update items set quantity = 7'
+  db 'update items set quantity = 7, id = id + 10'
   once 1
-  out_satisfies '.entries | map(.reason) == ["anonymised"]'
-  app_gives 'select id, name, quantity from items' '1||1.00' '2|b|7.00'
-  db 'update items set name = null where id = 1' # as the status advises
+  out_satisfies '.entries == [] and (.erased_rows | length == 1)'
+  app_gives 'select id, name, quantity from items' '11||7.00' '12|b|7.00'
+  db 'delete from items where id = 11'
+  db "insert into items values (11, 'SECRET', 1, 0)"
+  once 1
+  out_satisfies '.entries | map(.reason) == ["erased"]'
+  app_gives 'select id from items' 12
+  db 'delete from items where id = 11'
   once
-  app_gives 'select id, name, quantity from items' '1||7.00' '2|b|7.00'
+  soon erp_has_erased
+}
+
+scenario the_log_lets_us_erase_where_the_file_says_so postgresql
+the_log_lets_us_erase_where_the_file_says_so() {
+  db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'SECRET', 2, 0)"
+  share_log --personal items.name --erasers hq --erase-here
+  expect 0 "$tally" erase app.items 2 --reason asked
+  anonymise app.items 1 name
+  db 'update items set id = id + 10, quantity = 7'
+  once
+  db_gives "select id, coalesce(name, 'none') from items" '11|none'
+  app_gives 'select id, name, quantity from items' '11||7.00'
+  soon erp_has_erased
 }
 
 scenario an_erased_row_does_not_return_under_another_key postgresql
@@ -352,7 +372,7 @@ an_erased_row_does_not_return_under_another_key() {
   db "create table calls (month int, id int, name text, primary key (month, id)) partition by list (month);
     create table calls_1 partition of calls for values in (1); create table calls_2 partition of calls for values in (2);
     insert into calls values (1, 1, 'SECRET'), (1, 2, 'SECRET'), (1, 3, 'stays')"
-  share_log
+  share_log --erasers hq
   expect 0 "$tally" erase app.calls 1,1 --reason asked
   expect 0 "$tally" erase app.calls 1,2 --reason asked
   db 'update calls set id = 12 where id = 2'
@@ -369,7 +389,7 @@ an_erased_row_does_not_return_under_another_key() {
 scenario an_erased_row_does_not_replace_one_whose_delete_waits postgresql
 an_erased_row_does_not_replace_one_whose_delete_waits() {
   db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'b', 2, 0)"
-  share_log
+  share_log --erasers hq
   limit_deletes 0
   expect 0 "$tally" erase app.items 1 --reason asked
   db 'delete from items where id = 2; update items set id = 2'

@@ -264,7 +264,8 @@ a_customer_with_an_invoice_is_anonymised() {
   local schema='create table people (id int primary key, name varchar(20) not null, phone varchar(20) not null unique, mail varchar(20), city varchar(9));
     create table bills (id int primary key, person int not null, foreign key (person) references people (id) on delete cascade)'
   db "$schema; insert into people values (1, 'SECRET a', 'SECRET 1', 'SECRET@', 'old'), (2, 'SECRET b', 'SECRET 2', null, 'x'); insert into bills values (7, 1)"
-  expect 0 "$tally" sync adopt --db "$("${database}_target")" --contract app --as erp --capture triggers --writers hq --encrypt people.name
+  expect 0 "$tally" sync adopt --db "$("${database}_target")" --contract app --as erp --capture triggers --writers hq --encrypt people.name \
+    --personal people.name,people.phone,people.mail --erasers hq
   change_contract propose app.lua
   once
   new_database partner
@@ -291,7 +292,7 @@ a_customer_with_an_invoice_is_anonymised() {
   at_partner our_tables_lack SECRET
   once_any
   soon has_verdict waiting '{"hq/sync": "waiting"}' # erp only sends, and its application has not erased yet
-  db "update people set name = '', phone = concat('***', id), mail = null"
+  db "update people set name = '', phone = concat('***000000000000000', id), mail = null"
   once_any
   soon has_verdict complete '{"hq/sync": "erased", "hq/partner": "erased"}'
   ! search_data -q SECRET "$mesh/hq/data" || fail 'the node still has the values'
@@ -411,15 +412,69 @@ anonymising_spares_a_new_row_with_the_same_key() {
   share_items 1 # the first row is watched for a TRUNCATE, so it stays
   db "insert into items values (2, 'SECRET', 1, 0)"
   once
-  db "begin; delete from items where id = 2; insert into items values (2, 'another', 2, 0); commit"
+  db 'delete from items where id = 2'
+  db "insert into items values (2, 'another', 2, 0)"
   anonymise trade.items 2 name
-  once 1
-  db_gives 'select name, quantity from items where id = 2' 'another|2'
-  our_tables_lack SECRET
-  soon erp_has_erased
-  on 0 retry --all --yes
   once
   both_give 'select name, quantity from items where id = 2' 'another|2'
+  our_tables_lack SECRET
+  soon erp_has_erased
+}
+
+# send_secrets: the table only sends.
+send_secrets() {
+  create_items
+  db "insert into items values (0, 'stays', 1, 5), (1, 'SECRET', 1, 5), (2, 'SECRET too', 1, 5)"
+  init 0 --capture items=trade.items
+  once
+}
+
+scenario a_table_that_only_sends_waits_for_its_application
+a_table_that_only_sends_waits_for_its_application() {
+  send_secrets
+  erase items 2
+  anonymise trade.items 1 name
+  db 'update items set id = id + 10, quantity = 2 where id > 0'
+  db 'delete from items where id = 12'
+  db "insert into items values (12, 'SECRET too', 3, 5)"
+  once 1
+  out_satisfies '.erased_rows | map(.problem) == ["delete it from items", "set name in items to NULL or \u0027\u0027"]'
+  chain_gives 'select id, name, quantity from trade.items' '0|stays|1' '11||2'
+  our_tables_lack SECRET
+  has_verdict waiting '{"hq/sync": "waiting"}' || fail 'the certificate does not wait'
+
+  db "update items set name = '' where id = 11"
+  once 1
+  soon erp_has_erased
+  db 'delete from items where id = 12'
+  once
+}
+
+scenario a_table_that_only_sends_can_let_us_erase
+a_table_that_only_sends_can_let_us_erase() {
+  send_secrets
+  echo 'erase = true' >> sync.toml
+  erase items 2
+  anonymise trade.items 1 name
+  db "update items set id = 12 where id = 2; insert into items values (2, 'next', 1, 6)"
+  once
+  db_gives "select id, coalesce(name, 'none'), cost from items order by id" '0|stays|5' '1|none|5' '2|next|6'
+  chain_gives 'select id, name from trade.items' '0|stays' '1|' '2|next'
+  our_tables_lack SECRET
+  soon erp_has_erased
+}
+
+scenario a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed sqlite
+a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed() {
+  send_secrets
+  bypass_capture 'update items set id = 11 where id = 1'
+  anonymise trade.items 1 name
+  once 1
+  on 2 verify --repair-from local --yes
+  has_verdict waiting '{"hq/sync": "waiting"}' || fail 'the certificate does not wait'
+  on 0 verify --accept
+  once
+  soon has_verdict complete_except '{"hq/sync": "excepted"}'
 }
 
 scenario an_erasure_does_not_pause

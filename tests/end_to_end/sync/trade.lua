@@ -14,7 +14,7 @@ local function kinds()
       ["a" .. ("x"):rep(62) .. "1"] = optional(id), ["a" .. ("x"):rep(62) .. "2"] = optional(id) } }
 end
 local function items()
-  return open{ key = { "id" },
+  return open{ key = { "id" }, personal = { "name" },
     fields = { id = int64, name = optional(text{max=40}), quantity = optional(int64), parent = optional(int64) } }
 end
 local long, wide = text{max=255}, { id = id }

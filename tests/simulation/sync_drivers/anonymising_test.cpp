@@ -74,8 +74,8 @@ struct two_databases {
 
   void check_erased(organisation& actor) const {
     BOOST_TEST_REQUIRE(could_report(actor), actor.name << " cannot report the erasure");
-    for (const auto* table :
-         {"people", "tally_outbox", "tally_inbox", "tally_erasures", "tally_undo", "tally_history"})
+    for (const auto* table : {"people", "tally_outbox", "tally_inbox", "tally_erasures",
+                              "tally_undo", "tally_history"})
       for (const auto& row : actor.query(std::string("select * from ") + table))
         BOOST_TEST_REQUIRE(row.find("SECRET") == row.npos,
                            actor.name << " has in " << table << ": " << row);
@@ -299,8 +299,10 @@ BOOST_FIXTURE_TEST_CASE(a_row_is_anonymised_under_its_unsent_new_key, two_databa
   }
 }
 
-BOOST_FIXTURE_TEST_CASE(a_row_that_is_deleted_and_inserted_again_stays_anonymised, two_databases) {
-  ours.commit("delete from people where id = 1; insert into people values (1, 'SECRET', 'new', 0, 0)");
+BOOST_FIXTURE_TEST_CASE(a_row_that_is_deleted_and_inserted_again_stays_anonymised,
+                        two_databases) {
+  ours.commit(
+      "delete from people where id = 1; insert into people values (1, 'SECRET', 'new', 0, 0)");
 
   anonymise();
   settle();
@@ -317,7 +319,11 @@ BOOST_FIXTURE_TEST_CASE(a_placeholder_is_no_condition_and_never_leaves, two_data
   ours.commit("update people set id = 5 where id = 1");
   settle();
 
-  BOOST_TEST(!chain.connect("guest-member").find_row("shop.people", {"5"}).value()->text("name").starts_with("*"));
+  BOOST_TEST(!chain.connect("guest-member")
+                  .find_row("shop.people", {"5"})
+                  .value()
+                  ->text("name")
+                  .starts_with("*"));
   BOOST_TEST(ours.count_differences() + theirs.count_differences() == 0u);
   theirs.commit("delete from people where id = 5");
   settle();

@@ -130,7 +130,8 @@ result<void> organisation::start() {
   TALLYMESH_TRY(process_->outbox, open_source
                                       ? open_source(planned, local, process_->chain)
                                       : open_outbox(file_, planned, local, process_->chain));
-  process_->erasures.emplace(planned, local, process_->chain, *process_->outbox, [this] { return open_session(true); });
+  process_->erasures.emplace(planned, local, process_->chain, *process_->outbox,
+                             [this] { return open_session(true); });
   TALLYMESH_CHECK(process_->outbox->load({[](auto&&...) { return true; }, [](auto&&...) {}}));
   TALLYMESH_TRY(const auto state, local.state());
   TALLYMESH_TRY(auto second, open_session(true));

@@ -1186,7 +1186,8 @@ void add_adoption(command& parent) {
                        "Parties, accounts or tiers that may erase and anonymise rows; with "
                        "--owner, `owners` lets each erase its own (default: no one)");
   declare_columns(adopt_command, adopting->choices);
-  adopt_command.flag("--erase-here", adopting->erases_here, "Let erasures delete or clear rows in this database too");
+  adopt_command.flag("--erase-here", adopting->erases_here,
+                     "Let erasures delete or clear rows in this database too");
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");
   adopt_command.on_run(

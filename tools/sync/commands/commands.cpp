@@ -359,10 +359,10 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
   evidence.waits = now->waits();
   evidence.has_unsent_changes = now->pending() > 0;
   for (auto* rows : {&now->stuck_rows, &now->erased_rows})
-  for (auto& stuck : *rows)
-    if (const auto declared = view.head ? both.chain.table(stuck.key.table) : nullptr;
-        declared && *declared != nullptr)
-      stuck.name = stuck.key.table + " " + key_text(**declared, stuck.key);
+    for (auto& stuck : *rows)
+      if (const auto declared = view.head ? both.chain.table(stuck.key.table) : nullptr;
+          declared && *declared != nullptr)
+        stuck.name = stuck.key.table + " " + key_text(**declared, stuck.key);
   print_status(file, *now, evidence, args);
   return exit_code_of(evidence);
 }
@@ -710,6 +710,7 @@ struct verify_options {
 };
 
 result<void> end_suspicion(local_database& local, const std::string& table) {
+  TALLYMESH_CHECK(give_up_erasures(local, table, erasure_stage::present));
   TALLYMESH_CHECK(local.change_table(table, table_events::comparison_began{}));
   return local.change_table(table, table_events::comparison_ended{});
 }

@@ -139,7 +139,7 @@ public:
     if (plan_.reads_log() && plan_.can_send && !plan_.is_loaded(compared))
       return make_error(errc::expired, "tables are to be repaired");
     TALLYMESH_CHECK(finish_erasures()); // some wait for a comparison
-    if (!plan_.problems.empty()) // R2.9: the other tables have gone on
+    if (!plan_.problems.empty())        // R2.9: the other tables have gone on
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     TALLYMESH_TRY(auto now, read_status(local_, &newest_plan_, true));
     TALLYMESH_TRY(now.idle_writers, idle_writers(plan_, chain_));
@@ -299,7 +299,9 @@ private:
         TALLYMESH_TRY(has_work, erase(10s));
         return {};
       }));
-      TALLYMESH_TRY(const bool has_entries, local_.ours().exists("has_unsent_entries", {{"last", std::uint64_t{INT64_MAX}}}));
+      TALLYMESH_TRY(
+          const bool has_entries,
+          local_.ours().exists("has_unsent_entries", {{"last", std::uint64_t{INT64_MAX}}}));
       if (!has_work && (pass > 0 || !has_entries || !eraser_->has_examined())) break;
       TALLYMESH_CHECK(send_and_apply());
     }
@@ -523,7 +525,8 @@ private:
     }
     TALLYMESH_CHECK(maintain_tables());
     // A mesh without a quorum takes no confirmation, and the sender reports that.
-    if (const auto erased = erase(500ms); !erased && (erased.error().code != errc::unavailable || delay_.empty()))
+    if (const auto erased = erase(500ms);
+        !erased && (erased.error().code != errc::unavailable || delay_.empty()))
       return erased.error();
     TALLYMESH_CHECK(start_comparison());
     const auto failed_preconditions = plan_.why_incomplete(file_.path);
@@ -536,7 +539,8 @@ private:
     TALLYMESH_CHECK(take_decisions());
     const auto see_status = "; see `tally sync status " + file_.path + "`";
     const auto news = !problem.empty() ? problem
-                      : last_status_.is_stuck() || last_status_.keeps_lost_rows || last_status_.stuck_erasures > 0
+                      : last_status_.is_stuck() || last_status_.keeps_lost_rows
+                              || last_status_.stuck_erasures > 0
                               || !last_status_.schema_changes.empty()
                           ? "a decision is needed" + see_status
                       : !last_status_.unverified.empty() ? "tables are unverified" + see_status

@@ -420,7 +420,9 @@ void print_status(const settings& file, const status& now, const health_evidence
     erased.push_back(stuck.name + ": " + stuck.problem);
   if (erased.size() < now.stuck_erasures)
     erased.push_back("and " + grouped(now.stuck_erasures - erased.size()) + " more");
-  print_lines("erased on the chain; the certificates wait until these values have gone here too:", erased);
+  print_lines(
+      "erased on the chain; the certificates wait until these values have gone here too:",
+      erased);
   print_chain_deletes(file, now);
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");

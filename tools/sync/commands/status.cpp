@@ -41,7 +41,8 @@ std::vector<named_wait> status::waits() const {
     all.push_back({"behind", "changes that wait behind others", count(entry_status::waiting),
                    itself, oldest_waiting_ms});
   if (open_erasures > 0)
-    all.push_back({"erasing", "erasures that are being carried out", open_erasures, itself, oldest_erasure_ms});
+    all.push_back({"erasing", "erasures that are being carried out", open_erasures, itself,
+                   oldest_erasure_ms});
   // Whatever a row of the inbox waits for, the limit of the lag applies to it.
   if (inbox_rows > 0)
     all.push_back(
@@ -147,13 +148,16 @@ static result<void> read_inbox(local_database& local, status& now) {
 static result<void> read_erasures(local_database& local, status& now) {
   TALLYMESH_TRY(const auto counts, local.select("count_open_erasures"));
   for (const auto& row : counts) {
-    (row.is_true("needs_person") ? now.stuck_erasures : now.open_erasures) = row.number("row_count");
+    (row.is_true("needs_person") ? now.stuck_erasures : now.open_erasures) =
+        row.number("row_count");
     if (!row.is_true("needs_person")) now.oldest_erasure_ms = row.number("age_ms");
   }
   if (now.stuck_erasures == 0) return {};
   TALLYMESH_TRY(const auto rows, local.select("first_erasure_problems"));
   for (const auto& row : rows)
-    now.erased_rows.push_back({.key = row_key::from_text(row["local_key"]), .problem = row["problem"], .name = row["local_key"]});
+    now.erased_rows.push_back({.key = row_key::from_text(row["local_key"]),
+                               .problem = row["problem"],
+                               .name = row["local_key"]});
   return {};
 }
 

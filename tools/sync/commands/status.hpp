@@ -41,7 +41,8 @@ struct status {
   } referenced;
   std::vector<stuck_entry> stuck;    ///< the first ones
   std::vector<stuck_row> stuck_rows; ///< the first ones
-  /// Open orders: those that need a person or the application, the first of them, and the others.
+  /// Open orders: those that need a person or the application, the first of them, and the
+  /// others.
   std::uint64_t stuck_erasures = 0;
   std::vector<stuck_row> erased_rows;
   std::uint64_t open_erasures = 0, oldest_erasure_ms = 0;

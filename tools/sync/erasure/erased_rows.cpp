@@ -98,7 +98,8 @@ result<std::uint64_t> erased_rows::read_new_orders() {
       orders.push_back(order.fields);
       return true;
     };
-    TALLYMESH_CHECK(chain_.node.each_row("erasure.erasures", {{"height.gt", through}}, add_order));
+    TALLYMESH_CHECK(
+        chain_.node.each_row("erasure.erasures", {{"height.gt", through}}, add_order));
     if (orders.empty()) return through;
     TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
       TALLYMESH_CHECK(add(orders));
@@ -129,13 +130,18 @@ result<std::vector<erased_row>> erased_rows::read(const std::string& condition) 
   TALLYMESH_TRY(const auto rows, ours_.select("read_erasures", {{"condition", condition}}));
   std::vector<erased_row> found;
   for (const auto& row : rows)
-    found.push_back({row.number("number"), row.number("height"), row.optional_number("place"),
-                     row["local_table"], row_key::from_text(row["row_key"]),
+    found.push_back({row.number("number"),
+                     row.number("height"),
+                     row.optional_number("place"),
+                     row["local_table"],
+                     row_key::from_text(row["row_key"]),
                      {row["row_identity"], row.is_true("is_earlier_key"),
                       words_in(row["spared"]), words_in(row["fields"])},
                      enum_named<erasure_stage>(row["stage"]).value_or(erasure_stage::open),
-                     row_key::from_text(row["local_key"]), row.number("last_entry"),
-                     row["old_values"], row["problem"]});
+                     row_key::from_text(row["local_key"]),
+                     row.number("last_entry"),
+                     row["old_values"],
+                     row["problem"]});
   return found;
 }
 
@@ -198,8 +204,9 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
   const auto look = [&](const api::row_change& change) {
     if (is_followed && change.height <= row.height) return false;
     if (!of_anyone) of_anyone = change;
-    const bool is_of_order = change.height == row.height && !change.new_key
-                             && (change.anonymises || (change.erased && change.action == "delete"));
+    const bool is_of_order =
+        change.height == row.height && !change.new_key
+        && (change.anonymises || (change.erased && change.action == "delete"));
     const bool is_own = change.author == chain_.self.account && !is_of_order;
     if (is_own ? is_followed : !receives) return true;
     if (!newest) newest = change;
@@ -217,7 +224,8 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
       next = key_of(binding, of_row->new_key->json);
   }
   if (!newest) // a load sends no row that the chain has already
-    return row.scope.is_earlier_key && !is_followed && of_anyone && !row.covers(of_anyone->identity)
+    return row.scope.is_earlier_key && !is_followed && of_anyone
+                   && !row.covers(of_anyone->identity)
                ? elsewhere
                : here;
   if (!row.covers(newest->identity)) return elsewhere;

@@ -56,10 +56,10 @@ enum class whereabouts {
 struct row_trail {
   enum class finding {
     followed,
-    unsettled,   ///< a change of the row has no outcome yet
-    in_doubt,    ///< the row under `local_key` can be a new one, so it must not be written
-    lost,        ///< a held row under another key can be this one
-    given_up,    ///< the same, and a person has discarded that
+    unsettled, ///< a change of the row has no outcome yet
+    in_doubt,  ///< the row under `local_key` can be a new one, so it must not be written
+    lost,      ///< a held row under another key can be this one
+    given_up,  ///< the same, and a person has discarded that
   };
   finding state = finding::followed;
   bool has_values = true; ///< as far as its changes show

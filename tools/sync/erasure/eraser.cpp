@@ -20,9 +20,9 @@ std::string request_to_application(const erased_row& row, const table_binding& b
   std::vector<std::string> columns;
   for (const auto& name : present_names(*binding.declared, row.scope.fields))
     if (const auto* shared = binding.column_of(name)) columns.push_back(shared->column.name);
-  return row.is_whole() ? "delete it from " + binding.settings.local
-                        : "set " + joined(columns) + " in " + binding.settings.local
-                              + " to NULL or ''";
+  return row.is_whole()
+             ? "delete it from " + binding.settings.local
+             : "set " + joined(columns) + " in " + binding.settings.local + " to NULL or ''";
 }
 
 } // namespace
@@ -43,16 +43,16 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
   for (auto& row : open) {
     last_examined_ = row.number;
     const auto before = std::tuple(row.stage, row.local_key, std::exchange(row.problem, {}));
-    auto is_gone = examine(row, state);
-    if (!is_gone && is_gone.error().code != errc::overloaded) return is_gone.error();
+    const auto examined = examine(row, state);
+    if (!examined && examined.error().code != errc::overloaded) return examined.error();
+    const bool is_gone = examined && *examined;
     TALLYMESH_CHECK(purge_undo(row, plan_.of_local(row.local_table)));
-    if (is_gone.value_or(false) || row.stage == erasure_stage::kept)
-      TALLYMESH_CHECK(purge_records(row));
-    if (is_gone.value_or(false))
+    if (is_gone || row.stage == erasure_stage::kept) TALLYMESH_CHECK(purge_records(row));
+    if (is_gone)
       purged.push_back(row);
     else if (!row.problem.empty() || before != std::tie(row.stage, row.local_key, row.problem))
       TALLYMESH_CHECK(rows_.save(row));
-    has_work = has_work || (!is_gone.value_or(false) && row.is_open() && row.problem.empty());
+    has_work = has_work || (!is_gone && row.is_open() && row.problem.empty());
     if (steady::now() > deadline) break;
   }
   writer_.reset();
@@ -144,7 +144,8 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   row_trail trail;
   for (int moves = 0; moves == 0 || seen.key != row.local_key; ++moves) {
     if (moves == 3) return false;
-    TALLYMESH_TRY(seen, plan_.log.is_kafka ? sight{row.local_key} : look_at(row, binding, local_));
+    TALLYMESH_TRY(seen,
+                  plan_.log.is_kafka ? sight{row.local_key} : look_at(row, binding, local_));
     TALLYMESH_TRY(where, rows_.locate(row, binding));
     TALLYMESH_TRY(trail, source_.follow(row, where));
   }
@@ -158,7 +159,8 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   if (seen.values && !seen.values->empty() && !may_write)
     return stays(row, present, request_to_application(row, binding));
   if (is_logged
-      && (!earlier || earlier.mapped().key != seen.key || earlier.mapped().values != seen.values)) {
+      && (!earlier || earlier.mapped().key != seen.key
+          || earlier.mapped().values != seen.values)) {
     TALLYMESH_TRY(seen.position, source_.end_position());
     sights_[row.number] = std::move(seen);
     return false;
@@ -189,8 +191,9 @@ result<bool> eraser::examine_absence(erased_row& row, const table_binding& bindi
   const auto& table = state.table(binding.settings.local);
   const auto& verified = table.verified;
   if (verified.differences > 0)
-    return stays(row, lost, "it can be among the rows of " + binding.settings.local
-                                + " that differ from the chain; see `tally sync verify`");
+    return stays(row, lost,
+                 "it can be among the rows of " + binding.settings.local
+                     + " that differ from the chain; see `tally sync verify`");
   if (!verified.suspicion.empty() || (!verified.comparing.empty() && verified.skipped.empty())
       || (binding.settings.sends() && table.sending != sending_phase::live))
     return stays(row, lost);
@@ -217,6 +220,7 @@ result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
   row_write write{seen.key, row.is_whole() ? row_write::kind::erase : row_write::kind::update};
   for (const auto& [name, content] : row.is_whole() ? value_map() : *seen.values)
     write.values.emplace_back(name, value());
+  write.anonymised = present_names(*binding.declared, row.scope.fields);
   applying::rows_written written;
   const auto attempt = [&]() -> result<bool> {
     TALLYMESH_CHECK(transaction.begin());
@@ -231,7 +235,7 @@ result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
   for (;;) {
     written = {};
     const auto is_written = attempt();
-    if (is_written.value_or(false)) break;
+    if (is_written && *is_written) break;
     std::ignore = writer_->run("rollback");
     if (written.violations.empty()) return is_written;
     const auto& found = written.violations.begin()->second;

@@ -58,7 +58,7 @@ private:
   source& source_;
   const std::function<result<local_database>()> connect_;
   erased_rows rows_;
-  std::optional<local_database> writer_;   ///< only during `advance`
+  std::optional<local_database> writer_;  ///< only during `advance`
   std::map<std::uint64_t, sight> sights_; ///< by erased_row::number, until the log is read
   std::uint64_t last_examined_ = 0;
 };

@@ -125,7 +125,7 @@ void merge_changes(row_change& change, row_change later) {
     if (!change.fields.contains(name)) put(change.before, name, std::move(old));
   // The local row has what the application has written.
   if (!later.is_own || later.is_new || later.is_delete()) change.fields.merge(later.fields);
-  change.anonymised.merge(later.anonymised);
+  if (later.action == upsert) change.anonymised = std::move(later.anonymised);
   if (later.is_own && (later.is_new || later.is_delete()))
     change.identity.clear();
   else if (change.identity.empty() && later.number != 0)
@@ -475,8 +475,7 @@ void applier::fetch() {
     const bool has_moved = !row.change.origin.empty();
     const bool needs_history =
         row.change.kind == row_kind::local && (row.catches_up || repairs || has_moved);
-    if (!row.held && row.needs_fetch())
-      missing.rows.push_back({key, needs_history, repairs});
+    if (!row.held && row.needs_fetch()) missing.rows.push_back({key, needs_history, repairs});
   }
   if (missing.rows.empty()) return lock();
   batch_.now = phase::fetching;
@@ -595,6 +594,7 @@ void applier::plan(task& row, const local_row& local) {
   const bool is_erasure = change.action == change_action::erase;
   const bool has_unsent = local.unsent != local_row::outbox::none;
   if (change.needs_values()) change.values = row.fetched.values;
+  if (change.needs_values()) change.anonymised = row.fetched.anonymised;
   const auto targets = has_unsent ? with_unsent(row, local) : std::nullopt;
   // E3. An erasure waits only if the local row can be a new one (R4.2).
   if (local.state == local_row::presence::locked
@@ -688,6 +688,7 @@ void applier::carry_moved_rows() {
   for (auto& [key, row] : batch_.tasks) {
     if (row.write) row.write->has_left = row.change.has_left;
     if (row.write) row.write->identity = row.change.identity;
+    if (row.write) row.write->anonymised = row.change.anonymised;
     const auto former = batch_.tasks.find(row.change.origin);
     if (former == batch_.tasks.end() || !former->second.change.has_left) continue;
     // R4.1: no row arrives at a key that is deleted, so the one that has left needs its copy.
@@ -716,7 +717,8 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
   for (const auto& [name, target] : targets) {
     const auto* present = find(local.values, name);
     if (present != nullptr && *present == target) continue;
-    const bool is_placeholder = present != nullptr && options_.is_placeholder(change.key.table, name, *present);
+    const bool is_placeholder =
+        present != nullptr && options_.is_placeholder(change.key.table, name, *present);
     if (is_placeholder && target.is_null()) continue;
     const bool is_outdated = row.catches_up && present != nullptr // R1.5
                              && (present->is_null() || chain_had(row.fetched, name, *present));
@@ -729,7 +731,8 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
         present != nullptr
         && (present->is_null() || has_value(change.before, name, *find(sent, name))
             || (is_as_before && stored->fields.contains(name)));
-    if (!is_of_chain && !is_placeholder && !change.anonymised.contains(name)) write.copied.insert(name); // R4.1
+    if (!is_of_chain && !is_placeholder && !change.anonymised.contains(name))
+      write.copied.insert(name); // R4.1
   }
   if (!write.values.empty()) row.write = std::move(write);
 }

@@ -58,8 +58,9 @@ struct row_write {
   row_key origin{};
   /// The present row is the `origin` of another write, so it needs no copy.
   bool has_moved = false;
-  bool has_left = false; ///< see row_change
-  std::string identity{}; ///< of the present row, for its copy
+  bool has_left = false;    ///< see row_change
+  std::string identity{};   ///< of the present row, for its copy
+  field_names anonymised{}; ///< R4.7: these get a placeholder where they cannot be NULL
 };
 
 struct violation {

@@ -27,9 +27,10 @@ void judge_row(held_row& row, const logged_change& change, const holder::context
   if (change.treatment == treatment::give_up)
     set_status(row, discarded);
   else if (row.is_erased())
-    set_status(row, refused, erased_reason,
-               "the chain has erased this row, or one that it could be; delete it here, or send "
-               "it with `retry --overwrite`");
+    set_status(
+        row, refused, erased_reason,
+        "the chain has erased this row, or one that it could be; delete it here, or send "
+        "it with `retry --overwrite`");
   else if (change.problem)
     set_status(row, refused, std::string(change.problem->name()), change.problem->context);
   else if (!change.is_delete() && transaction.is_repair && row.status == paused)
@@ -98,8 +99,7 @@ footprint holder::footprint_of(const logged_change& change, bool is_held) const 
 
 bool holder::is_apart(const context& transaction, const logged_change& change) const {
   if (change.treatment == treatment::skip) return false;
-  if (change.is_erased || change.treatment == treatment::give_up)
-    return true;
+  if (change.is_erased || change.treatment == treatment::give_up) return true;
   if (change.is_insert)
     return change.is_attached && transaction.deleted && transaction.deleted->is_erased;
   const auto* row = find_row(change.former_key());

@@ -89,9 +89,9 @@ struct row_change {
   bool has_local_columns = false;   ///< its table has columns that the chain cannot restore
   link_ids identities{}, parents{}; ///< of its row; the second only with `values`
 
-  row_key new_key{};           ///< of a delete that begins a rekey
-  bool ends_rekey = false;     ///< of the store that follows it
-  field_names anonymised{}; ///< R4.7: no copy is kept of their old values
+  row_key new_key{};        ///< of a delete that begins a rekey
+  bool ends_rekey = false;  ///< of the store that follows it
+  field_names anonymised{}; ///< R4.7: the fields that its row has lost
 
   bool is_delete() const {
     return action == change_action::remove || action == change_action::erase;

@@ -102,9 +102,9 @@ void log_cursor::jump_to_snapshot(std::uint64_t lsn) {
 /// Each change has one, so only its second word is written anew.
 std::string log_cursor::text_after_change() {
   if (first_text_.empty())
-    first_text_ =
-        log_position{position_.source, reading_.lsn, 0, reading_, position_.snapshot_lsn, position_.columns}
-            .to_text();
+    first_text_ = log_position{position_.source, reading_.lsn,           0,
+                               reading_,         position_.snapshot_lsn, position_.columns}
+                      .to_text();
   auto text = first_text_;
   return text.replace(text.find(' ') + 1, 1, std::to_string(counted_));
 }

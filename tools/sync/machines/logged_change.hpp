@@ -25,10 +25,10 @@ inline row_key all_rows_of(const std::string& table) { return {table, "*"}; }
 
 enum class treatment {
   send,
-  skip,       ///< the chain has it, so only its key matters
-  pause,      ///< a delete that waits for a person, whatever the brake says
-  repair,     ///< only a repair can send its transaction
-  give_up,    ///< a person has discarded it
+  skip,    ///< the chain has it, so only its key matters
+  pause,   ///< a delete that waits for a person, whatever the brake says
+  repair,  ///< only a repair can send its transaction
+  give_up, ///< a person has discarded it
 };
 
 struct logged_change {

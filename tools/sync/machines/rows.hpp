@@ -66,7 +66,7 @@ struct chain_row {
   bool is_of_this_account = false; ///< which has changed it last
   origin counted = origin::unknown; ///< only if it was asked for
   bool is_erased_later = false;     ///< it existed at the height that was asked for
-  field_names anonymised{}; ///< only for the sender
+  field_names anonymised{};         ///< R4.7
 };
 
 inline bool has_values(const chain_row& row, const value_map& values) {

@@ -619,8 +619,8 @@ void sender::judge(const unit& entries, const receipt& answer, bool has_gap) {
     send_again(entries);
   } else if (answer.result == too_large) {
     refuse_as_too_large(std::move(decided));
-  } else if (answer.result == conflict || answer.result == not_found
-             || answer.result == retired || answer.reason == "wrong_state") {
+  } else if (answer.result == conflict || answer.result == not_found || answer.result == retired
+             || answer.reason == "wrong_state") {
     if (answer.result == conflict) decided.status = entry_status::conflict;
     round_.failures.push_back(std::move(decided));
   } else {
@@ -633,7 +633,8 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
   bool has_anonymised_values = false;
   for (const auto* change : failure.entries)
     if (const auto row = on_chain.find(expected_key(*change));
-        row != on_chain.end() && change->attempts < max_attempts && has_any_of(*change, row->second.anonymised)) {
+        row != on_chain.end() && change->attempts < max_attempts
+        && has_any_of(*change, row->second.anonymised)) {
       round_.unsaved.anonymised.insert(row->first);
       has_anonymised_values = true;
     }

@@ -334,7 +334,8 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
   // The refusal names the field. In an append-only table, the same one names the table.
   if (const auto name = receipt.detail.substr(receipt.detail.rfind('(') + 1);
       receipt.reason == "wrong_state" && name.ends_with(')'))
-    if (auto cleared = clear_fields(cause, {name.substr(0, name.size() - 1)}); !cleared.empty()) {
+    if (auto cleared = clear_fields(cause, {name.substr(0, name.size() - 1)});
+        !cleared.empty()) {
       out.anonymised[cause.is_insert ? cause.key : cause.former_key()] = std::move(cleared);
       return {};
     }

@@ -45,8 +45,9 @@ value with_digits(const contracts::field& declared, const std::string& digits) {
   case field_kind::local_datetime:
     return parsed("1970-01-02T00:00:00");
   case field_kind::uuid:
-    return parsed(std::string(uuid_prefix)
-                  + (digits.empty() ? std::string(random_digits, '0') : digits).insert(4, "-"));
+    return parsed(
+        std::string(uuid_prefix)
+        + (digits.empty() ? "0000-000000000000" : std::string(digits).insert(4, "-")));
   case field_kind::json:
     return parsed("{}");
   default:

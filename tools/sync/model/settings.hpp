@@ -32,7 +32,7 @@ struct table_settings {
       functions{};                ///< of other users: these may run with our rights (R5.1)
   std::vector<std::string> key{}; ///< these identify a row, without a unique index (R7.10)
   bool is_read_only = false;      ///< for the application (R9.1)
-  bool erases = false; ///< we carry out erasures in the rows that it sends (R4.8)
+  bool erases = false;            ///< we carry out erasures in the rows that it sends (R4.8)
 
   /// Otherwise it is a table of the application.
   bool is_mirror() const { return way == direction::mirror; }

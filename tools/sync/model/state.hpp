@@ -78,16 +78,16 @@ enum class state_key {
   last_decision, ///< only for the sender; see note_decision
 };
 constexpr auto names_of(state_key) {
-  return std::array{"chain",         "instance",         "format",
-                    "identity_name", "identity_lineage", "identity_location",
-                    "is_copy",       "has_read_log",     "held_digest",
-                    "suspected_ms",  "staged_digest",    "held_number",
-                    "applier_mark",  "diverged_at",      "promoted_at",
-                    "recoveries",    "keeps_lost_rows",  "erased_through",
-                    "loaded_for",       "history_for",
-                    "position",      "mirror_height",    "height",
-                    "local_height",  "deletes_applied",  "topic_schemas",
-                    "sender_brake",  "last_decision"};
+  return std::array{"chain",           "instance",         "format",
+                    "identity_name",   "identity_lineage", "identity_location",
+                    "is_copy",         "has_read_log",     "held_digest",
+                    "suspected_ms",    "staged_digest",    "held_number",
+                    "applier_mark",    "diverged_at",      "promoted_at",
+                    "recoveries",      "keeps_lost_rows",  "erased_through",
+                    "loaded_for",      "history_for",      "position",
+                    "mirror_height",   "height",           "local_height",
+                    "deletes_applied", "topic_schemas",    "sender_brake",
+                    "last_decision"};
 }
 /// An empty text removes the row.
 using state_values = std::map<state_key, std::string>;

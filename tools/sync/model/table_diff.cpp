@@ -13,16 +13,15 @@ value_map comparable(const table_binding& binding, value_map row) {
 /// R4.7: what a column has in place of an anonymised value is no difference.
 static digest digest_of(const table_binding& binding, value_map row) {
   for (const auto& shared : binding.fields)
-    if (const auto* content = shared.field->is_personal ? find(row, shared.field->name) : nullptr;
+    if (const auto* content =
+            shared.field->is_personal ? find(row, shared.field->name) : nullptr;
         content != nullptr && shared.is_blank(*content))
       put(row, shared.field->name, value());
   return hash(digest_kind::record, encode(comparable(binding, std::move(row))));
 }
 
 digest content_of(const table_binding& binding, const row_image& local) {
-  return local.problem.empty()
-             ? digest_of(binding, local.values)
-             : digest();
+  return local.problem.empty() ? digest_of(binding, local.values) : digest();
 }
 
 digest content_of(const table_binding& binding, const value_map& on_chain) {

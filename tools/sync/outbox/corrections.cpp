@@ -1,6 +1,6 @@
 #include "tools/sync/outbox/corrections.hpp"
 
-#include "tools/sync/outbox/anonymising.hpp"
+#include "tools/sync/outbox/erasing.hpp"
 
 namespace tallymesh::tally::sync {
 

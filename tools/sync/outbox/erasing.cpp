@@ -124,14 +124,15 @@ result<void> discard(local_database& local, const stored_entry& row) {
   const auto& sql = local.sql();
   const auto& change = row.change;
   if (has_failed_by_itself(row)) TALLYMESH_CHECK(retry(local, row));
-  TALLYMESH_CHECK(local.execute(
-      "discard_erased_entry",
-      {{"number", change.number},
-       {"key", sql.text(stored_key(change))},
-       {"old_key", sql.parameter(text_or_null(change.old_key.to_text()))}}));
+  TALLYMESH_CHECK(
+      local.execute("discard_erased_entry",
+                    {{"number", change.number},
+                     {"key", sql.text(stored_key(change))},
+                     {"old_key", sql.parameter(text_or_null(change.old_key.to_text()))}}));
   return local.execute(
       "purge_entries",
-      {{"condition", sql.fill("has_numbers", {{"numbers", number_list(std::set{change.number})}})}});
+      {{"condition",
+        sql.fill("has_numbers", {{"numbers", number_list(std::set{change.number})}})}});
 }
 
 /// An entry that may have failed because of these fields is sent again without them. Returns
@@ -141,7 +142,8 @@ result<bool> remove_fields(local_database& local, const plan& planned, const sto
   const auto& sql = local.sql();
   const auto& change = row.change;
   const auto* binding = planned.of_local(row.stored.local_table);
-  if (change.is_captured && (binding == nullptr || binding->settings.chain != change.key.table)) {
+  if (change.is_captured
+      && (binding == nullptr || binding->settings.chain != change.key.table)) {
     TALLYMESH_CHECK(discard(local, row)); // nothing says which columns had the fields
     return true;
   }
@@ -183,7 +185,8 @@ result<bool> remove_fields(local_database& local, const plan& planned, const sto
 /// locked it.
 class row_follower {
 public:
-  row_follower(local_database& local, const plan& planned, contract_ptr contract, erased_row& row)
+  row_follower(local_database& local, const plan& planned, contract_ptr contract,
+               erased_row& row)
       : local_(local), plan_(planned), contract_(std::move(contract)), row_(row),
         binding_(planned.of_local(row.local_table)), fields_(row.scope.fields) {
     if (binding_ != nullptr) fields_ = present_names(*binding_->declared, fields_);
@@ -193,11 +196,12 @@ public:
     if (where == whereabouts::elsewhere) TALLYMESH_CHECK(purge_finished(row_.local_key));
     for (row_key key; where != whereabouts::elsewhere && key != row_.local_key;) {
       key = row_.local_key;
-      TALLYMESH_TRY(auto entries, read_entries_of_rows(local_, plan_, contract_.get(), {key}, row_.height));
+      TALLYMESH_TRY(auto entries,
+                    read_entries_of_rows(local_, plan_, contract_.get(), {key}, row_.height));
       unsent_delete_ = nullptr;
       for (const auto& stored : entries[key]) {
-        if (key != row_.local_key || trail_.state != finding::followed || row_.stage >= erasure_stage::erased
-            || row_.stage == erasure_stage::replaced)
+        if (key != row_.local_key || trail_.state != finding::followed
+            || row_.stage >= erasure_stage::erased || row_.stage == erasure_stage::replaced)
           break;
         TALLYMESH_CHECK(take(stored));
       }
@@ -215,7 +219,8 @@ private:
     const auto& change = stored.change;
     const bool is_of_table = change.is_captured && binding_ != nullptr
                              && stored.stored.local_table == row_.local_table;
-    if (is_of_table ? change.number <= row_.last_entry : change.is_captured && binding_ != nullptr)
+    if (is_of_table ? change.number <= row_.last_entry
+                    : change.is_captured && binding_ != nullptr)
       return {};
     if (is_unsent(stored) && !change.operation.empty()) { // E1: what may have been sent stays
       trail_.state = finding::unsettled;
@@ -223,7 +228,8 @@ private:
     }
     // An application's own entry does not tell which row it means. A new store can be meant for
     // a new one.
-    if (!is_of_table) return row_.is_whole() && is_unsent(stored) ? result<void>() : purge(stored);
+    if (!is_of_table)
+      return row_.is_whole() && is_unsent(stored) ? result<void>() : purge(stored);
     if (change.adds_row() && change.key == row_.local_key) return take_arrival(stored);
     row_.last_entry = change.number;
     if (!change.old_key.empty()) row_.local_key = change.key;
@@ -247,13 +253,15 @@ private:
     }
     const auto values = change.after ? digest_of(*change.after) : "";
     const bool knows_transactions = local_.sql().traits.knows_transactions;
-    const bool is_replace = unsent_delete_ != nullptr
-                            && (knows_transactions ? unsent_delete_->change.transaction == change.transaction
-                                                   : values.empty());
+    const bool is_replace =
+        unsent_delete_ != nullptr
+        && (knows_transactions ? unsent_delete_->change.transaction == change.transaction
+                               : values.empty());
     row_.last_entry = change.number;
     if (is_deleted && change.old_key.empty()
         && (is_replace || (!values.empty() && values == row_.old_values))) {
-      row_.stage = stored.status == entry_status::done ? erasure_stage::kept : erasure_stage::open;
+      row_.stage =
+          stored.status == entry_status::done ? erasure_stage::kept : erasure_stage::open;
       if (!row_.is_open()) row_.problem = "its application has sent the row again";
       return purge(stored);
     }
@@ -262,14 +270,17 @@ private:
     // In one transaction with the delete, the chain would take it for the anonymised row.
     trail_.has_changed_entries = true;
     return local_.execute("begin_another_transaction",
-                          {{"number", change.number}, {"transaction", local_.sql().text(stored.stored.transaction)}});
+                          {{"number", change.number},
+                           {"transaction", local_.sql().text(stored.stored.transaction)}});
   }
 
   /// R1.5: the application's own row stays if a person has only given up sending it.
   result<void> look_for_discarded_insert() {
     if (row_.last_entry > 0 || row_.stage != erasure_stage::open || !row_.is_whole()) return {};
     TALLYMESH_TRY(const bool is_inserted,
-                  local_.exists("has_insert_discarded_since", {{"key", local_.sql().text(row_.local_key.to_text())}, {"height", row_.height}}));
+                  local_.exists("has_insert_discarded_since",
+                                {{"key", local_.sql().text(row_.local_key.to_text())},
+                                 {"height", row_.height}}));
     if (is_inserted) row_.stage = erasure_stage::replaced;
     return {};
   }
@@ -287,7 +298,8 @@ private:
   result<void> purge(const stored_entry& stored) {
     if (is_finished(stored)) return {};
     if (row_.is_whole()) TALLYMESH_CHECK(discard(local_, stored));
-    TALLYMESH_TRY(const bool has_changed, row_.is_whole() ? true : remove_fields(local_, plan_, stored, fields_));
+    TALLYMESH_TRY(const bool has_changed,
+                  row_.is_whole() ? true : remove_fields(local_, plan_, stored, fields_));
     trail_.has_changed_entries = trail_.has_changed_entries || has_changed;
     return {};
   }
@@ -295,10 +307,12 @@ private:
   /// Nothing needs the values of finished entries, so it does not matter whose they are.
   result<void> purge_finished(const row_key& key) {
     const auto& sql = local_.sql();
-    const sql_arguments arguments{{"keys", sql.key_list(std::set{key, row_.key})}, {"height", row_.height}};
+    const sql_arguments arguments{{"keys", sql.key_list(std::set{key, row_.key})},
+                                  {"height", row_.height}};
     TALLYMESH_CHECK(local_.execute("forget_chain_rows", arguments));
     if (row_.scope.removes_row())
-      TALLYMESH_CHECK(local_.execute("purge_entries", {{"condition", sql.fill("is_finished_before_erasure", arguments)}}));
+      TALLYMESH_CHECK(local_.execute(
+          "purge_entries", {{"condition", sql.fill("is_finished_before_erasure", arguments)}}));
     return local_.execute("forget_finished_values", arguments);
   }
 

@@ -47,7 +47,8 @@ result<void> rewind(local_database& local, const client::session& session,
   const auto height = recovered.kept_height;
   TALLYMESH_CHECK(local.execute("rewind_to_height", {{"height", height}}));
   TALLYMESH_TRY(const auto state, local.state());
-  if (!recovered.lossless) TALLYMESH_CHECK(local.execute("delete_lost_erasures", {{"height", height}}));
+  if (!recovered.lossless)
+    TALLYMESH_CHECK(local.execute("delete_lost_erasures", {{"height", height}}));
   state_values values{{state_key::recoveries, std::to_string(session.recoveries.size())}};
   if (recovered.lossless && state.height <= height && state.erased_through <= height)
     return local.set_state(values);

@@ -268,11 +268,15 @@ private:
   first_problem check_erasable(const field_binding& shared) const {
     const auto& field = *shared.field;
     if (field.is_personal && shared.column.name.empty())
-      return mapping_problem("the field " + field.name + " is personal, so it cannot have a constant; correct the mapping");
-    if (!binding_.is_written() || !shared.needs_placeholder() || !shared.column.is_unique || has_distinct_placeholders(field))
+      return mapping_problem(
+          "the field " + field.name
+          + " is personal, so it cannot have a constant; correct the mapping");
+    if (!binding_.is_written() || !shared.needs_placeholder() || !shared.column.is_unique
+        || has_distinct_placeholders(field))
       return {};
     return problem{problem::kind::type, "the column " + shared.column.name
-       + " is personal, unique and NOT NULL, so it could not be anonymised; let it take NULL"};
+                                            + " is personal, unique and NOT NULL, so it could "
+                                              "not be anonymised; let it take NULL"};
   }
 
   /// R3.2

@@ -349,7 +349,7 @@ void plan_grants(plan_builder& builder) {
   auto& for_keys = builder.state.is_set_up() ? planned.later_grants : planned.grants;
   for (const auto& binding : planned.tables) {
     planned.grants.insert(binding.is_written() ? binding.table.write_grant
-                                           : binding.table.read_grant);
+                                               : binding.table.read_grant);
     if (!binding.is_written() || binding.settings.is_mirror()) continue;
     if (rights.is_superuser && binding.table.is_foreign)
       builder.note(binding,

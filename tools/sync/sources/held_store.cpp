@@ -308,7 +308,9 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   const auto* binding = plan_.of_local(order.local_table);
   if (binding == nullptr || !binding->sends_by_log) return {};
   const auto& sql = ours_.sql();
-  TALLYMESH_TRY(const auto rows, ours_.select("held_rows_from_keys", {{"keys", sql.key_list(std::set{order.key, order.local_key})}}));
+  TALLYMESH_TRY(const auto rows,
+                ours_.select("held_rows_from_keys",
+                             {{"keys", sql.key_list(std::set{order.key, order.local_key})}}));
   for (const auto& stored : rows) {
     const auto key = row_key::from_text(stored["row_key"]);
     auto row = held_row_in(stored);
@@ -317,7 +319,8 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
     const auto chain_key = version.origin.empty() ? key : version.origin;
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding->declared, chain_key));
     if (last.identity.empty() ? chain_key != order.key : !order.covers(last.identity)) continue;
-    const auto names = binding->column_names_of(present_names(*binding->declared, order.scope.fields));
+    const auto names =
+        binding->column_names_of(present_names(*binding->declared, order.scope.fields));
     for (auto& [name, content] : version.columns)
       if (names.contains(name)) content = streaming::unavailable_value;
     if (order.is_whole()) version = {.number = version.number, .is_erased = true};
@@ -331,7 +334,8 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
       row.reason = row.detail = {};
     }
     TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
-      TALLYMESH_CHECK(ours_.execute("delete_held_rows", {{"keys", sql.key_list(std::array{key})}}));
+      TALLYMESH_CHECK(
+          ours_.execute("delete_held_rows", {{"keys", sql.key_list(std::array{key})}}));
       return insert({{key, row}}, "kept", std::max(order.height, held_at));
     }));
   }
@@ -343,7 +347,9 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
 result<row_trail> held_store::follow(erased_row& row) {
   using finding = row_trail::finding;
   const auto& sql = ours_.sql();
-  TALLYMESH_TRY(const auto moved, ours_.select("held_rows_from_keys", {{"keys", sql.key_list(std::array{row.local_key})}}));
+  TALLYMESH_TRY(
+      const auto moved,
+      ours_.select("held_rows_from_keys", {{"keys", sql.key_list(std::array{row.local_key})}}));
   for (const auto& stored : moved)
     if (stored["origin_key"] == row.local_key.to_text() && stored.number("group_id") > 0) {
       // The chain has the row under its old key until the group is sent.
@@ -358,13 +364,17 @@ result<row_trail> held_store::follow(erased_row& row) {
     if (held->is_erased() && !held->version()->is_inserted) return trail;
     if (held->version() != nullptr) return row_trail{finding::in_doubt};
   }
-  TALLYMESH_TRY(const auto erased, ours_.select("erased_held_rows", {{"target", sql.text(row.key.table)}}));
+  TALLYMESH_TRY(const auto erased,
+                ours_.select("erased_held_rows", {{"target", sql.text(row.key.table)}}));
   std::vector<row_key> certain;
   for (const auto& stored : erased) {
-    if (stored.is_true("is_followed") || !(row.is_whole() || stored.is_true("is_inserted"))) continue;
-    if (!stored.is_true("is_inserted")) certain.push_back(row_key::from_text(stored["row_key"]));
+    if (stored.is_true("is_followed") || !(row.is_whole() || stored.is_true("is_inserted")))
+      continue;
+    if (!stored.is_true("is_inserted"))
+      certain.push_back(row_key::from_text(stored["row_key"]));
     const bool is_discarded = stored["status"] == name_of(entry_status::discarded);
-    if (trail.state != finding::lost) trail.state = is_discarded ? finding::given_up : finding::lost;
+    if (trail.state != finding::lost)
+      trail.state = is_discarded ? finding::given_up : finding::lost;
   }
   if (!certain.empty()) trail.erased_key = certain.front();
   return trail;

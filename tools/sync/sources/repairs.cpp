@@ -472,17 +472,21 @@ private:
   }
 
   /// R4.9: in a gap, a row whose erasure is open can have got any key. So each row is in doubt
-  /// that the chain lacks, or has with other values in the erased fields. Under its own key, the
-  /// chain refuses these.
+  /// that the chain lacks, or has with other values in the erased fields. Under its own key,
+  /// the chain refuses these.
   result<bool> may_be_erased(const row_image& row, bool is_on_chain) {
     if (open_erasures_.empty() || row.key.empty()) return false;
-    TALLYMESH_TRY(const auto last, is_on_chain ? last_change_of(job_.chain.node, declared_, row.key) : last_change());
-    const chain_row theirs{.values = is_present(last) ? typed_row(declared_, last.row).value_or(value_map()) : value_map()};
+    TALLYMESH_TRY(const auto last, is_on_chain
+                                       ? last_change_of(job_.chain.node, declared_, row.key)
+                                       : last_change());
+    chain_row theirs;
+    if (auto values = typed_row(declared_, last.row)) theirs.values = std::move(*values);
     return std::ranges::any_of(open_erasures_, [&](const erased_row& order) {
       auto values = order.erased_values(binding_, row.values);
       std::erase_if(values, [&](const auto& field) {
         return last.anonymised.contains(field.first)
-               || (is_on_chain && !declared_.personal.empty() && !declared_.find_field(field.first)->is_personal);
+               || (is_on_chain && !declared_.personal.empty()
+                   && !declared_.find_field(field.first)->is_personal);
       });
       return !has_values(theirs, values);
     });

@@ -97,7 +97,9 @@ result<void> stream_sender::look_at_held_rows() {
   TALLYMESH_TRY(has_held_rows_, held_.has_rows());
   if (!lines_.empty()) return {};
   TALLYMESH_CHECK(watch_erasures());
-  TALLYMESH_TRY(const auto open, erased_rows(plan_, local_, chain_).read(local_.ours().sql().fill("is_open_erasure")));
+  TALLYMESH_TRY(
+      const auto open,
+      erased_rows(plan_, local_, chain_).read(local_.ours().sql().fill("is_open_erasure")));
   std::set<std::uint64_t> orders;
   for (const auto& row : open) {
     orders.insert(row.number);
@@ -113,19 +115,23 @@ result<void> stream_sender::look_at_held_rows() {
 result<void> stream_sender::watch_erasures() {
   erased_rows orders(plan_, local_, chain_);
   TALLYMESH_CHECK(orders.read_new_orders());
-  TALLYMESH_TRY(auto rows, orders.read(local_.ours().sql().fill("is_erasure_after", {{"number", last_watched_}})));
+  TALLYMESH_TRY(auto rows, orders.read(local_.ours().sql().fill("is_erasure_after",
+                                                                {{"number", last_watched_}})));
   streaming::erasure_watch watch;
   for (auto& row : rows) {
     last_watched_ = row.number;
     const auto* binding = plan_.of_local(row.local_table);
-    if (binding == nullptr || row.key.hex.empty() || !binding->is_logged(row.local_key)) continue;
+    if (binding == nullptr || row.key.hex.empty() || !binding->is_logged(row.local_key))
+      continue;
     TALLYMESH_TRY(const auto where, orders.locate(row, *binding));
     if (where == whereabouts::elsewhere || where == whereabouts::deleted) continue;
     TALLYMESH_TRY(const auto held, held_.follow(row));
     using enum streaming::watched_row::state;
     watch.add(row.local_key,
               {row.number, present_names(*binding->declared, row.scope.fields),
-               [row, binding](const value_map& values) { return !row.erased_values(*binding, values).empty(); },
+               [row, binding](const value_map& values) {
+                 return !row.erased_values(*binding, values).empty();
+               },
                where == whereabouts::here && held.has_values ? present : deleted});
   }
   machine_->watch(std::move(watch));
@@ -142,7 +148,8 @@ result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
   TALLYMESH_TRY(auto trail, held_.follow(followed));
   if (where != whereabouts::elsewhere) row.local_key = followed.local_key;
   const auto* watched = machine_->watched().find(row.number);
-  trail.has_values = watched != nullptr && watched->now == streaming::watched_row::state::present;
+  trail.has_values =
+      watched != nullptr && watched->now == streaming::watched_row::state::present;
   return trail;
 }
 
@@ -150,7 +157,8 @@ result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
 result<void> stream_sender::reopen_erasures(const std::map<row_key, value_map>& refused) {
   for (const auto& [key, values] : refused)
     for (const auto& [name, content] : values)
-      if (const auto* shared = plan_.sender_of(key.table)->column_of(name); shared != nullptr && !shared->is_blank(content))
+      if (const auto* shared = plan_.sender_of(key.table)->column_of(name);
+          shared != nullptr && !shared->is_blank(content))
         TALLYMESH_CHECK(erased_rows(plan_, local_, chain_).reopen(key));
   return {};
 }

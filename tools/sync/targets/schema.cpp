@@ -9,8 +9,8 @@ namespace {
 
 const std::vector<file_column> change_columns{
     {"_height", "bigint"},     {"_number", "bigint"},    {"_changed_at", "timestamp"},
-    {"_changed_by", "string"}, {"_operation", "string"}, {"_identity", "string"}, {"_change", "string"},
-    {"_omitted", "string"}};
+    {"_changed_by", "string"}, {"_operation", "string"}, {"_identity", "string"},
+    {"_change", "string"},     {"_omitted", "string"}};
 
 std::string spark_type(const contracts::field& field) {
   using kind = contracts::field_kind;

@@ -111,13 +111,21 @@ result<repair> plan_repair(const comparison& compared, side source,
     TALLYMESH_CHECK(add_rows_without_key(out, compared, local));
     if (out.rows() > 0) return out;
   }
-  TALLYMESH_TRY(const auto erasures, source == side::local ? erased_rows(planned, local, chain).open_in(binding) : std::vector<erased_row>());
+  TALLYMESH_TRY(const auto erasures, source == side::local
+                                         ? erased_rows(planned, local, chain).open_in(binding)
+                                         : std::vector<erased_row>());
   for (const auto& found : compared.differences) {
     if (!takes_all && !selected.contains(found.key)) continue;
     // R4.9: it can be the erased row under another key.
-    if (found.type != difference::kind::only_chain && std::ranges::any_of(erasures, [](const erased_row& row) { return row.stage != erasure_stage::present; }))
-      return make_error(errc::conflict, "an erasure is open in " + binding.settings.local
-                 + ", and its row can be among those that differ; delete that row and let `tally sync run` confirm it, or give that up with `verify --accept`");
+    if (found.type != difference::kind::only_chain
+        && std::ranges::any_of(erasures, [](const erased_row& row) {
+             return row.stage != erasure_stage::present;
+           }))
+      return make_error(
+          errc::conflict,
+          "an erasure is open in " + binding.settings.local
+              + ", and its row can be among those that differ; delete that row and let `tally "
+                "sync run` confirm it, or give that up with `verify --accept`");
     const bool is_logged = binding.is_logged(found.key); // L9
     const bool needs_snapshot = binding.rules.is_keyless || found.key.empty();
     if (is_logged && source == side::local && (!needs_snapshot || has_snapshots(planned))) {

@@ -84,16 +84,19 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
     if (binding.sends_by_log && has_snapshots(planned) && !binding.rules.is_keyless
         && ended.differences > 0 && before.comparing == bypass_cause)
       TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
-    if (options.accepts && !compared.differences.empty()) TALLYMESH_CHECK(give_up_erasures(local, name, erasure_stage::lost));
+    if (options.accepts && !compared.differences.empty())
+      TALLYMESH_CHECK(give_up_erasures(local, name, erasure_stage::lost));
     return local.change_table(name, ended);
   };
   TALLYMESH_CHECK(local.ours().transaction(record));
   return compared;
 }
 
-result<void> give_up_erasures(local_database& local, const std::string& table, erasure_stage stage) {
+result<void> give_up_erasures(local_database& local, const std::string& table,
+                              erasure_stage stage) {
   auto& ours = local.ours();
-  return ours.execute("accept_lost_erasures", {{"table_name", ours.sql().text(table)}, {"stage", constant(stage)}});
+  return ours.execute("accept_lost_erasures",
+                      {{"table_name", ours.sql().text(table)}, {"stage", constant(stage)}});
 }
 
 std::string why_incomparable(const table_binding& binding) {

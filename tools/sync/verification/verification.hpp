@@ -22,7 +22,9 @@ std::vector<const table_binding*> tables_to_compare(const settings& file, const 
 /// Empty if the table can be compared.
 std::string why_incomparable(const table_binding& binding);
 
-/// R4.9: a person accepts the table as it is, so its erasures that are in doubt, or at this stage, count as kept.
-result<void> give_up_erasures(local_database& local, const std::string& table, erasure_stage stage);
+/// R4.9: a person accepts the table as it is, so its erasures that are in doubt, or at this
+/// stage, count as kept.
+result<void> give_up_erasures(local_database& local, const std::string& table,
+                              erasure_stage stage);
 
 } // namespace tallymesh::tally::sync

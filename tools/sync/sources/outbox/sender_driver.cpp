@@ -121,7 +121,8 @@ result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entrie
   for (auto& row : rows) {
     const auto* binding = plan_.of_local(row.local_table);
     if (binding == nullptr && plan_.blocked_table(row.local_table) != nullptr) continue;
-    TALLYMESH_TRY(const auto where, binding != nullptr ? orders.locate(row, *binding) : whereabouts::here);
+    TALLYMESH_TRY(const auto where,
+                  binding != nullptr ? orders.locate(row, *binding) : whereabouts::here);
     TALLYMESH_TRY(const auto trail, purge_outbox(local_, chain_, plan_, row, where));
     has_changed = has_changed || trail.has_changed_entries;
   }

@@ -120,7 +120,9 @@ std::string line_of(const table_schema& schema, const chain_event& change) {
   write_key(out, schema, list_of(change.key.json));
   out.field("_height", height).field("_number", number);
   out.field("_changed_at", utc_text(change.time_ms)).field("_changed_by", change.author);
-  out.field("_operation", change.operation).field("_identity", change.identity).field("_change", kind_of(change));
+  out.field("_operation", change.operation)
+      .field("_identity", change.identity)
+      .field("_change", kind_of(change));
   if (!change.after.json.is_null())
     write_values(out, schema, change.after.json, change.after_form.has_value());
   else if (!change.erased.value_or(false))
@@ -139,7 +141,8 @@ struct change_line {
   std::string identity() const {
     constexpr std::string_view name = R"(,"_identity":")";
     const auto found = metadata.find(name);
-    const auto rest = metadata.substr(found == metadata.npos ? metadata.size() : found + name.size());
+    const auto rest =
+        metadata.substr(found == metadata.npos ? metadata.size() : found + name.size());
     return std::string(rest.substr(0, rest.find('"')));
   }
 };

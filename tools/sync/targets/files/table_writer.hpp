@@ -100,7 +100,7 @@ private:
   erasures erased_;
   std::map<std::string, std::uint64_t> lost_files_; ///< by path: the last height that is kept
   erasures erased_if_lost_;
-  std::vector<client::row_key> unlocated_;              ///< of `erased_`
+  std::vector<client::row_key> unlocated_; ///< of `erased_`
   std::set<event_place> files_to_erase_in_;
   std::size_t buffered_bytes_ = 0;
 };

@@ -43,22 +43,26 @@ applying::options options_of(const settings& file, const plan& planned) {
     return binding.settings.sends() && values
            && !may_read(*binding.declared, binding.account.actor(), *values);
   };
-  options.is_placeholder = [&planned](const std::string& table, const std::string& field, const value& content) {
+  options.is_placeholder = [&planned](const std::string& table, const std::string& field,
+                                      const value& content) {
     const auto* shared = planned.follower_of(table)->column_of(field);
-    return shared != nullptr && shared->needs_placeholder() && is_placeholder(*shared->field, content);
+    return shared != nullptr && shared->needs_placeholder()
+           && is_placeholder(*shared->field, content);
   };
   return options;
 }
 
 /// What the table gets of this row of the chain.
-chain_row received_row(const table_binding& binding, const result<value_map>& values) {
+chain_row received_row(const table_binding& binding, const result<value_map>& values,
+                       const std::vector<std::string>& anonymised) {
   if (!values)
     return {.state = chain_row::presence::present, .problem = values.error().context};
   if (binding.settings.is_mirror()) return {chain_row::presence::present, *values};
   if (!binding.has_constants(*values, false)) return {};
   return {.state = chain_row::presence::present,
           .values = binding.project(*values),
-          .problem = binding.decryption_problem(*values)};
+          .problem = binding.decryption_problem(*values),
+          .anonymised = {anonymised.begin(), anonymised.end()}};
 }
 
 } // namespace
@@ -265,7 +269,8 @@ result<void> applier_driver::suspect_unapplied(std::span<const chain_event> even
     if (binding->rules.is_keyless
         && (is_erasure || event.action == "delete" || !event.before.json.is_null()))
       causes[binding] = "it has no key, and the chain has removed or changed rows";
-    if (binding->sends_by_log && !is_erasure && !event.is_of_erasure && !event.anonymises && event.author != chain_.self.account
+    if (binding->sends_by_log && !is_erasure && !event.is_of_erasure && !event.anonymises
+        && event.author != chain_.self.account
         && binding->is_logged(key_of(*binding, event.key.json).value_or(row_key())))
       causes[binding] = "rows that this database writes were changed on the chain";
   }
@@ -545,7 +550,7 @@ result<void> applier_driver::fetch_together(const table_binding& binding,
       for (const auto& found : page.rows)
         if (const row_key name{binding.settings.chain, to_hex(found.key)};
             std::ranges::binary_search(keys, name))
-          rows[name] = received_row(binding, decode<value_map>(found.row));
+          rows[name] = received_row(binding, decode<value_map>(found.row), found.anonymised);
       after = page.next;
     } while (!after.empty());
     TALLYMESH_CHECK(keep_alive());
@@ -555,18 +560,20 @@ result<void> applier_driver::fetch_together(const table_binding& binding,
 
 /// Nothing if the node says that there is no such row for this account. A retired row has its
 /// last values (R1.6).
-result<std::optional<json::value>>
+result<std::optional<api::row_entry>>
 applier_driver::row_at(const table_binding& binding, const row_key& key, std::uint64_t height) {
   const auto key_parts = key_values(*binding.declared, key);
   if (!key_parts) return std::nullopt;
   const auto response = chain_.node.row_details(
       key.table, key_texts(*binding.declared, *key_parts), {{"at", height}});
   if (!response && !is_absent_or_forbidden(response.error())) return response.error();
-  if (response) return response->row.json;
+  if (response) return *response;
   if (!binding.declared->retire) return std::nullopt;
   TALLYMESH_TRY(auto last, last_change_of(chain_.node, *binding.declared, key, height));
   if (last.state != chain_row::presence::retired) return std::nullopt;
-  return std::move(last.row);
+  api::row_entry retired;
+  retired.row.json = std::move(last.row);
+  return retired;
 }
 
 result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request& request) {
@@ -575,9 +582,11 @@ result<chain_row> applier_driver::fetch_row(const applying::fetch_rows::request&
   chain_row row;
   if (present) {
     const auto& declared = *binding.declared;
-    row = received_row(binding, declared.retire && binding.settings.is_mirror()
-                                    ? fitting_values(declared, *present)
-                                    : typed_row(declared, *present));
+    row = received_row(binding,
+                       declared.retire && binding.settings.is_mirror()
+                           ? fitting_values(declared, present->row.json)
+                           : typed_row(declared, present->row.json),
+                       present->anonymised.value_or(std::vector<std::string>()));
     if (row.state != chain_row::presence::present) return row;
   }
   if (!request.with_history) return row;

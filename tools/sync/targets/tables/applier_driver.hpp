@@ -128,8 +128,8 @@ private:
                               std::map<row_key, chain_row>& rows);
   result<chain_row> fetch_row(const applying::fetch_rows::request& request);
   std::uint64_t height_of(const table_binding& binding) const;
-  result<std::optional<json::value>> row_at(const table_binding& binding, const row_key& key,
-                                            std::uint64_t height);
+  result<std::optional<api::row_entry>> row_at(const table_binding& binding, const row_key& key,
+                                               std::uint64_t height);
 
   const plan& plan_;
   const applying::options options_;

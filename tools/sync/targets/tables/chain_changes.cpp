@@ -21,10 +21,10 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   // A key of an earlier version may not fit any more.
   const auto key_parts = typed_key(declared, list_of(event.key.json));
   const auto key = key_parts ? row_key_of(declared, *key_parts) : key_parts.error();
-  if (!key || !binding.has_constants(*key_parts, true) || binding.is_logged(*key) || is_left_to_eraser(event))
+  if (!key || !binding.has_constants(*key_parts, true) || binding.is_logged(*key)
+      || is_left_to_eraser(event))
     return std::nullopt;
-  if (binding.rules.is_keyless
-      && (!before.is_null() || after.is_null() || event.anonymises))
+  if (binding.rules.is_keyless && (!before.is_null() || after.is_null() || event.anonymises))
     return std::nullopt;
   row_change change{.key = *key,
                     .transaction = event.author + " " + event.operation,
@@ -76,8 +76,9 @@ std::optional<row_change> local_change_in(const table_binding& binding,
     change.is_new = false;
     for (const auto& name : binding.rules.key)
       change.fields.erase(name);
-    if (event.anonymised) change.anonymised = {event.anonymised->begin(), event.anonymised->end()};
   }
+  if (event.anonymised)
+    change.anonymised = {event.anonymised->begin(), event.anonymised->end()};
   if (!is_ours || !new_row) return change;
   change.parents = ids_of(binding.parents, *new_row);
   if (!binding.decryption_problem(*new_row).empty()) return change;

@@ -104,7 +104,8 @@ private:
     std::set<row_key> keys;
     for (const auto& row : rows)
       if (row.stage == erasure_stage::present) keys.insert(row.local_key);
-    std::erase_if(out_.differences, [&](const difference& found) { return keys.contains(found.key); });
+    std::erase_if(out_.differences,
+                  [&](const difference& found) { return keys.contains(found.key); });
     return {};
   }
 

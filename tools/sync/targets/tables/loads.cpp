@@ -248,20 +248,21 @@ result<void> applier_driver::insert_missing_rows(const table_binding& binding,
             page.rows,
             [&](const auto& part) -> result<void> {
               applying::batch_received batch;
-              for (const keyed_row& stored : part) {
-                const auto& [key, encoded] = stored;
+              for (const auto& stored : part) {
+                const auto& [key, encoded] = static_cast<const keyed_row&>(stored);
                 TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
                 const row_key name{binding.settings.chain, to_hex(key)};
                 if (!binding.has_constants(row, false) || binding.is_logged(name)
                     || (binding.rules.is_keyless
                         && (local.open.contains(name) || local.counts.take(row))))
                   continue;
-                batch.changes.push_back({.key = name,
-                                         .action = binding.decryption_problem(row).empty()
-                                                       ? change_action::upsert
-                                                       : change_action::refresh,
-                                         .values = binding.project(row),
-                                         .identities = ids_of(binding.identities, row)});
+                batch.changes.push_back(
+                    {.key = name,
+                     .action = binding.decryption_problem(row).empty() ? change_action::upsert
+                                                                       : change_action::refresh,
+                     .values = binding.project(row),
+                     .identities = ids_of(binding.identities, row),
+                     .anonymised = {stored.anonymised.begin(), stored.anonymised.end()}});
               }
               for (;;) {
                 const auto done = apply(batch, at_cursor());

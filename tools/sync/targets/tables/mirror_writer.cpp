@@ -189,10 +189,11 @@ result<void> write_history(local_database& local, const plan& planned,
       const auto& scope = event.scope;
       auto spared = scope.spared;
       spared.insert("");
-      TALLYMESH_CHECK(local.execute(
-          "erase_from_history",
-          {{"row_id", sql.text(row_id)},
-           {"rows", scope.is_earlier_key ? "= " + sql.text(scope.identity) : "not in " + sql.text_list(spared)}}));
+      TALLYMESH_CHECK(
+          local.execute("erase_from_history",
+                        {{"row_id", sql.text(row_id)},
+                         {"rows", scope.is_earlier_key ? "= " + sql.text(scope.identity)
+                                                       : "not in " + sql.text_list(spared)}}));
       if (!event.removes_row()) continue;
     }
     if (planned.keeps_lost_rows) continue; // R4.5: lost changes can have this place
@@ -205,7 +206,8 @@ result<void> write_history(local_database& local, const plan& planned,
                                  : event.migration     ? std::string("migration")
                                                        : std::string(event.action)),
                     text_or_null(sql.portable(json_or_empty(event.before.json))),
-                    text_or_null(sql.portable(json_or_empty(event.after.json))), text_or_null(event.identity)});
+                    text_or_null(sql.portable(json_or_empty(event.after.json))),
+                    text_or_null(event.identity)});
   }
   return flush();
 }

@@ -389,11 +389,13 @@ result<void> replica::remove_alone(const local_table& table, const std::string& 
 result<void> replica::keep(const undo_copy& copy) {
   const cell_row cells{text_or_null(copy.table),          text_or_null(name_of(copy.action)),
                        text_or_null(exact_json(copy.id)), text_or_null(exact_json(copy.values)),
-                       number_cell(copy.height),          text_or_null(copy.cause.to_text()), text_or_null(copy.identity)};
-  return local.sql().insert(local.session(),
-                            local.sql().table("tally_undo")
-                                + " (local_table, action, row_id, old_row, height, row_key, row_identity)",
-                            {&cells, 1});
+                       number_cell(copy.height),          text_or_null(copy.cause.to_text()),
+                       text_or_null(copy.identity)};
+  return local.sql().insert(
+      local.session(),
+      local.sql().table("tally_undo")
+          + " (local_table, action, row_id, old_row, height, row_key, row_identity)",
+      {&cells, 1});
 }
 
 /// Where the database does not check the key, the parent must not go before the commit.

@@ -117,8 +117,10 @@ result<std::map<row_key, local_row>> read_together(local_database& local, const 
 
 class row_writer {
 public:
-  row_writer(replica& transaction, const plan& planned, std::uint64_t height, const table_binding* table = nullptr)
-      : replica_(transaction), local_(transaction.local), plan_(planned), height_(height), table_(table),
+  row_writer(replica& transaction, const plan& planned, std::uint64_t height,
+             const table_binding* table = nullptr)
+      : replica_(transaction), local_(transaction.local), plan_(planned), height_(height),
+        table_(table),
         fires_triggers_(std::ranges::any_of(planned.tables, &table_binding::fires_triggers)) {}
 
   result<applying::rows_written> run(std::span<const row_write> writes) {
@@ -253,7 +255,8 @@ private:
 
   result<void> add_goal(const row_write& write) {
     using enum row_write::kind;
-    TALLYMESH_TRY(auto* row, new_goal(table_ ? *table_ : *plan_.receiver_of(write.key.table), write.key));
+    TALLYMESH_TRY(auto* row,
+                  new_goal(table_ ? *table_ : *plan_.receiver_of(write.key.table), write.key));
     row->write = &write;
     row->cause = write.key;
     row->exists = write.action != insert;
@@ -263,7 +266,8 @@ private:
     for (const auto& [name, content] : write.values) {
       row->outdated.insert(name);
       if (const auto* shared = row->binding->column_of(name); // R4.7
-          content.is_null() && row->values && shared != nullptr && shared->needs_placeholder())
+          content.is_null() && write.anonymised.contains(name) && row->values
+          && shared != nullptr && shared->needs_placeholder())
         put(*row->values, name, placeholder_of(*shared->field, shared->column.is_unique));
     }
     if (!local_.sql().traits.passes_keys || !row->binding->rules.may_store) return {};
@@ -542,7 +546,8 @@ private:
       if (is(root, row_write::kind::erase) && deletes) continue; // R4.2
       TALLYMESH_CHECK(replica_.keep(
           {child.name, deletes ? undo_copy::kind::remove : undo_copy::kind::update,
-           part_of(row, child.key), deletes ? row : part_of(row, columns), root.key, height_, root.write->identity}));
+           part_of(row, child.key), deletes ? row : part_of(row, columns), root.key, height_,
+           root.write->identity}));
     }
     return deletes ? replica_.remove(child, condition)
                    : replica_.update(child, nulls, condition);
@@ -1116,7 +1121,8 @@ result<void> wait_for_row(replica& transaction, const plan& planned, const row_k
 
 result<applying::rows_written> write_local_rows(replica& transaction, const plan& planned,
                                                 std::span<const row_write> writes,
-std::uint64_t height, const table_binding* table) {
+                                                std::uint64_t height,
+                                                const table_binding* table) {
   applying::rows_written written;
   const auto write = [&]() -> result<void> {
     TALLYMESH_TRY(written, row_writer(transaction, planned, height, table).run(writes));

@@ -17,7 +17,8 @@ result<void> wait_for_row(replica& transaction, const plan& planned, const row_k
 /// triggers write. `height`: of the copies. `table`: instead of the one that receives.
 result<applying::rows_written> write_local_rows(replica& transaction, const plan& planned,
                                                 std::span<const applying::row_write> writes,
-                                                std::uint64_t height, const table_binding* table = nullptr);
+                                                std::uint64_t height,
+                                                const table_binding* table = nullptr);
 
 /// The rows that go or change with the referenced rows of the inbox, if a person confirms it.
 /// Changes nothing.

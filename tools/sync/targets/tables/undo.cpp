@@ -91,8 +91,8 @@ private:
       if (children.count > 0)
         return refusal("rows of " + key.child + " refer to the values that it would replace");
     }
-    undo_copy overwritten{copy.table, undo_copy::kind::undo, copy.id, {}, copy.cause,
-copy.height, copy.identity};
+    undo_copy overwritten{copy.table, undo_copy::kind::undo, copy.id,      {},
+                          copy.cause, copy.height,           copy.identity};
     for (const auto& [name, content] : values)
       if (present.at(name).type != database::cell_type::null)
         overwritten.values[name] = present.at(name);

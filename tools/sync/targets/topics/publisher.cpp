@@ -146,7 +146,9 @@ private:
                                         event.author, event.operation, event.kind == "erase"};
     if (origin.is_erasure)
       return event.removes_row() ? send('d', &key, nullptr, origin) : result<void>();
-    if (event.kind != "change" || event.is_of_erasure || (event.erased && event.action == "store")) return {};
+    if (event.kind != "change" || event.is_of_erasure
+        || (event.erased && event.action == "store"))
+      return {};
     const bool has_before = !event.before.json.is_null(),
                has_after = !event.after.json.is_null();
     const auto before = has_before ? row_in(schema, event.before.json) : key,
