@@ -356,7 +356,7 @@ the_log_brings_no_anonymised_value_back() {
 
 scenario the_log_lets_us_erase_where_the_file_says_so postgresql
 the_log_lets_us_erase_where_the_file_says_so() {
-  db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'SECRET', 2, 0)"
+  db "$log_items; insert into items values (1, 'SECRET', 1, 0), (2, 'SECRET too', 2, 0)"
   share_log --personal items.name --erasers hq --erase-here
   expect 0 "$tally" erase app.items 2 --reason asked
   anonymise app.items 1 name

@@ -28,7 +28,7 @@ a_copy_runs_only_when_an_administrator_has_registered_it() {
   without_administrator on 0 remove
   out_has 'tally copy end hq/sync'
   erase_item 1
-  soon has_verdict waiting '{"hq/sync": "waiting"}'
+  soon certificate_says waiting '{"hq/sync": "waiting"}'
 }
 
 scenario an_administrator_ends_a_copy_that_is_gone sqlite
@@ -43,7 +43,7 @@ an_administrator_ends_a_copy_that_is_gone() {
   expect 1 "$tally" copy end hq/sync --as erp
   expect 0 "$tally" copy end hq/sync
   ended erasure_open
-  soon has_verdict complete_except '{"hq/sync": "excepted"}'
+  soon certificate_says complete_except '{"hq/sync": "excepted"}'
   verify_certificate 3
   out_has 'complete except for database hq/sync'
   sed 's/ excepted / erased /' certificate > forged
@@ -52,7 +52,7 @@ an_administrator_ends_a_copy_that_is_gone() {
 
   expect 0 "$tally" copy end hq/sync --destroyed
   erase_item 2
-  soon has_verdict complete '{}'
+  soon certificate_says complete '{}'
 }
 
 scenario a_certificate_names_each_database_also_after_its_removal sqlite
@@ -66,12 +66,12 @@ a_certificate_names_each_database_also_after_its_removal() {
   file=other/sync.toml once
   erase_item 1
   once
-  soon has_verdict waiting '{"hq/sync-2": "waiting"}'
+  soon certificate_says waiting '{"hq/sync-2": "waiting"}'
   file=other/sync.toml on 0 remove
-  soon has_verdict complete_except '{"hq/sync": "erased", "hq/sync-2": "excepted"}'
+  soon certificate_says complete_except '{"hq/sync": "erased", "hq/sync-2": "excepted"}'
   on 0 remove --mirrors --yes
   erase_item 2
-  soon has_verdict complete_except '{"hq/sync-2": "excepted"}'
+  soon certificate_says complete_except '{"hq/sync-2": "excepted"}'
 }
 
 scenario a_certificate_names_a_database_whose_file_has_lost_the_table sqlite
@@ -87,7 +87,7 @@ a_certificate_names_a_database_whose_file_has_lost_the_table() {
   once
   erase_item 1
   once
-  soon has_verdict complete_except '{"hq/sync": "excepted"}'
+  soon certificate_says complete_except '{"hq/sync": "excepted"}'
   verify_certificate 3
   out_has 'it no longer synchronises trade.items'
 }

@@ -256,8 +256,8 @@ the_text_of_a_problem_does_not_decide_about_a_retry() {
 # anonymise CONTRACT.TABLE KEY FIELDS: sets `erasure`.
 anonymise() { expect 0 "$tally" erase "$1" "$2" --anonymise "$3" --reason asked -o json && erasure=$(out_value .id); }
 certificate_is() { { "$tally" erase --certificate "$erasure" --to certificate -o json || true; } | json_satisfies "$1"; }
-# has_verdict VERDICT COPIES: such as '{"hq/sync": "erased"}'.
-has_verdict() { certificate_is ".verdict == \"$1\" and ([.places[] | select(.kind != \"node\") | {(.name): .state}] | add // {}) == $2"; }
+# certificate_says VERDICT COPIES: such as '{"hq/sync": "erased"}'.
+certificate_says() { certificate_is ".verdict == \"$1\" and ([.places[] | select(.kind != \"node\") | {(.name): .state}] | add // {}) == $2"; }
 
 scenario a_customer_with_an_invoice_is_anonymised
 a_customer_with_an_invoice_is_anonymised() {
@@ -281,7 +281,7 @@ a_customer_with_an_invoice_is_anonymised() {
   err_has --anonymise
   anonymise app.people 2 name,phone
   anonymise app.people 1 name,phone,mail
-  soon has_verdict waiting '{"hq/sync": "waiting", "hq/partner": "waiting"}'
+  soon certificate_says waiting '{"hq/sync": "waiting", "hq/partner": "waiting"}'
   certificate_is '.erasures[0].anonymised == ["mail", "name", "phone"]' || fail 'the certificate lacks the fields'
   expect 1 "$tally" erase --certificate "$erasure"
   out_has '(digits 1)'
@@ -291,10 +291,10 @@ a_customer_with_an_invoice_is_anonymised() {
   at_partner db_gives 'select id from bills' 7
   at_partner our_tables_lack SECRET
   once_any
-  soon has_verdict waiting '{"hq/sync": "waiting"}' # erp only sends, and its application has not erased yet
+  soon certificate_says waiting '{"hq/sync": "waiting"}' # erp only sends, and its application has not erased yet
   db "update people set name = '', phone = concat('***000000000000000', id), mail = null"
   once_any
-  soon has_verdict complete '{"hq/sync": "erased", "hq/partner": "erased"}'
+  soon certificate_says complete '{"hq/sync": "erased", "hq/partner": "erased"}'
   ! search_data -q SECRET "$mesh/hq/data" || fail 'the node still has the values'
   expect 0 "$tally" verify certificate --mesh "$mesh/genesis.toml" --allow-few-voters
   out_has 'database hq/partner'
@@ -324,7 +324,7 @@ share_a_secret() {
   init 0 --both-ways items=trade.items "$@"
   once
 }
-erp_has_erased() { has_verdict complete '{"hq/sync": "erased"}'; }
+erp_has_erased() { certificate_says complete '{"hq/sync": "erased"}'; }
 
 scenario an_accepted_difference_leaves_no_digest_of_anonymised_values sqlite
 an_accepted_difference_leaves_no_digest_of_anonymised_values() {
@@ -441,7 +441,7 @@ a_table_that_only_sends_waits_for_its_application() {
   out_satisfies '.erased_rows | map(.problem) == ["delete it from items", "set name in items to NULL or \u0027\u0027"]'
   chain_gives 'select id, name, quantity from trade.items' '0|stays|1' '11||2'
   our_tables_lack SECRET
-  has_verdict waiting '{"hq/sync": "waiting"}' || fail 'the certificate does not wait'
+  certificate_says waiting '{"hq/sync": "waiting"}' || fail 'the certificate does not wait'
 
   db "update items set name = '' where id = 11"
   once 1
@@ -459,7 +459,7 @@ a_table_that_only_sends_can_let_us_erase() {
   db "update items set id = 12 where id = 2; insert into items values (2, 'next', 1, 6)"
   once
   db_gives "select id, coalesce(name, 'none'), cost from items order by id" '0|stays|5' '1|none|5' '2|next|6'
-  chain_gives 'select id, name from trade.items' '0|stays' '1|' '2|next'
+  chain_gives 'select id, name from trade.items' '0|stays' 1 '2|next'
   our_tables_lack SECRET
   soon erp_has_erased
 }
@@ -471,10 +471,10 @@ a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed() {
   anonymise trade.items 1 name
   once 1
   on 2 verify --repair-from local --yes
-  has_verdict waiting '{"hq/sync": "waiting"}' || fail 'the certificate does not wait'
+  certificate_says waiting '{"hq/sync": "waiting"}' || fail 'the certificate does not wait'
   on 0 verify --accept
   once
-  soon has_verdict complete_except '{"hq/sync": "excepted"}'
+  soon certificate_says complete_except '{"hq/sync": "excepted"}'
 }
 
 scenario an_erasure_does_not_pause

@@ -299,10 +299,7 @@ private:
         TALLYMESH_TRY(has_work, erase(10s));
         return {};
       }));
-      TALLYMESH_TRY(
-          const bool has_entries,
-          local_.ours().exists("has_unsent_entries", {{"last", std::uint64_t{INT64_MAX}}}));
-      if (!has_work && (pass > 0 || !has_entries || !eraser_->has_examined())) break;
+      if (!has_work) break;
       TALLYMESH_CHECK(send_and_apply());
     }
     return {};

@@ -52,7 +52,7 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
       purged.push_back(row);
     else if (!row.problem.empty() || before != std::tie(row.stage, row.local_key, row.problem))
       TALLYMESH_CHECK(rows_.save(row));
-    has_work = has_work || (!is_gone && row.is_open() && row.problem.empty());
+    has_work = has_work || row.problem.empty() || row.problem != std::get<2>(before);
     if (steady::now() > deadline) break;
   }
   writer_.reset();
