@@ -87,7 +87,7 @@ result<void, refusal> register_copy(transaction& tx, const value_map& arguments)
   const auto party = party_of_copy(tx, arguments);
   const auto &name = text_in(arguments, "name"), &account = text_in(arguments, "account");
   if (standing_of(tx, party) != standing::administrator)
-    return refuse(outcome::forbidden, "register_copy");
+    return refuse(outcome::forbidden, "only an administrator of its party or host");
   if (!is_name(name, true)) return refuse(outcome::out_of_range, "name");
   if (tx.rules().mesh().find_account(account + "@" + party) == nullptr)
     return refuse(outcome::not_found, "account");
@@ -123,7 +123,7 @@ result<void, refusal> end_copy(transaction& tx, const value_map& arguments) {
   const bool is_destroyed = state == "destroyed";
   if (standing_of(tx, party)
       < (is_destroyed ? standing::administrator : standing::voter_for_absent_party))
-    return refuse(outcome::forbidden, "end_copy");
+    return refuse(outcome::forbidden, "only an administrator of its party or host");
   TALLYMESH_TRY(const auto known, tx.get(copies_table, {party, name}));
   if (!known) return refuse(outcome::not_found, "copies");
   if (is_destroyed) return tx.remove(copies_table, {party, name});

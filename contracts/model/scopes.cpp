@@ -105,7 +105,9 @@ account_scope scope_of_action(std::string_view contract, std::string_view action
   // These concern rows of other contracts, and check the scope for those.
   if (contract == "reconciliation") return {action == "certify" ? read : write};
   if (contract == "distribution") return {action == "report_sync" ? read : write};
-  if (contract == "erasure" && (action == "start_copy" || action == "confirm")) return {read};
+  // No scope decides who may speak for a copy, but the register does.
+  if (contract == "erasure" && (action.ends_with("_copy") || action == "confirm"))
+    return {read};
   return {write, std::string(contract)};
 }
 

@@ -103,7 +103,8 @@ class Responses(unittest.TestCase):
                     for line in self.send("POST", f"/v1/operations?{query}", lines)}
         self.assertEqual(statuses, {"finalized", "accepted", "skipped", "tried", "prepared", "refused"})
         self.assertTrue(self.send("POST", "/v1/import", lines)["refusals"])
-        self.submit(operation("erase", table="items", key=["B"], reason="asked"))
+        erased = self.submit(operation("erase", table="items", key=["B"], reason="asked"))
+        self.send("GET", f"/v1/operations/{erased['id']}/erasure")
         self.submit(operation("store", table="notes", row={"id": "N"}))
         for path in ("/v1/tables/shop.notes/rows/N/proof", f"/v1/operations/{accepted}/proof"):
             wait_for(lambda: "proof" in self.mesh.get(path))

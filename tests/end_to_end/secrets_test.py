@@ -230,6 +230,7 @@ class Erasure(unittest.TestCase):
         archive.call("erasure.confirm", name="db", instance="1", erasures=[{"id": self.order["id"], "node": "hq", "number": 0, "result": "erased"}])
         self.assert_attesters(set(voters))
         self.assertRegex(self.certificate(), "archive/db +has erased it(.|\n)*\ncomplete")
+        archive.call("erasure.end_copy", name="db", state="destroyed")
 
     def test_a_move_to_a_node_that_has_attested_completes_nothing(self):
         self.add_copy(runner)

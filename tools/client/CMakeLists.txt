@@ -19,7 +19,7 @@ set(archives tallymesh_client tallymesh_http tallymesh_json tallymesh_text tally
 install(TARGETS ${archives} ARCHIVE DESTINATION lib/tallymesh ${component})
 install(FILES client.hpp DESTINATION include/tallymesh ${component})
 foreach(header
-    messages/api/accounts messages/api/audit messages/api/chain messages/api/events messages/api/json messages/api/local_data
+    messages/api/accounts messages/api/audit messages/api/chain messages/api/erasures messages/api/events messages/api/json messages/api/local_data
     messages/api/logins messages/api/members messages/api/node messages/api/operations messages/api/tables
     messages/base/bytes messages/base/described messages/base/keys messages/base/result messages/encoding/value
     messages/text/json_fields messages/text/json_out

@@ -519,6 +519,11 @@ result<api::proof_text> connection::operation_proof(std::string_view id,
   return read<api::proof_text>("/v1/operations/" + url_encoded(id) + "/proof", query);
 }
 
+result<api::erasure_certificate> connection::erasure(std::string_view id) {
+  return read<api::erasure_certificate>("/v1/operations/" + url_encoded(id) + "/erasure", {},
+                                        scan_timeout);
+}
+
 result<api::proof_text> connection::row_proof(std::string_view table, const row_key& key) {
   return read<api::proof_text>(table_path(table, key) + "/proof");
 }

@@ -7,6 +7,7 @@
 // certificate file). `error::reason` has the node's own code, such as "unknown_field".
 #pragma once
 
+#include "messages/api/erasures.hpp"
 #include "tools/client/http_client.hpp"
 #include "tools/client/types.hpp"
 
@@ -101,6 +102,8 @@ public:
   result<api::operation_status> operation_status(std::string_view id);
   result<api::trace> trace(std::string_view id, const parameters& query);
   result<api::proof_text> operation_proof(std::string_view id, const parameters& query = {});
+  /// Of the erasures that this operation has ordered.
+  result<api::erasure_certificate> erasure(std::string_view id);
   result<api::proof_text> row_proof(std::string_view table, const row_key& key);
   /// One proof of up to 1,000 operations of this account that are in one block.
   result<api::proof_text> own_proof(const std::vector<std::string>& ids);

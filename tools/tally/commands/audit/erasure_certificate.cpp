@@ -1,7 +1,6 @@
 #include "tools/tally/commands/audit/erasure_certificate.hpp"
 
 #include "contracts/rows/row.hpp"
-#include "messages/api/erasures.hpp"
 #include "tools/common/operations.hpp"
 #include "tools/tables/source/rows.hpp"
 #include "tools/tally/certificates/erasure.hpp"
@@ -165,8 +164,7 @@ result<void> check_covers_request(client::connection& client,
 result<erasure_certificate> fetch_certificate(client::connection& client,
                                               const certificate_request& request,
                                               const trust_anchor& anchor) {
-  TALLYMESH_TRY(auto body, client.get("/v1/operations/" + request.operation + "/erasure"));
-  TALLYMESH_TRY(const auto answer, api::from_json<api::erasure_certificate>(std::move(body)));
+  TALLYMESH_TRY(const auto answer, client.erasure(request.operation));
   TALLYMESH_TRY(auto certificate, check_certificate_text(answer.certificate, anchor));
   TALLYMESH_CHECK(check_covers_request(client, certificate.erasures, request));
   // No signature names a copy before it has confirmed.
