@@ -28,8 +28,8 @@ std::optional<place_kind> place_kind_named(std::string_view name) {
 }
 
 std::string title_of(const place& named) {
-  constexpr std::array titles{"",        "former member ",  "database ",       "files ",
-                              "topics ", "spared rows of ", "earlier keys of "};
+  constexpr std::array titles{"",        "former member ",  "database ", "files ",
+                              "topics ", "spared rows of ", "keys of "};
   return titles[static_cast<std::size_t>(named.kind)] + named.name;
 }
 
@@ -137,7 +137,7 @@ void place_list::add_order(const tallymesh::erasure& order,
   for (const auto& omitted : order.omitted)
     add({place_kind::other_owner, omitted.owner.empty() ? "further owners" : omitted.owner,
          place_state::excepted,
-         "the row has had keys of this owner, who must erase its history under them"});
+         "the row has or had keys of this owner, who must erase it there"});
 }
 
 void place_list::add_awaited(const place& copy) {

@@ -183,7 +183,7 @@ BOOST_AUTO_TEST_CASE(spared_rows_and_keys_of_other_owners_are_exceptions) {
   order.spared = {{3, 0}};
   order.omitted = {{"sd", 2}};
   BOOST_TEST(list_of({}, order).names(place_state::excepted)
-             == "spared rows of shop.orders, earlier keys of sd");
+             == "spared rows of shop.orders, keys of sd");
 }
 
 BOOST_AUTO_TEST_CASE(an_unsigned_word_changes_no_verdict) {
