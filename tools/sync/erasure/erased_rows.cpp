@@ -27,9 +27,23 @@ result<erased_row> order_in(const json::value& row) {
 
 } // namespace
 
-bool erased_row::covers(const std::string& identity) const {
-  return identity.empty() || identity == scope.identity
-         || (number_in(identity) < height && scope.covers(identity));
+/// The order names only the last row of its key. Another one is covered if it had ended there
+/// before, and not if it has got the key since.
+result<bool> covers(chain_view& chain, const erased_row& order, const std::string& identity) {
+  if (identity.empty() || identity == order.scope.identity) return true;
+  if (!order.position || !order.scope.covers(identity) || number_in(identity) > order.height)
+    return false;
+  TALLYMESH_TRY(const auto* declared, chain.table(order.key.table));
+  if (declared == nullptr) return true;
+  bool has_history = false, is_found = false;
+  TALLYMESH_CHECK(each_change(
+      chain.node, *declared, order.key, order.height, [&](const api::row_change& change) {
+        has_history = true;
+        is_found = change.identity == identity
+                   && (change.height < order.height || change.action == "delete");
+        return !is_found && change.height >= number_in(identity);
+      }));
+  return is_found || !has_history;
 }
 
 value_map erased_row::erased_values(const table_binding& binding, const value_map& row) const {
@@ -193,8 +207,10 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
                   ours_.select("inbox_rows_of_keys",
                                {{"keys", ours_.sql().key_list(std::array{row.local_key})}}));
     for (const auto& waiting : inbox) {
-      if (!waiting["row_identity"].empty())
-        return row.covers(waiting["row_identity"]) ? here : elsewhere;
+      if (!waiting["row_identity"].empty()) {
+        TALLYMESH_TRY(const bool is_covered, covers(chain_, row, waiting["row_identity"]));
+        return is_covered ? here : elsewhere;
+      }
       if (words_in(waiting["fields"]).contains(binding.rules.key.front())
           && waiting["action"] == name_of(change_action::refresh) && !is_followed)
         return row.scope.is_earlier_key ? elsewhere : here; // an insert waits
@@ -225,10 +241,11 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
   }
   if (!newest) // a load sends no row that the chain has already
     return row.scope.is_earlier_key && !is_followed && of_anyone
-                   && !row.covers(of_anyone->identity)
+                   && of_anyone->identity != row.scope.identity
                ? elsewhere
                : here;
-  if (!row.covers(newest->identity)) return elsewhere;
+  TALLYMESH_TRY(const bool is_covered, covers(chain_, row, newest->identity));
+  if (!is_covered) return elsewhere;
   if (newest->action != "delete" || newest->author != chain_.self.account
       || newest->height == row.height)
     return here;

@@ -38,11 +38,12 @@ struct erased_row {
 
   bool is_whole() const { return scope.fields.empty(); }
   bool is_open() const { return stage < erasure_stage::erased; }
-  /// For a row that has had the key at any time. An unknown one counts as covered.
-  bool covers(const std::string& identity) const;
   /// Those of its values in a local row that must go, without blank ones.
   value_map erased_values(const table_binding& binding, const value_map& row) const;
 };
+
+/// Whether the order erases the row with this identity. An unknown one counts as covered.
+result<bool> covers(chain_view& chain, const erased_row& order, const std::string& identity);
 
 /// What the chain and the inbox say about the row. Unsent changes come after that.
 enum class whereabouts {

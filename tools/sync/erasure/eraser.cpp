@@ -267,7 +267,8 @@ result<void> eraser::purge_undo(const erased_row& row, const table_binding* bind
                 ours_.select("copies_of_keys",
                              {{"keys", sql.key_list(std::set{row.key, row.local_key})}}));
   for (const auto& copy : copies) {
-    if (!row.covers(copy["row_identity"])) continue;
+    TALLYMESH_TRY(const bool is_covered, covers(chain_, row, copy["row_identity"]));
+    if (!is_covered) continue;
     sql_arguments arguments{{"number", copy.number("number")}};
     auto values = exact_row_in(copy["old_row"]); // a damaged copy goes as a whole
     if (!row.is_whole() && binding != nullptr && values) {

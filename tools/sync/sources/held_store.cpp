@@ -318,7 +318,8 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
     if (version.is_inserted && version.origin.empty()) continue; // a new row
     const auto chain_key = version.origin.empty() ? key : version.origin;
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding->declared, chain_key));
-    if (last.identity.empty() ? chain_key != order.key : !order.covers(last.identity)) continue;
+    TALLYMESH_TRY(const bool is_covered, covers(chain, order, last.identity));
+    if (!is_covered || (last.identity.empty() && chain_key != order.key)) continue;
     const auto names =
         binding->column_names_of(present_names(*binding->declared, order.scope.fields));
     for (auto& [name, content] : version.columns)
