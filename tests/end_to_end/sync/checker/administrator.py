@@ -44,10 +44,13 @@ class Administrator:
         return [site.name for site in self.scenario.sites if site.status().returncode != 0]
 
     def difference(self):
+        def images(site):
+            return site.reader.images() | (self.scenario.erasures.images(site) if self.scenario.erasures else {})
+
         source, *targets = self.scenario.sites
-        expected = source.reader.images()
+        expected = images(source)
         for site in targets:
-            found = site.reader.images()
+            found = images(site)
             if rows := differing_rows(expected, found):
                 row = min(rows)
                 return (f'{len(rows)} rows differ between {source.name} and {site.name}, such as {row[0]} {row[1]}: '
@@ -71,6 +74,8 @@ class Administrator:
             return self.tries[site.name, words, entries[0] if entries else None]
 
         offers = [words for words in advice_in(screen) if tries(words) < MAX_TRIES and (entries or 'NUMBER' not in words)]
+        if ': erased:' in screen and self.scenario.erasures.has_lost_row:  # `status` warns that this would bring the row back
+            offers = [words for words in offers if '--overwrite' not in words]
         if not offers or self.tries.total() > 100 * MAX_TRIES:
             return False
         fewest = min(map(tries, offers))
