@@ -196,6 +196,10 @@ an_open_session_notices_that_columns_have_swapped_names() {
 scenario a_lost_state_does_not_hide_that_columns_have_swapped_names postgresql
 a_lost_state_does_not_hide_that_columns_have_swapped_names() {
   share_customers --capture log
+  add_customer 2
+  once
+  rm sync.state*
+  once # the same columns need nobody
   rm sync.state*
   swap_phones
   on 2 run --once

@@ -80,7 +80,7 @@ bool log_cursor::commit(std::uint64_t end_lsn) {
   const auto ended = std::exchange(reading_, {});
   passed_lsn_ = std::max(passed_lsn_, end_lsn);
   if (counted_ == 0 || ended.lsn < position_.lsn) return false;
-  position_ = {position_.source, end_lsn, 0, ended, position_.snapshot_lsn};
+  position_ = {position_.source, end_lsn, 0, ended, position_.snapshot_lsn, position_.columns};
   return true;
 }
 
@@ -102,9 +102,9 @@ void log_cursor::jump_to_snapshot(std::uint64_t lsn) {
 /// Each change has one, so only its second word is written anew.
 std::string log_cursor::text_after_change() {
   if (first_text_.empty())
-    first_text_ =
-        log_position{position_.source, reading_.lsn, 0, reading_, position_.snapshot_lsn}
-            .to_text();
+    first_text_ = log_position{position_.source, reading_.lsn,           0,
+                               reading_,         position_.snapshot_lsn, position_.columns}
+                      .to_text();
   auto text = first_text_;
   return text.replace(text.find(' ') + 1, 1, std::to_string(counted_));
 }
