@@ -121,10 +121,11 @@ result<void> local_database::check_shape(const local_table& table) {
   auto expected = table.parts;
   for (const auto& column : table.columns)
     if (!column.identity.empty()) expected.push_back(column.identity + " " + column.name);
-  if (expected.empty()) expected.push_back(table.definition);
+  if (expected.empty() && present.size() == 1 && table.definition.starts_with(present.front()))
+    return {};
   std::ranges::sort(present);
   std::ranges::sort(expected);
-  if (present == expected) return {};
+  if (!expected.empty() && present == expected) return {};
   return make_error(errc::expired, "the definition of " + table.name + " has changed");
 }
 

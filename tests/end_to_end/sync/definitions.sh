@@ -132,6 +132,56 @@ the_values_show_a_private_column_in_the_place_of_a_shared_one() {
   nothing_private_has_left
 }
 
+scenario an_update_of_another_column_does_not_vouch_for_a_private_value mariadb sqlite
+an_update_of_another_column_does_not_vouch_for_a_private_value() {
+  share_customers
+  replace_phone
+  db 'update customers set visits = 1'
+  on 2 run --once
+  err_has 'in the row 1, the column phone has a value that was never written to it'
+}
+
+scenario a_repair_does_not_send_a_private_column_before_run_has_seen_the_migration mariadb sqlite
+a_repair_does_not_send_a_private_column_before_run_has_seen_the_migration() {
+  share_customers
+  replace_phone
+  on 2 verify --repair-from local
+  err_has 'never written to it'
+  on 2 run --once
+  nothing_private_has_left
+}
+
+# The set-up waits for the lock of the migration, so its plan is older than the table.
+scenario a_migration_during_the_set_up_does_not_load_a_private_column mariadb
+a_migration_during_the_set_up_does_not_load_a_private_column() {
+  db "create table customers (id int primary key, phone text, phone_full text); insert into customers values (1, 'masked', 'private');
+    create table orders (id int primary key)"
+  expect 0 "$tally" sync adopt --db "$(mariadb_target)" --contract app --as erp --except customers.phone_full
+  change_contract propose app.lua
+  open_session 'begin; select count(*) from customers;'
+  start
+  soon grep -q 'create triggers on customers' sync.log
+  echo 'alter table customers drop phone, rename column phone_full to phone, add phone_full text;' >&4
+  soon grep -q 'before its initial load, so it waits' sync.log
+  stop
+  nothing_private_has_left
+}
+
+# In MySQL, the second statement has the time of the first one, although it ends later.
+scenario names_that_are_swapped_within_the_second_of_another_change_are_noticed mariadb
+names_that_are_swapped_within_the_second_of_another_change_are_noticed() {
+  share_customers
+  local same_second="set timestamp = $((EPOCHSECONDS - 5));"
+  db "$same_second create index by_visits on customers (visits)"
+  start
+  soon state_is '.state == "running"'
+  db "$same_second alter table customers rename column phone to phone_full, rename column phone_full to phone;
+    set timestamp = default; insert into customers values (2, 'masked', 'private', 0)"
+  soon grep -q 'waits for `tally sync accept' sync.log
+  stop
+  nothing_private_has_left
+}
+
 scenario the_values_show_a_migration_that_was_taken_back_unseen mariadb
 the_values_show_a_migration_that_was_taken_back_unseen() {
   share_customers
@@ -149,6 +199,7 @@ scenario a_table_with_a_private_column_goes_on_after_a_harmless_change
 a_table_with_a_private_column_goes_on_after_a_harmless_change() {
   share_customers --capture triggers
   db "insert into customers values (2, 'old', 'private', 0); update customers set phone = 'new', visits = 1"
+  db "update customers set id = 3, visits = 2 where id = 1; update customers set id = 1 where id = 3"
   db 'create index by_visits on customers (visits)'
   is mariadb || db vacuum
   once

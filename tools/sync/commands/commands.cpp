@@ -18,6 +18,7 @@
 #include "tools/sync/sources/sources.hpp"
 #include "tools/sync/sources/stream_position.hpp"
 #include "tools/sync/targets/tables/row_writer.hpp"
+#include "tools/sync/verification/column_identity.hpp"
 
 #include <iostream>
 
@@ -811,6 +812,11 @@ outcome verify(const settings& file, const verify_options& options, const invoca
   std::map<const table_binding*, repair> repairs;
   for (const auto& [compared, repaired] : tables)
     if (repaired.rows() > 0) repairs[compared.binding] = repaired;
+  if (source == side::local && !repairs.empty()) { // R3.1: `run` may not have seen a migration
+    TALLYMESH_CHECK(check_shapes(planned, local));
+    TALLYMESH_CHECK(
+        confirm_definitions(planned, local, chain, [](std::uint64_t) { return true; }));
+  }
   TALLYMESH_CHECK(start_repairs(std::move(repairs), planned, local));
   print_comparisons(file, tables, mode, args);
   const auto differs = [](const verified_table& table) {

@@ -206,6 +206,19 @@ private:
     heartbeat_.prepare(std::nullopt);
   }
 
+  /// R3.1: a load counts as written, so it must not have the values of other columns. No table
+  /// can be altered while the transaction that has read it is open.
+  result<void> carry_out(set_up_step step) {
+    if (step.action != set_up_step::kind::read_rows) return local_.carry_out(step);
+    TALLYMESH_INVARIANT(step.sql.back() == "commit");
+    step.sql.pop_back();
+    auto done = local_.carry_out(step);
+    if (done) done = check_shapes(plan_, local_);
+    if (done) return local_.run_all({"commit"});
+    std::ignore = local_.run("rollback");
+    return done;
+  }
+
   result<void> set_up(bool refuses_failed_preconditions, bool is_repeated = false) {
     if (!is_repeated) {
       TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
@@ -214,17 +227,18 @@ private:
     if (!plan_.grants.empty() || (!state.is_set_up() && !plan_.problems.empty())
         || (refuses_failed_preconditions && plan_.is_stopped()))
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
-    TALLYMESH_CHECK(confirm_definitions(plan_, local_, chain_, [&](std::uint64_t) {
+    const auto report = [&](std::uint64_t) {
       if (state.is_set_up()) report_if_due(process_state::loading);
       return !is_stopping();
-    }));
+    };
+    TALLYMESH_CHECK(confirm_definitions(plan_, local_, chain_, report));
     if (plan_.set_up.empty()) return {};
     if (!state.is_set_up()) TALLYMESH_CHECK(try_set_up(file_, local_, plan_));
     if (!state.is_set_up() && !plan_.problems.empty())
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     for (const auto& step : plan_.set_up) {
       if (!step.description.empty()) log_line(step.description);
-      auto done = local_.carry_out(step);
+      auto done = carry_out(step);
       if (!done
           && (done.error().code == errc::unavailable || done.error().code == errc::forbidden))
         return make_error(errc::unavailable,
@@ -238,7 +252,8 @@ private:
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     // A new table has more to be recorded, and its sequence.
-    return is_repeated ? result<void>() : set_up(refuses_failed_preconditions, true);
+    return is_repeated ? confirm_definitions(plan_, local_, chain_, report)
+                       : set_up(refuses_failed_preconditions, true);
   }
 
   /// R4.5. Errors: also expired, if nothing is lost after all.

@@ -138,6 +138,10 @@ public:
                                   {"table", found.sql_name},
                                   {"mark", quoted(derived_name(name))},
                                   {"innodb_name", innodb_name(name)}};
+    // First, so that a change during the other queries makes it outdated.
+    TALLYMESH_TRY(const auto shape,
+                  first_column_of(session, fill("shape_of_table", arguments)));
+    if (!shape.empty()) found.definition = shape.front();
     TALLYMESH_CHECK(describe_columns(session, arguments, found));
     TALLYMESH_CHECK(describe_indexes(session, arguments, found));
     TALLYMESH_CHECK(describe_triggers(session, arguments, found));
@@ -146,7 +150,6 @@ public:
     const auto& row = tables.front();
     found.has_mark = row.is_true("has_mark");
     found.comment = row["comment"];
-    found.definition = row["definition"];
     found.is_foreign = row.is_true("is_unsupported"); // a view could run its creator's code
     if (found.is_foreign)
       found.failed_precondition = "it is not an InnoDB table without partitions";

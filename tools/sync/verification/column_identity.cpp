@@ -107,13 +107,17 @@ private:
         obstacle_ = "too many of its rows wait to be sent";
         return;
       }
-      for (const auto& [image, side] : {std::pair(&change.before, &row_evidence::seen),
-                                        {&change.after, &row_evidence::written}})
-        if (*image && !(*image)->key.empty()) {
-          auto& row = rows_[(*image)->key];
-          row.is_changed = true;
-          add(row.*side, (*image)->values);
-        }
+      for (const auto* image : {&change.before, &change.after}) {
+        if (!*image || (*image)->key.empty()) continue;
+        auto& row = rows_[(*image)->key];
+        row.is_changed = true;
+        // The new row also has the values that it had before, and these need an earlier origin.
+        for (const auto& found : digests_of((*image)->values))
+          if (image == &change.before)
+            row.seen.insert(found);
+          else if (!row.seen.contains(found))
+            row.written.insert(found);
+      }
       if (!change.before && change.after) inserted.insert(change.after->key);
       if (change.is_delete() && change.before && inserted.contains(change.before->key)
           && local_.sql().traits.captures_by_name)
@@ -215,6 +219,13 @@ private:
 
 } // namespace
 
+result<void> check_shapes(const plan& planned, local_database& local) {
+  for (const auto& binding : planned.tables)
+    if (binding.can_expose_columns() && !binding.table.definition.empty())
+      TALLYMESH_CHECK(local.check_shape(binding.table));
+  return {};
+}
+
 result<void> confirm_definitions(const plan& planned, local_database& local, chain_view& chain,
                                  const std::function<bool(std::uint64_t)>& report) {
   TALLYMESH_TRY(const auto state, local.state());
@@ -224,10 +235,14 @@ result<void> confirm_definitions(const plan& planned, local_database& local, cha
     const auto& present = binding.table.definition;
     if (!binding.can_expose_columns() || known.definition == present) continue;
     TALLYMESH_CHECK(local.settle_definition(binding.table));
-    if (!known.is_loaded_into(binding.settings.chain)) continue; // the plan records it
-    std::optional<doubt> found;
     // Without a record, it has got its first local column only now.
-    if (!known.definition.empty() && !known.definition.starts_with(present)) {
+    const bool is_altered = !known.definition.empty() && !known.definition.starts_with(present);
+    std::optional<doubt> found;
+    if (!known.is_loaded_into(binding.settings.chain)) {
+      if (!is_altered || known.sending != sending_phase::capturing || known.is_created)
+        continue; // the plan records it
+      found = doubt{"it was altered before its initial load"};
+    } else if (is_altered) {
       TALLYMESH_TRY(found, column_examiner(binding, state, local, chain, report).run(planned));
     }
     // R3.1: `accept` sends only what was captured under a definition that is recorded.

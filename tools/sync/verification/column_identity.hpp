@@ -7,6 +7,10 @@
 
 namespace tallymesh::tally::sync {
 
+/// Call it after rows were read by the names of their columns, and before they are stored for
+/// sending. Errors: also expired, if a table with local columns has changed since the plan.
+result<void> check_shapes(const plan& planned, local_database& local);
+
 /// Examines the tables that send, have local columns, and have a new definition. Call it while
 /// nothing is sent. `report` gets the number of rows so far, and returns false to stop. Errors:
 /// also expired, if it has stopped, or if a table must now wait for a person.

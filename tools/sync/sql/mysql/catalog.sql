@@ -14,13 +14,9 @@ where table_schema = database() and table_type in ('BASE TABLE', 'SYSTEM VERSION
 
 -- name: describe_table
 select coalesce(engine, '') <> 'InnoDB' or create_options like '%partitioned%' as is_unsupported,
-  create_time as created, {time_of_definition} as definition, table_comment as comment,
+  create_time as created, table_comment as comment,
   (select count(*) from information_schema.table_constraints where {is_this_table} and constraint_name = {mark}) as has_mark
 from information_schema.tables where {is_this_table}
-
--- name: time_of_definition
--- Each ALTER TABLE changes it.
-concat(unix_timestamp(create_time), ';')
 
 -- name: was_just_altered
 -- The clock of the file system can lag a little.
@@ -40,7 +36,11 @@ select column_name as name, column_type as type, data_type as type_name, column_
 from information_schema.columns where {is_this_table} order by ordinal_position
 
 -- name: shape_of_table
-select {time_of_definition} from information_schema.tables where {is_this_table}
+-- Each ALTER TABLE sets the time. But MySQL takes the second in which the statement began, so a slow one can end much later
+-- with the same time as the one before it. The names of the columns then show the change.
+select concat(unix_timestamp(create_time), ' ',
+  (select sum(crc32(sha2(concat(ordinal_position, ' ', column_name), 256))) from information_schema.columns where {is_this_table}), ';')
+from information_schema.tables where {is_this_table}
 
 -- name: describe_indexes
 -- One row for each part of each index.
