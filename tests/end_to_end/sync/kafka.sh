@@ -401,6 +401,45 @@ a_table_waits_until_its_placeholder_is_known() {
   chain_gives 'select name, length(note) from shop.items' 'renamed|3000'
 }
 
+scenario without_a_snapshot_each_short_text_can_be_a_placeholder sqlite
+without_a_snapshot_each_short_text_can_be_a_placeholder() {
+  connector=postgresql partitions=1
+  start_mock erp.main.items:1
+  emit u 1 "$(named renamed '(same)')"
+  adopt_topics 0
+  out_has 'placeholder is __debezium_unavailable_value' 'under [kafka] in sync.toml'
+  change_contract propose shop.lua
+  once 2
+  status_says 'Copy its unavailable.value.placeholder to [kafka]'
+  chain_gives 'select count(*) from shop.items' 0
+}
+
+scenario a_lost_state_does_not_hide_a_placeholder sqlite
+a_lost_state_does_not_hide_a_placeholder() {
+  connector=postgresql item_columns="$id_column,$(text_column name 8),$(text_column note 4000)"
+  share_topic 1
+  emit u 1 "$(named large "$(long_text)")"
+  once
+  rm sync.state*
+  emit u 1 "$(named renamed '(same)')"
+  once 2
+  chain_gives 'select name, length(note) from shop.items' 'large|3000'
+}
+
+scenario without_a_snapshot_a_null_can_be_a_very_long_number sqlite
+without_a_snapshot_a_null_can_be_a_very_long_number() {
+  connector=postgresql partitions=1 item_columns="$id_column,$(typed_column amount struct io.debezium.data.VariableScaleDecimal NUMERIC)"
+  start_mock erp.main.items:1
+  emit u 1 '"amount":null'
+  adopt_topics 0 --trust-producer --type items.amount=decimal:1
+  change_contract propose shop.lua
+  once 1
+  status_says 'a NULL in amount may be a very long number'
+  on 0 verify --accept
+  emit u 1 '"amount":null'
+  once
+}
+
 scenario a_very_long_number_does_not_become_null sqlite
 a_very_long_number_does_not_become_null() {
   connector=postgresql item_columns+=",$(typed_column amount struct io.debezium.data.VariableScaleDecimal NUMERIC)"
@@ -409,6 +448,7 @@ a_very_long_number_does_not_become_null() {
   emit c 1 "$(named short),\"amount\":{\"scale\":0,\"value\":\"BQ==\"}"
   adopt_topics 0 --trust-producer --type items.amount=decimal:1
   change_contract propose shop.lua
+  sed -i '/^\[kafka\]/a placeholder = "__debezium_unavailable_value"' sync.toml # there is no snapshot
   emit u 1 "$(named long),\"amount\":{\"scale\":0,\"value\":\"$(long_text)\"}"
   once 1
   emit u 1 "$(named renamed),\"amount\":null"
@@ -492,6 +532,27 @@ names_that_were_swapped_for_a_while_expose_nothing() {
   emit u 1 "$(named back SECRET)"
   once 1
   chain_gives "select name from history(shop.items) order by name" back row1
+}
+
+scenario events_between_two_surveys_show_that_a_column_was_replaced sqlite
+events_between_two_surveys_show_that_a_column_was_replaced() {
+  share_topic 2 --except items.note
+  # A new column is harmless, although the older event lacks it.
+  emit u 2 "$(named older)"
+  local more
+  more=$(text_column more 8)
+  item_columns+=",$more"
+  emit u 1 "$(named newer),\"more\":null"
+  once_any
+  items_are '1|newer' '2|older'
+  for _ in 1 2; do item_columns="$id_column,$(text_column name 8),$more" emit u 1 '"name":"SECRET","more":null'; done
+  emit u 1 "$(named SECRET),\"more\":null"
+  once 2
+  status_says 'some events lack its column note'
+  on 0 accept --except items.name,items.more --yes
+  emit c 4 "$(named SECRET),\"more\":null"
+  once_any
+  items_are '1|newer' '2|older' 4
 }
 
 scenario a_comparison_reads_an_hstore_and_outlasts_timeouts postgresql

@@ -556,20 +556,53 @@ BOOST_FIXTURE_TEST_CASE(a_repeat_from_another_server_is_not_new, one_partition) 
   BOOST_TEST((insert(3, 4, 5, 40) == novelty::fresh));
 }
 
+BOOST_FIXTURE_TEST_CASE(a_transaction_goes_on_only_while_the_digests_cover_it, one_partition) {
+  const auto insert = [&](std::uint64_t gtid, std::int64_t key, std::uint64_t place) {
+    auto content = change(kind::create, key, place);
+    content.position.gtid = {7, gtid};
+    content.can_share_position = true;
+    return add(1, content);
+  };
+  for (std::int64_t key = 1; key <= 1000; ++key) // it forgets between two transactions
+    BOOST_TEST_REQUIRE((insert(1 + key / 7, key, key) == novelty::fresh));
+  for (std::int64_t key = 1001; key <= 2000; ++key)
+    insert(500, key, key);
+  BOOST_TEST((insert(500, 1001, 5000) == novelty::doubtful)); // from another server
+  BOOST_TEST((insert(501, 2001, 6000) == novelty::fresh));
+  restart_reader();
+  BOOST_TEST((insert(501, 2001, 7000) == novelty::doubtful));
+}
+
+/// Of a snapshot of a table without a key.
+event keyless_row(std::uint64_t made_ns) {
+  return {.type = kind::read, .snapshot = event::snapshot_part::full, .made_ns = made_ns};
+}
+
+BOOST_FIXTURE_TEST_CASE(a_copy_with_a_new_time_of_writing_is_not_new, one_partition) {
+  read.follows_snapshot = true;
+  BOOST_TEST((add(1, keyless_row(0)) == novelty::fresh));
+  BOOST_TEST((add(2, keyless_row(0)) == novelty::doubtful));
+  for (std::uint64_t made_ns = 10; made_ns < 1000; ++made_ns)
+    BOOST_TEST_REQUIRE((add(made_ns, keyless_row(made_ns)) == novelty::fresh));
+  restart_reader();
+  filter.recall(read, kafka[900].envelope, kafka[900].content);
+  BOOST_TEST((add(2000, keyless_row(500)) == novelty::doubtful));
+  for (std::uint64_t made_ns = 3000; made_ns < 4000; ++made_ns)
+    BOOST_TEST_REQUIRE((add(made_ns, keyless_row(made_ns)) == novelty::fresh));
+  BOOST_TEST((add(5000, keyless_row(3000)) == novelty::doubtful));
+}
+
 BOOST_FIXTURE_TEST_CASE(a_row_without_a_key_is_new_only_if_no_record_can_equal_it,
                         one_partition) {
-  const auto row = [](std::uint64_t made_ns) {
-    return event{
-        .type = kind::read, .snapshot = event::snapshot_part::full, .made_ns = made_ns};
-  };
+  const auto row = [](std::uint64_t made_ms) { return keyless_row(made_ms * 1'000'000); };
   read.follows_snapshot = true;
   for (const auto expected : {novelty::fresh, novelty::doubtful})
-    for (const std::uint64_t made_ns : {1, 2})
-      BOOST_TEST((add(5, row(made_ns)) == expected));
+    for (const std::uint64_t made_ms : {1, 2})
+      BOOST_TEST((add(5, row(made_ms)) == expected));
   restart_reader();
   BOOST_TEST((add(5, row(2)) == novelty::doubtful));
-  for (std::uint64_t made_ns = 100; made_ns < 2000; ++made_ns) // it forgets, but in time
-    BOOST_TEST_REQUIRE((add(made_ns / 10, row(made_ns)) == novelty::fresh));
+  for (std::uint64_t made_ms = 100; made_ms < 2000; ++made_ms) // it forgets, but in time
+    BOOST_TEST_REQUIRE((add(made_ms / 10, row(made_ms)) == novelty::fresh));
 }
 
 BOOST_FIXTURE_TEST_CASE(repeats_are_known_beyond_what_is_remembered, one_partition) {

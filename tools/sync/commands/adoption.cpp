@@ -682,6 +682,14 @@ outcome adopt(adopt_options options, const invocation& args) {
     }
   if (file.kafka) {
     append(found.notes, both.local.topics().notes());
+    const auto is_postgresql = [](const auto& binding) { return binding.table.is_postgresql; };
+    if (file.kafka->placeholder.empty()
+        && std::ranges::any_of(both.planned.tables, is_postgresql))
+      found.notes.push_back(
+          "we assume that the connector's unavailable.value.placeholder is "
+          "__debezium_unavailable_value. Confirm it, or name another one, with placeholder = "
+          "\"TEXT\" under [kafka] in "
+          + file.path + ". Until then, a table waits if an update could have another one");
     TALLYMESH_TRY(const auto objections,
                   kafka::objections_to(both.local.topics(),
                                        std::span(file.tables).subspan(earlier_tables),

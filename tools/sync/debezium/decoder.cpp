@@ -275,6 +275,7 @@ result<void> decoder::read_value(std::string_view text, event& out) {
     out.position.order = count_at(*block, "total_order");
   }
   out.made_ns = count_at(payload, "ts_ns");
+  if (out.made_ns == 0) out.made_ns = count_at(payload, "ts_ms") * 1'000'000; // before 2.6
   if (out.type == event_kind::read) out.snapshot = snapshot_part_in(*source);
   return read_position(*source, out);
 }

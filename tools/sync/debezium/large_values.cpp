@@ -21,10 +21,17 @@ bool can_leave_values_out(const event& change) {
   return change.has_row() && change.table && change.table->family != database_family::mysql;
 }
 
+bool can_be_large(const event_column& column) {
+  using enum event_column::encoding;
+  static constexpr encoding formats[] = {text, padded_text, hstore, bytes, bit_text, array};
+  return column.is_long_number
+         || (std::ranges::count(formats, column.format) > 0 && column.described.type != "uuid");
+}
+
 /// `is_suspect` gets the columns and their values. With the whole old row, the connector takes
 /// the values from there.
 std::vector<std::string> suspects_in(const event& change,
-                                     const std::set<std::string>& large_columns,
+                                     const std::set<std::string>* large_columns,
                                      const auto& is_suspect) {
   std::vector<std::string> names;
   if (!can_leave_values_out(change) || change.is_before_whole
@@ -32,7 +39,9 @@ std::vector<std::string> suspects_in(const event& change,
     return names;
   for (const auto& column : change.table->columns) {
     const auto& name = column.described.name;
-    const auto* content = large_columns.contains(name) ? find(change.after, name) : nullptr;
+    const bool is_large = large_columns ? large_columns->contains(name)
+                                        : can_be_large(column) && !find(change.key, name);
+    const auto* content = is_large ? find(change.after, name) : nullptr;
     if (const auto cell = content ? unpacked(*content) : std::nullopt;
         cell && is_suspect(column, *cell))
       names.push_back(name);
@@ -59,7 +68,7 @@ void note_large_columns(const event& change, std::set<std::string>& large_column
 }
 
 std::vector<std::string> possible_placeholders(const event& change,
-                                               const std::set<std::string>& large_columns) {
+                                               const std::set<std::string>* large_columns) {
   return suspects_in(
       change, large_columns, [](const event_column& column, const database::cell& content) {
         return !column.is_long_number && content.type != database::cell_type::null
@@ -68,7 +77,7 @@ std::vector<std::string> possible_placeholders(const event& change,
 }
 
 std::vector<std::string> possibly_lost_numbers(const event& change,
-                                               const std::set<std::string>& large_columns) {
+                                               const std::set<std::string>* large_columns) {
   return suspects_in(
       change, large_columns, [](const event_column& column, const database::cell& content) {
         return column.is_long_number && content.type == database::cell_type::null;

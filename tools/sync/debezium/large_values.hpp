@@ -3,6 +3,7 @@
 // PostgreSQL's log lacks a large value that an update leaves as it is. The connector then
 // writes a placeholder, which its settings can change, or NULL for a NUMERIC. No event shows
 // that. But it happens only in columns that have had a large value, so the reader notes these.
+// If it has not seen all rows, any column with a suitable type can be among them.
 //
 // Pure; any thread.
 #pragma once
@@ -17,10 +18,11 @@ namespace tallymesh::tally::sync::debezium {
 void note_large_columns(const event& change, std::set<std::string>& large_columns);
 
 /// Those of `large_columns` in which the event may have a placeholder that we do not know.
+/// Null stands for all columns that can be large.
 std::vector<std::string> possible_placeholders(const event& change,
-                                               const std::set<std::string>& large_columns);
+                                               const std::set<std::string>* large_columns);
 /// Those in which its NULL may stand for a number that has not changed.
 std::vector<std::string> possibly_lost_numbers(const event& change,
-                                               const std::set<std::string>& large_columns);
+                                               const std::set<std::string>* large_columns);
 
 } // namespace tallymesh::tally::sync::debezium

@@ -62,18 +62,22 @@ void repeat_filter::remember(const digests& hashes) {
   latest_[hashes.key] = hashes.change;
 }
 
-/// It prefers the start of a place, or of a millisecond for rows without one, because the
-/// records within these need each other's digests.
+/// It prefers the start of a place and of a GTID, or a new time for rows without these, because
+/// the records within them need each other's digests.
 void repeat_filter::forget_if_full(const partition_progress& read, const record& received,
                                    const event& content) {
-  const bool begins_place = content.is_in_log()
-                                ? compare_places(content.position, read.last_change) > 0
-                                : received.written_ms > read.written_ms;
+  const auto& gtid = content.position.gtid;
+  const bool begins_place =
+      content.is_in_log() ? compare_places(content.position, read.last_change) > 0
+                                && (gtid.source == 0 || gtid != read.last_change.gtid)
+                          : received.written_ms > read.written_ms
+                                && (content.made_ns == 0 || content.made_ns > last_made_ns_);
   if (seen_.size() < (begins_place ? 2 : 8) * capacity_) return;
   seen_.clear();
   latest_.clear();
   floor_ = read.last_change;
   first_whole_ms_ = read.written_ms + 1;
+  first_whole_ns_ = last_made_ns_ + 1;
 }
 
 void repeat_filter::recall(const partition_progress& read, const record& received,
@@ -82,6 +86,8 @@ void repeat_filter::recall(const partition_progress& read, const record& receive
   if (seen_.size() >= 8 * capacity_) *this = {capacity_, read};
   first_whole_ms_ =
       received.offset == 0 ? 0 : std::min(first_whole_ms_, received.written_ms + 1);
+  if (seen_.empty()) first_whole_ns_ = received.offset == 0 ? 0 : content.made_ns + 1;
+  last_made_ns_ = std::max(last_made_ns_, content.made_ns);
   remember(digests_of(received, content));
   if (content.type == event_kind::remove && received.offset + 1 == read.next_offset)
     deleted_key_ = short_digest(content.key);
@@ -169,6 +175,7 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
   }
   read.follows_delete = content.type == event_kind::remove;
   if (read.follows_delete) deleted_key_ = short_digest(content.key);
+  last_made_ns_ = std::max(last_made_ns_, content.made_ns);
   read.next_offset = received.offset + 1;
   read.written_ms = std::max(read.written_ms, received.written_ms);
   if (found == novelty::repeat) ++read.skipped;
@@ -181,14 +188,16 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
 bool repeat_filter::may_be_from_other_server(const source_position& last,
                                              const source_position& position,
                                              const digests& hashes) const {
-  if (position.gtid.source == 0 || last.gtid.source == 0 || position.time_ms > last.time_ms
-      || compare_places(position, last) <= 0)
+  if (position.gtid.source == 0 || last.gtid.source == 0 || compare_places(position, last) <= 0)
     return false;
   if (position.gtid != last.gtid)
-    return position.gtid.source != last.gtid.source || position.gtid.number < last.gtid.number;
+    return position.time_ms <= last.time_ms
+           && (position.gtid.source != last.gtid.source
+               || position.gtid.number < last.gtid.number);
   const bool is_numbered_next = last.order > 0 && position.order > last.order;
+  const bool may_be_known = seen_.contains(hashes.global) || floor_.gtid == last.gtid;
   // A transaction is in one file.
-  return position.major != last.major || (!is_numbered_next && seen_.contains(hashes.global));
+  return position.major != last.major || (!is_numbered_next && may_be_known);
 }
 
 novelty repeat_filter::judge_change(partition_progress& read, const event& change,
@@ -207,6 +216,7 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
   if (is_later) {
     read.log_since_ms = last.time_ms + 1;
     floor_ = last = position;
+    floor_.gtid = {}; // the digests have its transaction from the start
     return novelty::fresh_in_other_log;
   }
 
@@ -227,7 +237,8 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
 }
 
 /// A connector never resumes a snapshot, but takes a new one. So only a batch that is written
-/// twice repeats a row, and its records keep their time of writing.
+/// twice repeats a row. Its records keep their time of writing, unless the broker sets that
+/// (LogAppendTime), and the time at which they were made, if they have one.
 novelty repeat_filter::judge_row(const partition_progress& read, const record& received,
                                  const event& row, const digests& hashes) const {
   const bool is_written_earlier = received.written_ms < read.written_ms;
@@ -237,9 +248,11 @@ novelty repeat_filter::judge_row(const partition_progress& read, const record& r
   const bool is_overtaken = row.snapshot >= event::snapshot_part::full && !read.follows_snapshot
                             && row.position.time_ms <= read.snapshot.time_ms;
   if (is_overtaken && seen_.contains(hashes.change)) return novelty::repeat;
-  const bool may_be_forgotten = row.key.empty() && received.written_ms < first_whole_ms_;
-  return is_overtaken || is_written_earlier || may_be_forgotten ? novelty::doubtful
-                                                                : novelty::fresh;
+  const bool may_be_copy =
+      row.key.empty()
+      && (received.written_ms < first_whole_ms_ || row.made_ns < first_whole_ns_
+          || (row.made_ns == 0 && seen_.contains(hashes.change)));
+  return is_overtaken || is_written_earlier || may_be_copy ? novelty::doubtful : novelty::fresh;
 }
 
 /// K5. It stands for a delete that compaction has removed, or that was never written.

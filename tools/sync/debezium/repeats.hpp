@@ -37,7 +37,8 @@ public:
   /// `capacity`: about how many records it remembers. `read`: where it begins.
   repeat_filter(std::size_t capacity, const partition_progress& read)
       : capacity_(capacity), floor_(read.last_change),
-        first_whole_ms_(read.next_offset == 0 ? 0 : read.written_ms + 1) {}
+        first_whole_ms_(read.next_offset == 0 ? 0 : read.written_ms + 1),
+        first_whole_ns_(first_whole_ms_ * 1'000'000) {}
 
   /// For the records before the first one that it judges, in their order and without a gap.
   void recall(const partition_progress& read, const record& received, const event& content);
@@ -77,6 +78,9 @@ private:
   source_position floor_;                        ///< `seen_` has all changes at higher places
   std::optional<source_position> recalled_from_; ///< the floor, once it has recalled enough
   std::uint64_t first_whole_ms_; ///< `seen_` has all records that were written since
+  /// The same for event::made_ns, because a broker can give a second copy a new time of
+  /// writing.
+  std::uint64_t first_whole_ns_, last_made_ns_ = 0;
   std::optional<std::uint64_t> deleted_key_; ///< of the last delete, unless Kafka had lost it
   /// The changes that `look_back` has read last, and the offset after them.
   std::unordered_set<std::uint64_t> looked_up_;

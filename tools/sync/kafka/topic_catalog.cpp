@@ -116,6 +116,7 @@ result<void> topic_catalog::read_topics(const std::vector<std::string>& tables) 
     if (!last || !last->table) continue;
     described.server = last->table->server;
     described.collection = last->table->collection;
+    described.time_ms = last->position.time_ms;
     if (last->is_untested()) described.untested_producer = last->table->producer;
     described.lacks_transaction =
         last->is_in_log() && last->transaction.empty() && !last->is_untested();
@@ -139,7 +140,7 @@ result<local_table> topic_catalog::describe(const std::string& table) {
   if (seen.placeholder == placeholder_evidence::may_be_another && settings_.placeholder.empty()
       && found.failed_precondition.empty())
     found.failed_precondition =
-        "it has large values, and an update has a short one that could be the connector's "
+        "it can have large values, and an update has a short one that could be the connector's "
         "placeholder for them. Copy its unavailable.value.placeholder to [kafka]; by default, "
         "that is: placeholder = \"__debezium_unavailable_value\"";
   return found;
@@ -170,12 +171,18 @@ std::string topic_catalog::to_text() const {
                          {"choices", json::array(column.choices.begin(), column.choices.end())},
                          {"failed_precondition", column.failed_precondition}});
     const auto seen = observed_.contains(name) ? observed_.at(name) : observations();
+    json::object first_seen;
+    for (const auto& [column, time_ms] : seen.first_seen_ms)
+      first_seen[column] = time_ms;
     all[name] = {
         {"sql_name", table.sql_name},
         {"has_shards", seen.has_shards},
         {"partition_records", seen.partition_records},
         {"large_columns", json::array(seen.large_columns.begin(), seen.large_columns.end())},
         {"placeholder", static_cast<int>(seen.placeholder)},
+        {"rows", static_cast<int>(seen.rows)},
+        {"first_seen_ms", std::move(first_seen)},
+        {"doubted_through_ms", seen.doubted_through_ms},
         {"collection", described.collection},
         {"is_postgresql", table.is_postgresql},
         {"key", json::array(table.key.begin(), table.key.end())},
@@ -203,17 +210,26 @@ void topic_catalog::start_survey(const std::string& remembered) {
                                .choices = client::texts_of(list_at(column, "choices")),
                                .failed_precondition = text_at(column, "failed_precondition")});
     const auto large_columns = client::texts_of(list_at(stored, "large_columns"));
-    observed_.try_emplace(table.name, observations{flag_at(stored, "has_shards"),
-                                                   number_at(stored, "partition_records"),
-                                                   {large_columns.begin(), large_columns.end()},
-                                                   static_cast<placeholder_evidence>(
-                                                       number_at(stored, "placeholder"))});
+    observations seen{flag_at(stored, "has_shards"),
+                      number_at(stored, "partition_records"),
+                      {large_columns.begin(), large_columns.end()},
+                      static_cast<placeholder_evidence>(number_at(stored, "placeholder")),
+                      static_cast<coverage>(number_at(stored, "rows"))};
+    if (const auto* times = member(stored, "first_seen_ms"); times && times->is_object())
+      for (const auto& column : times->get_object())
+        seen.first_seen_ms[std::string(column.key())] = number_at(*times, column.key());
+    seen.doubted_through_ms = number_at(stored, "doubted_through_ms");
+    observed_.try_emplace(table.name, std::move(seen));
     remembered_[std::string(name)] = {std::move(table), "", text_at(stored, "collection")};
   }
 }
 
 std::string topic_catalog::collection_of(const std::string& table) const {
   return described_.at(table).collection;
+}
+
+std::uint64_t topic_catalog::described_ms(const std::string& table) const {
+  return described_.at(table).time_ms;
 }
 
 std::string topic_catalog::usual_transaction_topic() const {

@@ -33,16 +33,23 @@ public:
   result<local_table> describe_anew(const std::string& table);
   /// Of a table that has been described: see debezium::table_description.
   std::string collection_of(const std::string& table) const;
+  /// The time of the event that describes it.
+  std::uint64_t described_ms(const std::string& table) const;
   /// Where Debezium writes the markers of the tables that have been described.
   std::string usual_transaction_topic() const;
   /// K7: what the events of a table have shown about the connector's placeholder.
   enum class placeholder_evidence { none, is_default, may_be_another };
-  /// K7, K11: what the reader of a table's events has found. `to_text` includes it.
+  /// K7: which of a table's rows the reader has seen, with this file of the state.
+  enum class coverage { unknown, all_rows, some_rows, some_rows_reported };
+  /// K7, K11, K12: what the reader of a table's events has found. `to_text` includes it.
   struct observations {
     bool has_shards = false;            ///< see local_table
     std::int64_t partition_records = 0; ///< in the topics of its partitions, at the last report
     std::set<std::string> large_columns{};
     placeholder_evidence placeholder = placeholder_evidence::none;
+    coverage rows = coverage::unknown;
+    std::map<std::string, std::uint64_t> first_seen_ms{}; ///< by column, its first event
+    std::uint64_t doubted_through_ms = 0; ///< a person is asked about the columns up to then
   };
   observations& observed(const std::string& table) { return observed_[table]; }
   /// What `status` says about the guarantees.
@@ -58,6 +65,7 @@ private:
     std::string server{}, collection{};
     std::string untested_producer{}; ///< K11: its name
     bool lacks_transaction = false;
+    std::uint64_t time_ms = 0;
   };
 
   result<void> read_topics(const std::vector<std::string>& tables);

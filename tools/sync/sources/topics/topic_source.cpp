@@ -18,6 +18,7 @@ namespace {
 using namespace std::chrono_literals;
 using debezium::merged_event, debezium::merger, debezium::partition_progress;
 using event_kind = debezium::event::kind;
+using coverage = kafka::topic_catalog::coverage;
 using steady = std::chrono::steady_clock;
 using progress_list = std::vector<std::optional<partition_progress>>; ///< by partition
 
@@ -67,6 +68,8 @@ public:
                                     : progress_list());
     const bool is_in_doubt =
         (has_lost_rows_ && earlier.empty()) || (has_sent && !state.has_read_log);
+    for (std::size_t table = 0; (is_in_doubt || has_lost_rows_) && table < tables(); ++table)
+      observed(table).rows = coverage::some_rows;
     for (std::size_t table = 0; is_in_doubt && table < tables(); ++table) {
       TALLYMESH_CHECK(
           suspect(table, "the file of the state was lost, with the rows that wait"));
@@ -209,6 +212,10 @@ private:
                                  : file_.kafka->topic_of(bindings_[table]->settings.local));
   }
 
+  kafka::topic_catalog::observations& observed(std::size_t table) {
+    return catalog_.observed(bindings_[table]->settings.local);
+  }
+
   /// K6
   result<void> suspect(std::size_t table, const std::string& cause) {
     if (std::exchange(last_causes_[table], cause) == cause) return {};
@@ -274,6 +281,7 @@ private:
       streams_.push_back(stream_of(plan_, partition));
     decoders_.resize(tables() + 1, debezium::decoder(file_.kafka->placeholder));
     schemas_.resize(tables());
+    whole_schemas_.resize(tables());
     if (partitions_.size() <= max_partitions) return {};
     return make_error(errc::bad_config,
                       "the topics have " + grouped(partitions_.size())
@@ -331,6 +339,7 @@ private:
     passed_[stream] = not_blocked;
     unblocked_.insert(table);
     if (start.next_offset < first_offset) {
+      observed(table).rows = coverage::some_rows;
       TALLYMESH_CHECK(suspect(table, "Kafka has deleted records of "
                                          + partitions_[partition].to_text()
                                          + " while it was blocked"));
@@ -359,8 +368,10 @@ private:
     for (std::size_t i = 0; i < partitions_.size(); ++i) {
       auto progress = on_chain_[i].value_or(partition_progress::joining_after(read_ms));
       const auto gap = has_moved ? "it has moved to another cluster" : gap_in(i, offsets[i]);
-      if (!gap.empty() && table_of_[i] != merger::markers)
+      if (!gap.empty() && table_of_[i] != merger::markers) {
+        observed(table_of_[i]).rows = coverage::some_rows;
         TALLYMESH_CHECK(suspect(table_of_[i], gap));
+      }
       if (!gap.empty()) progress.next_offset = offsets[i];
       has_gap = has_gap || !gap.empty();
       if (!gap.empty() && offsets[i] < ends_[i]) after_gaps_.emplace(i, offsets[i]);
@@ -540,6 +551,40 @@ private:
                       "the columns of " + binding.settings.local + " have changed");
   }
 
+  /// R3.1. A migration can drop a column, give its name to a local one, and add that one again.
+  /// The last event then has the columns of the plan, and only those in between show it: they
+  /// lack a column that both an earlier event and the plan have. Errors: expired.
+  result<void> check_missing_columns(std::size_t table, const debezium::event& content) {
+    if (!content.table || content.table == whole_schemas_[table]) return {};
+    const auto& binding = *bindings_[table];
+    const auto time_ms = content.position.time_ms;
+    auto& seen = observed(table);
+    std::set<std::string_view> names;
+    bool has_new_column = false, is_whole = true;
+    for (const auto& column : content.table->columns) {
+      names.insert(column.described.name);
+      has_new_column |= seen.first_seen_ms.try_emplace(column.described.name, time_ms).second;
+    }
+    if (has_new_column) TALLYMESH_CHECK(store_catalog());
+    for (const auto& column : binding.table.columns) {
+      if (names.contains(column.name)) continue;
+      is_whole = false;
+      const auto first = seen.first_seen_ms.find(column.name);
+      if (first == seen.first_seen_ms.end() || !binding.can_expose_columns()
+          || time_ms <= std::max(first->second, seen.doubted_through_ms))
+        continue;
+      const auto& name = binding.settings.local;
+      const auto cause = "some events lack its column " + column.name
+                         + ", so a local column may have got the name of a shared one";
+      TALLYMESH_CHECK(local_.change_table(name, table_events::columns_doubted{cause}));
+      seen.doubted_through_ms = std::max(time_ms, catalog_.described_ms(name));
+      TALLYMESH_CHECK(store_catalog());
+      return make_error(errc::expired, name + ": " + cause);
+    }
+    if (is_whole) whole_schemas_[table] = content.table;
+    return {};
+  }
+
   /// The transaction topic is created with the first transaction, before its events.
   result<void> note_schema(std::size_t table, const debezium::event& decoded) {
     if (decoded.table && std::exchange(schemas_[table], decoded.table) != decoded.table) {
@@ -593,8 +638,7 @@ private:
   result<void> report_doubts(const merged_event& merged) {
     const auto& content = merged.content;
     if (merged.is_of_shard) {
-      auto& observed = catalog_.observed(bindings_[merged.table]->settings.local);
-      if (!std::exchange(observed.has_shards, true)) {
+      if (!std::exchange(observed(merged.table).has_shards, true)) {
         TALLYMESH_CHECK(store_catalog());
         catalog_.note_new_schema();
       }
@@ -633,10 +677,12 @@ private:
       barrier_ = std::move(merged);
       return {};
     }
-    note_moves(merged);
-    if (merged.type == change || merged.type == truncate)
+    if (merged.type == change || merged.type == truncate) {
+      TALLYMESH_CHECK(check_missing_columns(merged.table, merged.content));
       commit_ms_ = std::min(merged.content.position.time_ms,
                             static_cast<std::uint64_t>(wall_clock_ms()));
+    }
+    note_moves(merged);
     TALLYMESH_CHECK(report_doubts(merged));
     if (merged.type == doubt) return suspect(merged.table, merged.content.problem);
     if (merged.type == change) return take_change(std::move(merged), sink);
@@ -703,34 +749,52 @@ private:
 
   /// K7. Returns a shared column whose NULL may be a number; empty if there is none. Errors:
   /// expired, if the table must wait until the file names the placeholder.
-  result<std::string> check_large_values(const table_binding& binding,
-                                         const debezium::event& content) {
+  result<std::string> check_large_values(std::size_t table, const debezium::event& content) {
     using evidence = kafka::topic_catalog::placeholder_evidence;
-    auto& observed = catalog_.observed(binding.settings.local);
-    const auto before = std::pair(observed.large_columns.size(), observed.placeholder);
+    const auto& binding = *bindings_[table];
+    auto& seen = observed(table);
+    const auto summary = [&] {
+      return std::tuple(seen.large_columns.size(), seen.placeholder, seen.rows);
+    };
+    const auto before = summary();
     const auto first_shared = [&](const std::vector<std::string>& names) {
       for (const auto& name : names)
         if (binding.column_names_of(binding.shared_fields()).contains(name)) return name;
       return std::string();
     };
-    debezium::note_large_columns(content, observed.large_columns);
+    const bool is_of_snapshot =
+        content.type == event_kind::read
+        && content.snapshot != debezium::event::snapshot_part::incremental;
+    if (seen.rows == coverage::unknown)
+      seen.rows = is_of_snapshot ? coverage::all_rows : coverage::some_rows;
+    debezium::note_large_columns(content, seen.large_columns);
+    const auto* large = seen.rows == coverage::all_rows ? &seen.large_columns : nullptr;
     const bool is_unknown =
-        file_.kafka->placeholder.empty() && observed.placeholder != evidence::is_default;
+        file_.kafka->placeholder.empty() && seen.placeholder != evidence::is_default;
     if (is_unknown
         && std::ranges::count(content.after, streaming::unavailable_value,
                               &value_map::value_type::second)
                > 0)
-      observed.placeholder = evidence::is_default;
+      seen.placeholder = evidence::is_default;
     else if (is_unknown
-             && !first_shared(debezium::possible_placeholders(content, observed.large_columns))
-                     .empty())
-      observed.placeholder = evidence::may_be_another;
-    if (before != std::pair(observed.large_columns.size(), observed.placeholder))
-      TALLYMESH_CHECK(store_catalog());
-    if (is_unknown && observed.placeholder == evidence::may_be_another)
+             && !first_shared(debezium::possible_placeholders(content, large)).empty())
+      seen.placeholder = evidence::may_be_another;
+
+    const auto lost =
+        first_shared(debezium::possibly_lost_numbers(content, &seen.large_columns));
+    // Most such NULLs are real. One report is enough, because a comparison finds each very long
+    // number that the database has, and later ones come as events.
+    if (lost.empty() && seen.rows == coverage::some_rows)
+      if (const auto column = first_shared(debezium::possibly_lost_numbers(content, nullptr));
+          !column.empty()) {
+        TALLYMESH_CHECK(suspect(table, "a NULL in " + column + " may be a very long number"));
+        seen.rows = coverage::some_rows_reported;
+      }
+    if (before != summary()) TALLYMESH_CHECK(store_catalog());
+    if (is_unknown && seen.placeholder == evidence::may_be_another)
       return make_error(errc::expired,
                         "an event of " + binding.settings.local + " may have a placeholder");
-    return first_shared(debezium::possibly_lost_numbers(content, observed.large_columns));
+    return lost;
   }
 
   result<void> take_change(merged_event merged, transaction_sink& sink) {
@@ -743,9 +807,9 @@ private:
       if (merged.content.has_row() && !shared.column.name.empty()
           && kafka::value_for(shared, merged.content.after) == nullptr)
         TALLYMESH_CHECK(suspect(merged.table, "events lack its column " + shared.column.name));
-    TALLYMESH_TRY(const auto lost_column, binding.rules.is_keyless
-                                              ? std::string()
-                                              : check_large_values(binding, merged.content));
+    TALLYMESH_TRY(const auto lost_column,
+                  binding.rules.is_keyless ? std::string()
+                                           : check_large_values(merged.table, merged.content));
     TALLYMESH_TRY(auto change, binding.rules.is_keyless
                                    ? change_without_key(merged)
                                    : std::optional(change_with_key(merged)));
@@ -877,7 +941,8 @@ private:
   // By table. The blocked ones are the last.
   std::vector<const table_binding*> bindings_;
   std::vector<debezium::decoder> decoders_; ///< and one for the transaction topic
-  std::vector<std::shared_ptr<const debezium::table_description>> schemas_;
+  /// Of the last event that was read, and of the last merged one with all columns of the plan.
+  std::vector<std::shared_ptr<const debezium::table_description>> schemas_, whole_schemas_;
   std::map<std::size_t, later_snapshot> snapshots_;
   std::map<std::size_t, std::string> last_causes_;
   std::set<std::size_t> unblocked_; ///< K12: until their events have been read again
