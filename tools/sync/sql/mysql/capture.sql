@@ -68,9 +68,9 @@ capture: begin
 end
 
 -- name: add_member
--- A statement that fails sets its variable to NULL.
+-- A statement that fails sets its variable to NULL. In MySQL, json_object() has another collation than the variables.
 set tally_member = {member};
-      set {row}_row = json_merge_preserve(coalesce({row}_row, json_object()), coalesce(tally_member, json_object())), tally_member = null;
+      set {row}_row = json_merge_preserve(coalesce({row}_row, '{}'), coalesce(tally_member, '{}')), tally_member = null;
 
 -- name: omit_long_value
 -- R7.8
