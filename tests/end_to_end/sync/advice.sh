@@ -75,7 +75,7 @@ the_advice_ends_paused_deletes_and_differences() {
   once
   both_give 'select count(*) from items' 18
 
-  bypass_capture "update items set name = 'hidden' where id = 3"
+  miss_change "update items set name = 'hidden' where id = 3"
   on 1 run --once
   take_advice 1 'lists the differences'
   take_advice 1 'change the database'
@@ -89,7 +89,7 @@ scenario a_table_that_only_sends_is_not_repaired_from_the_chain sqlite
 a_table_that_only_sends_is_not_repaired_from_the_chain() {
   create_items
   share_items 1 --capture
-  bypass_capture "update items set name = 'hidden'"
+  miss_change "update items set name = 'hidden'"
   once 1
   on 1 verify
   out_lacks 'repair-from chain'

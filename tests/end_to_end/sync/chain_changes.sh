@@ -35,7 +35,7 @@ scenario only_changed_fields_are_written
 only_changed_fields_are_written() {
   create_items
   share_items 1
-  bypass_capture 'update items set quantity = 7'
+  miss_change 'update items set quantity = 7'
   put items '{"id":1,"name":"theirs"}'
   once 1
   db_gives 'select name, quantity, cost from items' 'theirs|7|101'
@@ -60,7 +60,7 @@ scenario a_repair_keeps_rows_that_the_chain_never_had
 a_repair_keeps_rows_that_the_chain_never_had() {
   create_items
   share_items 1
-  bypass_capture "update items set name = 'changed'; insert into items values (2, 'local', 1, 0)"
+  miss_change "update items set name = 'changed'; insert into items values (2, 'local', 1, 0)"
   once 1
   on 1 verify --repair-from chain --yes
   once 1

@@ -182,6 +182,17 @@ names_that_are_swapped_within_the_second_of_another_change_are_noticed() {
   nothing_private_has_left
 }
 
+# Without our triggers, SQLite lets a column be dropped, so the update looks like a migration.
+scenario a_value_that_has_changed_without_triggers_waits_for_accept sqlite
+a_value_that_has_changed_without_triggers_waits_for_accept() {
+  create_items
+  share_items 2
+  bypass_capture "update items set name = 'hidden' where id = 1"
+  on 2 run --once
+  take_advice_in err 0 accept --yes
+  is_reported_until_repaired
+}
+
 scenario the_values_show_a_migration_that_was_taken_back_unseen mariadb
 the_values_show_a_migration_that_was_taken_back_unseen() {
   share_customers

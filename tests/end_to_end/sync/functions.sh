@@ -76,6 +76,14 @@ bypass_capture() {
   db "$(db "$query" | sed 's/.*/drop trigger &;/') $1"
 }
 
+# miss_change SQL: the same for a shared value. SQLite gets its triggers back, because without them, the value could be
+# that of a local column (R3.1).
+miss_change() {
+  local triggers=
+  if is sqlite; then triggers=$(db "select sql || ';' from sqlite_master where type = 'trigger' and tbl_name = 'items'"); fi
+  bypass_capture "$1${triggers:+; $triggers}"
+}
+
 our_tables() {
   case $database in
     postgresql) db "select tablename from pg_tables where tablename like 'tally%'" ;;

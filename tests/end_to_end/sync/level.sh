@@ -29,7 +29,7 @@ scenario changes_without_triggers_are_reported
 changes_without_triggers_are_reported() {
   create_items
   share_items 2
-  bypass_capture "update items set name = 'hidden' where id = 1"
+  miss_change "update items set name = 'hidden' where id = 1"
   is_reported_until_repaired
 }
 
@@ -159,7 +159,7 @@ a_discard_does_not_hide_a_difference_in_another_column() {
   db 'create table items (id int primary key, name varchar(50), quantity int, cost int)'
   share_items 1
   db "update items set name = '$(printf 'x%.0s' {1..41})'" # too long for the field
-  bypass_capture 'update items set quantity = 7'
+  miss_change 'update items set quantity = 7'
   once 1
   out_satisfies '.refused == 1'
   on 0 discard --all
@@ -184,7 +184,7 @@ scenario why_and_the_metrics_show_a_difference
 why_and_the_metrics_show_a_difference() {
   create_items
   share_items 2
-  bypass_capture "update items set name = 'hidden'"
+  miss_change "update items set name = 'hidden'"
   start
   soon has_unverified_tables 1
   why_at=hq advised sync_unverified
@@ -296,11 +296,11 @@ scenario an_accepted_row_is_reported_again_when_it_changes postgresql
 an_accepted_row_is_reported_again_when_it_changes() {
   create_items
   share_items 1
-  bypass_capture "update items set name = 'mine'"
+  miss_change "update items set name = 'mine'"
   once 1
   on 0 verify --accept
   once
-  bypass_capture 'update items set quantity = 7'
+  miss_change 'update items set quantity = 7'
   once 1
   out_satisfies '.unverified | has("items")'
 }

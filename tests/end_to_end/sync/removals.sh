@@ -326,7 +326,7 @@ an_accepted_difference_leaves_no_digest_of_anonymised_values() {
   share_a_secret
   db "insert into items values (2, 'other', 1, 5)"
   once
-  bypass_capture 'update items set quantity = 7'
+  miss_change 'update items set quantity = 7'
   once 1
   on 0 verify --accept
   db_gives "select length(accepted) - length(replace(accepted, ':', '')) from tally_tables" 2
@@ -788,7 +788,7 @@ scenario a_repair_deletes_no_more_rows_than_were_confirmed postgresql
 a_repair_deletes_no_more_rows_than_were_confirmed() {
   create_items
   share_items 3
-  bypass_capture "delete from items where id = 1; update items set name = 'mine'"
+  miss_change "delete from items where id = 1; update items set name = 'mine'"
   once 1
   mkfifo reply
   answer_from_input verify --repair-from local < reply &
