@@ -2,6 +2,7 @@
 
 #include "tools/client/declaration.hpp"
 #include "tools/client/request_signer.hpp"
+#include "tools/sync/model/table_diff.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
 
 #include <unistd.h>
@@ -269,9 +270,10 @@ each_chain_row(client::connection& node, const table_binding& binding, std::uint
   const auto& table = binding.settings.chain;
   const auto visit_page = [&](const table_page& page) -> result<void> {
     if (on_page) TALLYMESH_CHECK(on_page(page.rows.size()));
-    for (const keyed_row& stored : page.rows) {
-      const auto& [key, encoded] = stored;
-      TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
+    for (const auto& stored : page.rows) {
+      const auto& key = stored.key;
+      TALLYMESH_TRY(auto row, decode<value_map>(stored.row));
+      if (!stored.anonymised.empty()) put(row, anonymised_mark, true);
       if (binding.has_constants(row, false)) TALLYMESH_CHECK(visit({table, to_hex(key)}, row));
     }
     return {};

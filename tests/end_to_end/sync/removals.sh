@@ -467,7 +467,7 @@ a_table_that_only_sends_can_let_us_erase() {
 scenario a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed sqlite
 a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed() {
   send_secrets
-  bypass_capture 'update items set id = 11 where id = 1'
+  miss_change 'update items set id = 11 where id = 1'
   anonymise trade.items 1 name
   once 1
   on 2 verify --repair-from local --yes

@@ -272,6 +272,7 @@ BOOST_FIXTURE_TEST_CASE(a_later_row_with_the_key_of_an_anonymised_one_keeps_its_
   ours.apply();
   theirs.apply();
   theirs.commit("delete from people where id = 1");
+  theirs.send(); // it takes the placeholder out of the condition
   theirs.send();
   theirs.commit("insert into people values (1, 'second', 'old', 0, 0)");
   theirs.send();

@@ -48,6 +48,9 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
     const bool is_gone = examined && *examined;
     TALLYMESH_CHECK(purge_undo(row, plan_.of_local(row.local_table)));
     if (is_gone || row.stage == erasure_stage::kept) TALLYMESH_CHECK(purge_records(row));
+    if ((is_gone || !row.is_open())
+        && !std::exchange(row.old_values, {}).empty()) // it would confirm a guess
+      TALLYMESH_CHECK(rows_.save(row));
     if (is_gone)
       purged.push_back(row);
     else if (!row.problem.empty() || before != std::tie(row.stage, row.local_key, row.problem))

@@ -717,9 +717,10 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
   for (const auto& [name, target] : targets) {
     const auto* present = find(local.values, name);
     if (present != nullptr && *present == target) continue;
-    const bool is_placeholder =
-        present != nullptr && options_.is_placeholder(change.key.table, name, *present);
-    if (is_placeholder && target.is_null()) continue;
+    const bool is_anonymised = change.anonymised.contains(name); // R4.7
+    if (is_anonymised && present != nullptr
+        && options_.is_placeholder(change.key.table, name, *present))
+      continue;
     const bool is_outdated = row.catches_up && present != nullptr // R1.5
                              && (present->is_null() || chain_had(row.fetched, name, *present));
     if (!change.fields.contains(name) && !is_outdated) { // R1.1
@@ -731,8 +732,7 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
         present != nullptr
         && (present->is_null() || has_value(change.before, name, *find(sent, name))
             || (is_as_before && stored->fields.contains(name)));
-    if (!is_of_chain && !is_placeholder && !change.anonymised.contains(name))
-      write.copied.insert(name); // R4.1
+    if (!is_of_chain && !is_anonymised) write.copied.insert(name); // R4.1
   }
   if (!write.values.empty()) row.write = std::move(write);
 }

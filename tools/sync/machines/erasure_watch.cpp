@@ -15,9 +15,13 @@ void screen_change(logged_change& change, watched_row& row, bool is_replace) {
     return;
   }
   const bool has_values = row.is_shown_by(*values);
-  const bool is_in_doubt = change.is_insert && !(is_replace && !row.fields.empty());
+  const bool is_in_doubt = change.is_insert && !is_replace;
   row.now = has_values ? state::present : state::cleared;
   if (change.treatment == treatment::skip) return;
+  if (row.fields.empty() && is_replace) { // as an update, it is held as the erased row itself
+    change.is_insert = false;
+    change.request.expect = "not_erased";
+  }
   if (row.fields.empty() || (is_in_doubt && has_values))
     change.is_erased = true;
   else if (!is_in_doubt)

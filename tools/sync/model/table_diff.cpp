@@ -10,14 +10,25 @@ value_map comparable(const table_binding& binding, value_map row) {
   return row;
 }
 
-/// R4.7: what a column has in place of an anonymised value is no difference.
+constexpr std::size_t half_bytes = sizeof(digest::raw) / 2;
+
+/// The first half covers the values as they are. In the second, blank personal ones are null.
 static digest digest_of(const table_binding& binding, value_map row) {
-  for (const auto& shared : binding.fields)
-    if (const auto* content =
-            shared.field->is_personal ? find(row, shared.field->name) : nullptr;
-        content != nullptr && shared.is_blank(*content))
-      put(row, shared.field->name, value());
-  return hash(digest_kind::record, encode(comparable(binding, std::move(row))));
+  row = comparable(binding, std::move(row));
+  auto both = hash(digest_kind::record, encode(row));
+  bool has_blanks = false;
+  for (auto& [name, content] : row)
+    if (const auto* shared =
+            binding.declared->personal.empty() ? nullptr : binding.column_of(name);
+        shared != nullptr && shared->field->is_personal && !content.is_null()
+        && shared->is_blank(content)) {
+      content = value();
+      has_blanks = true;
+    }
+  if (!has_blanks) return both;
+  const auto without = hash(digest_kind::record, encode(row));
+  std::copy_n(without.raw.begin() + half_bytes, half_bytes, both.raw.begin() + half_bytes);
+  return both;
 }
 
 digest content_of(const table_binding& binding, const row_image& local) {
@@ -25,7 +36,16 @@ digest content_of(const table_binding& binding, const row_image& local) {
 }
 
 digest content_of(const table_binding& binding, const value_map& on_chain) {
-  return digest_of(binding, binding.project(on_chain));
+  auto content = digest_of(binding, binding.project(on_chain));
+  if (find(on_chain, anonymised_mark) != nullptr)
+    std::fill_n(content.raw.begin(), half_bytes, 0);
+  return content;
+}
+
+bool is_same_content(digest local, const digest& on_chain) {
+  if (local == on_chain) return true;
+  std::fill_n(local.raw.begin(), half_bytes, 0);
+  return local == on_chain;
 }
 
 std::optional<digest> table_diff::take(const row_key& key) {
@@ -35,7 +55,7 @@ std::optional<digest> table_diff::take(const row_key& key) {
 
 std::string row_counts::name_of(const value_map& row) const {
   constexpr std::size_t short_bytes = 15; // a string holds them without an allocation
-  const auto whole = content_of(*binding_, row);
+  const auto whole = digest_of(*binding_, binding_->project(row));
   return std::string(as_text(whole.raw).substr(0, short_bytes));
 }
 

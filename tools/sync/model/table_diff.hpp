@@ -16,6 +16,10 @@ value_map comparable(const table_binding& binding, value_map row);
 /// cannot be read equals none.
 digest content_of(const table_binding& binding, const row_image& local);
 digest content_of(const table_binding& binding, const value_map& on_chain);
+/// R4.7: in a row that is anonymised, and only there, a blank personal value equals null.
+bool is_same_content(digest local, const digest& on_chain);
+/// A member of such a row of the chain. No field has this name.
+inline constexpr char anonymised_mark[] = "_anonymised";
 
 /// For a table with a key.
 class table_diff {

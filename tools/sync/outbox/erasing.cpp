@@ -263,7 +263,7 @@ private:
       row_.stage =
           stored.status == entry_status::done ? erasure_stage::kept : erasure_stage::open;
       if (!row_.is_open()) row_.problem = "its application has sent the row again";
-      return purge(stored);
+      return row_.is_whole() || is_finished(stored) ? purge(stored) : join_with_delete(stored);
     }
     row_.stage = erasure_stage::replaced;
     if (unsent_delete_ == nullptr || knows_transactions || row_.is_whole()) return {};
@@ -272,6 +272,28 @@ private:
     return local_.execute("begin_another_transaction",
                           {{"number", change.number},
                            {"transaction", local_.sql().text(stored.stored.transaction)}});
+  }
+
+  /// The chain keeps an anonymised row only if it gets no delete, so the two become an update.
+  /// If the delete is sent already, a new row cannot lack a field that its table requires.
+  result<void> join_with_delete(const stored_entry& insert) {
+    trail_.has_changed_entries = true;
+    const auto is_required = [&](const std::string& name) {
+      const auto* field = binding_->declared->find_field(name);
+      return field != nullptr && field->needs_value();
+    };
+    const auto* removal = std::exchange(unsent_delete_, nullptr);
+    if (removal == nullptr && std::ranges::any_of(fields_, is_required)) {
+      TALLYMESH_CHECK(discard(local_, insert));
+      return local_.suspect(row_.local_table, "changes of erased rows were discarded");
+    }
+    TALLYMESH_CHECK(purge(insert));
+    if (removal == nullptr) return {};
+    TALLYMESH_CHECK(local_.execute("take_over_old_row", {{"earlier", removal->change.number},
+                                                         {"later", insert.change.number}}));
+    TALLYMESH_CHECK(local_.execute(
+        "drop_entries", {{"numbers", number_list(std::set{removal->change.number})}}));
+    return local_.execute("release_waiting");
   }
 
   /// R1.5: the application's own row stays if a person has only given up sending it.

@@ -463,7 +463,8 @@ private:
     if (!row.key.empty() && (held_keys_.contains(row.key.hex) || !binding_.is_logged(row.key)))
       return {};
     const auto theirs = on_chain_.take(row.key);
-    if (theirs && row.opaque.empty() && *theirs == content_of(binding_, row)) return {};
+    if (theirs && row.opaque.empty() && is_same_content(content_of(binding_, row), *theirs))
+      return {};
     const auto action = repairing::remedy_from_local(
         {.is_local = true, .on_chain = theirs ? presence::present : absence_of(row.key)});
     if (action == remedy::none) return {};

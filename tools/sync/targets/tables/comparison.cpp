@@ -213,7 +213,7 @@ private:
     const bool is_ours = is_of_this_account(row);
     const auto local = rows_here_.take(key);
     const auto content = content_of(binding_, row);
-    if (local == content)
+    if (local && is_same_content(*local, content))
       ++out_.equal;
     else if (local || binding_.receives || is_ours)
       out_.differences.push_back({!binding_.decryption_problem(row).empty() ? undecryptable
