@@ -47,8 +47,8 @@ tallymesh_replaceable(planning/formats.cpp)
 target_link_libraries(tallymesh_sync_planning PUBLIC tallymesh_tables tallymesh_sync_dialects)
 
 # Debezium's format, and Kafka.
-add_library(tallymesh_sync_debezium STATIC debezium/columns.cpp debezium/decoder.cpp debezium/encoder.cpp debezium/merger.cpp
-  debezium/progress.cpp debezium/repeats.cpp)
+add_library(tallymesh_sync_debezium STATIC debezium/columns.cpp debezium/decoder.cpp debezium/encoder.cpp
+  debezium/large_values.cpp debezium/merger.cpp debezium/progress.cpp debezium/repeats.cpp)
 tallymesh_target(tallymesh_sync_debezium)
 target_link_libraries(tallymesh_sync_debezium PUBLIC tallymesh_sync_planning spdlog::spdlog)
 add_library(tallymesh_sync_kafka STATIC kafka/client.cpp kafka/topic_catalog.cpp kafka/topic_samples.cpp)
@@ -64,15 +64,17 @@ add_library(tallymesh_sync STATIC
   chain.cpp
   chain_reports.cpp
   copy_registration.cpp
+  erasure/erased_rows.cpp
+  erasure/eraser.cpp
   feed.cpp
   local_database.cpp
   operation_text.cpp
-  outbox/anonymising.cpp
   outbox/corrections.cpp
   outbox/decisions.cpp
   outbox/declared_keys.cpp
   outbox/dependents.cpp
   outbox/entries.cpp
+  outbox/erasing.cpp
   outbox/maintenance.cpp
   outbox/split_transactions.cpp
   statement_watch.cpp

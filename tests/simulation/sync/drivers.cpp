@@ -576,10 +576,9 @@ void world::commit(database& db, const applying::commit& request) {
   const auto notes = data.notes;
   commit_rows(db.applying, data.rows, data.notes);
   data.undo.insert(db.applying.undo.begin(), db.applying.undo.end());
-  for (const auto& key : request.erased)
-    data.undo.erase(id_of(key));
   for (const auto& event : db.batch.events) {
     if (event.is_erasure) data.to_purge.insert(event.row);
+    if (event.is_erasure) data.undo.erase(event.row); // as the eraser does
     data.facts[event.row].has_erasure_event |= event.height <= chain_.erased_at[event.row];
   }
   for (const auto number : request.resolved)

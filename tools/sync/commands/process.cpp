@@ -7,6 +7,7 @@
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/supervision.hpp"
 #include "tools/sync/commands/trial.hpp"
+#include "tools/sync/erasure/eraser.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
 #include "tools/sync/targets/files/exporter.hpp"
@@ -97,6 +98,8 @@ public:
     newest_plan_ = plan_;
     TALLYMESH_CHECK(note_fingerprints(local_, plan_));
     TALLYMESH_TRY(source_, open_source(file_, plan_, local_, chain_));
+    eraser_.emplace(plan_, local_, chain_, *source_, [this] { return open_watched(file_); });
+    TALLYMESH_CHECK(eraser_->confirm(*copy_)); // it finds the orders that a new state lacks
     TALLYMESH_TRY(const auto state, local_.state());
     report_state(process_state::loading);
     TALLYMESH_CHECK(match_initial_loads(plan_, local_, chain_));
@@ -120,17 +123,8 @@ public:
   }
 
   result<status> run_until_level() {
-    // The entries of an anonymised row go again after the local row has followed.
-    constexpr int max_passes = 3;
-    bool is_erased = false;
-    for (int pass = 0; pass < max_passes && !is_erased; ++pass) {
-      TALLYMESH_CHECK(send_and_apply());
-      if (plan_.reads_log() && !file_.has_state_in_database) break;
-      TALLYMESH_CHECK(while_applier_waits([&]() -> result<void> {
-        TALLYMESH_TRY(is_erased, apply_erasures(local_, chain_, plan_));
-        return {};
-      }));
-    }
+    TALLYMESH_CHECK(send_and_apply());
+    TALLYMESH_CHECK(finish_erasures());
     TALLYMESH_TRY(const auto state, local_.state());
     for (const auto* binding : tables_to_compare(file_, plan_, state, 0, false)) {
       progress bar("comparing " + binding->settings.local, 0);
@@ -144,7 +138,8 @@ public:
     TALLYMESH_TRY(const auto compared, local_.state());
     if (plan_.reads_log() && plan_.can_send && !plan_.is_loaded(compared))
       return make_error(errc::expired, "tables are to be repaired");
-    if (!plan_.problems.empty()) // R2.9: the other tables have gone on
+    TALLYMESH_CHECK(finish_erasures()); // some wait for a comparison
+    if (!plan_.problems.empty())        // R2.9: the other tables have gone on
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     TALLYMESH_TRY(auto now, read_status(local_, &newest_plan_, true));
     TALLYMESH_TRY(now.idle_writers, idle_writers(plan_, chain_));
@@ -285,30 +280,29 @@ private:
                                     is_paused                         ? writer_state::paused
                                     : state == process_state::stopped ? writer_state::stopped
                                                                       : writer_state::running);
-    std::ignore = confirm_erasures();
   }
 
-  result<void> confirm_erasures() {
-    if (!copy_) return {};
-    TALLYMESH_TRY(const auto height, erased_height());
-    return copy_->confirm_through(chain_, height);
+  /// Returns whether an order needs another look after the next changes.
+  result<bool> erase(std::chrono::milliseconds time) {
+    TALLYMESH_TRY(const bool has_work, eraser_->advance(time));
+    TALLYMESH_CHECK(eraser_->confirm(*copy_));
+    return has_work;
   }
 
-  /// The height up to which the database has carried out all erasures; 0 if it is unknown.
-  result<std::uint64_t> erased_height() {
-    for (const auto* tables : {&plan_.tables, &plan_.blocked})
-      for (const auto& binding : *tables) {
-        const auto& table = binding.settings;
-        // It learns of no erasure, or may have kept a row or a value.
-        if (table.receives() && !table.is_mirror()
-            && (!binding.receives || last_status_.unverified.contains(table.local)))
-          return 0;
-      }
-    TALLYMESH_TRY(const auto state, local_.state());
-    TALLYMESH_TRY(const bool is_waiting, local_.ours().exists("has_waiting_erasures"));
-    return is_waiting || !state.reused_keys.empty()
-               ? 0
-               : std::min({state.height, state.local_height.value_or(0), state.erased_through});
+  /// Each pass can follow a row one step further: through the log, to its new key, and through
+  /// our own change of it.
+  result<void> finish_erasures() {
+    constexpr int max_passes = 8;
+    for (int pass = 0; pass < max_passes; ++pass) {
+      bool has_work = false;
+      TALLYMESH_CHECK(while_applier_waits([&]() -> result<void> {
+        TALLYMESH_TRY(has_work, erase(10s));
+        return {};
+      }));
+      if (!has_work) break;
+      TALLYMESH_CHECK(send_and_apply());
+    }
+    return {};
   }
 
   void report_if_due(process_state state) {
@@ -527,6 +521,10 @@ private:
       return is_alone.error();
     }
     TALLYMESH_CHECK(maintain_tables());
+    // A mesh without a quorum takes no confirmation, and the sender reports that.
+    if (const auto erased = erase(500ms);
+        !erased && (erased.error().code != errc::unavailable || delay_.empty()))
+      return erased.error();
     TALLYMESH_CHECK(start_comparison());
     const auto failed_preconditions = plan_.why_incomplete(file_.path);
     const auto problem =
@@ -539,6 +537,7 @@ private:
     const auto see_status = "; see `tally sync status " + file_.path + "`";
     const auto news = !problem.empty() ? problem
                       : last_status_.is_stuck() || last_status_.keeps_lost_rows
+                              || last_status_.stuck_erasures > 0
                               || !last_status_.schema_changes.empty()
                           ? "a decision is needed" + see_status
                       : !last_status_.unverified.empty() ? "tables are unverified" + see_status
@@ -557,6 +556,7 @@ private:
   plan newest_plan_;                   ///< the same, with the newest fingerprints
   std::optional<origin_check> origin_; ///< only while this database may send
   std::unique_ptr<source> source_;
+  std::optional<eraser> eraser_;
   std::optional<applier_driver> applier_;
   std::optional<acknowledger> acknowledger_;
   status last_status_;

@@ -27,19 +27,16 @@ void judge_row(held_row& row, const logged_change& change, const holder::context
   if (change.treatment == treatment::give_up)
     set_status(row, discarded);
   else if (row.is_erased())
-    set_status(row, refused, erased_reason,
-               "the chain has erased this row, and the database still has it; delete it here, "
-               "or send it again with `retry --overwrite`");
+    set_status(
+        row, refused, erased_reason,
+        "the chain has erased this row, or one that it could be; delete it here, or send "
+        "it with `retry --overwrite`");
   else if (change.problem)
     set_status(row, refused, std::string(change.problem->name()), change.problem->context);
-  else if (change.treatment == treatment::anonymised)
-    set_status(row, refused, anonymised_reason,
-               "the chain has anonymised this row, and takes no other values in these fields; "
-               "give them the values that `tally get` shows");
   else if (!change.is_delete() && transaction.is_repair && row.status == paused)
     return; // the repair has deleted a row to make room for this one
   else if (!change.is_delete())
-    set_status(row, waiting, row.reason == anonymised_reason ? row.reason : "");
+    set_status(row, waiting);
   else if (!change.is_confirmed
            && (change.treatment == treatment::pause || row.status == paused
                || transaction.paused_tables.contains(change.key.table)))
@@ -102,14 +99,11 @@ footprint holder::footprint_of(const logged_change& change, bool is_held) const 
 
 bool holder::is_apart(const context& transaction, const logged_change& change) const {
   if (change.treatment == treatment::skip) return false;
-  if (change.is_erased || change.treatment == treatment::give_up
-      || change.treatment == treatment::anonymised)
-    return true;
+  if (change.is_erased || change.treatment == treatment::give_up) return true;
   if (change.is_insert)
     return change.is_attached && transaction.deleted && transaction.deleted->is_erased;
   const auto* row = find_row(change.former_key());
-  return row != nullptr
-         && (row->is_erased() || (row->reason == anonymised_reason && !change.is_delete()));
+  return row != nullptr && row->is_erased();
 }
 
 bool holder::blocks(std::span<const logged_change> changes) const {

@@ -45,7 +45,7 @@ struct held_row {
 using held_rows = std::map<row_key, held_row>;
 
 inline const std::string link_table = "~link", open_table = "~open";
-inline const std::string erased_reason = "erased", anonymised_reason = "anonymised";
+inline const std::string erased_reason = "erased";
 
 /// R7.2: the values by which others refer to the new row of a change, and those that it refers
 /// to.

@@ -32,6 +32,7 @@ struct table_settings {
       functions{};                ///< of other users: these may run with our rights (R5.1)
   std::vector<std::string> key{}; ///< these identify a row, without a unique index (R7.10)
   bool is_read_only = false;      ///< for the application (R9.1)
+  bool erases = false;            ///< we carry out erasures in the rows that it sends (R4.8)
 
   /// Otherwise it is a table of the application.
   bool is_mirror() const { return way == direction::mirror; }
@@ -55,6 +56,8 @@ struct kafka_settings {
   std::filesystem::path properties_file{}; ///< of librdkafka, for TLS and SASL
   std::string topics{}; ///< ends with a star, which stands for the name of a table
   std::string transaction_topic{};
+  std::string
+      placeholder{}; ///< K7: the connector's unavailable.value.placeholder, if it is known
 
   std::string topic_of(const std::string& table) const {
     return topics.substr(0, topics.size() - 1) + table;

@@ -231,7 +231,6 @@ result<std::string> held_store::stage(const streaming::held_update& update,
 }
 
 result<void> held_store::keep_staged(std::uint64_t height) {
-  has_unchecked_rows_ = true;
   return ours_.transaction([&]() -> result<void> {
     TALLYMESH_TRY(const auto before, read_header());
     TALLYMESH_CHECK(ours_.execute("keep_staged_rows", {{"height", height}}));
@@ -304,84 +303,81 @@ result<void> held_store::add_compared(const std::set<row_key>& keys) {
   return ours_.set_state({{state_key::held_number, std::to_string(stored.last_number)}});
 }
 
-/// Returns whether it has changed the row. An erasure from before the row was held can be of an
-/// earlier row with that key. A detail can quote a value, so the next repair judges the row
-/// anew.
-result<bool> held_store::erase_values(chain_view& chain, const row_key& key, held_row& row,
-                                      std::uint64_t held_at) {
-  auto& version = row.versions.back();
-  const auto chain_key = version.origin.empty() ? key : version.origin;
-  const auto orders = erasures_.find(chain_key);
-  const auto* binding = plan_.sender_of(key.table);
-  if (orders == erasures_.end() || binding == nullptr) return false;
-  const bool is_anonymised = row.reason == streaming::anonymised_reason;
-  const auto columns = version.columns;
-  bool is_concerned = false;
-  for (const auto& order : orders->second) {
-    const bool is_later = order.height > held_at;
-    if (order.anonymised.empty() && !is_later && !version.is_inserted) {
-      TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding->declared, chain_key));
-      version.is_erased = version.is_erased || last.state != chain_row::presence::present;
-    }
-    if (!is_later && !is_anonymised) continue;
-    is_concerned = is_concerned || is_later;
-    version.is_erased = version.is_erased || (is_later && order.anonymised.empty());
+/// A detail can quote a value, so the next repair judges the row anew.
+result<void> held_store::purge(const erased_row& order, chain_view& chain) {
+  const auto* binding = plan_.of_local(order.local_table);
+  if (binding == nullptr || !binding->sends_by_log) return {};
+  const auto& sql = ours_.sql();
+  TALLYMESH_TRY(const auto rows,
+                ours_.select("held_rows_from_keys",
+                             {{"keys", sql.key_list(std::set{order.key, order.local_key})}}));
+  for (const auto& stored : rows) {
+    const auto key = row_key::from_text(stored["row_key"]);
+    auto row = held_row_in(stored);
+    auto version = row.versions.back();
+    if (version.is_inserted && version.origin.empty()) continue; // a new row
+    const auto chain_key = version.origin.empty() ? key : version.origin;
+    TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding->declared, chain_key));
+    if (last.identity.empty() ? chain_key != order.key : !order.covers(last.identity)) continue;
     const auto names =
-        binding->column_names_of(present_names(*binding->declared, order.anonymised));
+        binding->column_names_of(present_names(*binding->declared, order.scope.fields));
     for (auto& [name, content] : version.columns)
       if (names.contains(name)) content = streaming::unavailable_value;
+    if (order.is_whole()) version = {.number = version.number, .is_erased = true};
+    const auto held_at = stored.number("height");
+    const bool is_judged = held_at >= order.height && !order.is_whole();
+    if (is_judged && version.columns == row.version()->columns) continue;
+    version.image.clear();
+    row.versions = {version};
+    if (row.status == entry_status::refused && !is_judged) {
+      row.status = entry_status::waiting;
+      row.reason = row.detail = {};
+    }
+    TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+      TALLYMESH_CHECK(
+          ours_.execute("delete_held_rows", {{"keys", sql.key_list(std::array{key})}}));
+      return insert({{key, row}}, "kept", std::max(order.height, held_at));
+    }));
   }
-  if (!version.is_erased && !is_concerned && version.columns == columns) return false;
-  if (version.is_erased) version = {.number = version.number, .is_erased = true};
-  version.image.clear();
-  row.versions = {row_version(version)};
-  if (row.status == entry_status::refused && (version.is_erased || !is_anonymised)) {
-    row.status = entry_status::waiting;
-    row.reason = row.detail = {};
-  }
-  return true;
+  return {};
 }
 
-result<void> held_store::apply_erasures(chain_view& chain) {
-  TALLYMESH_TRY(const bool holds_rows, has_rows());
-  if (!holds_rows) return {};
-  std::set<row_key> keys;
-  auto through = erased_through_;
-  TALLYMESH_CHECK(chain.node.each_row(
-      "erasure.erasures", {{"height.gt", erased_through_}}, [&](const client::row& order) {
-        const auto height = static_cast<std::uint64_t>(number_at(order.fields, "height"));
-        through = std::max(through, height);
-        const row_key key{order.text("table"), order.text("row_key")};
-        if (key.hex.empty() || plan_.sender_of(key.table) == nullptr) return true;
-        erasures_[key].push_back({height, words_in(order.text("fields"))});
-        keys.insert(key);
-        return true;
-      }));
-  erased_through_ = through;
-  if (std::exchange(has_unchecked_rows_, false))
-    for (const auto& [key, orders] : erasures_)
-      keys.insert(key);
-  bool has_erased = false;
-  const auto erase_among = [&](const auto& part) -> result<void> {
-    TALLYMESH_TRY(const auto rows,
-                  ours_.select("held_rows_from_keys", {{"keys", ours_.sql().key_list(part)}}));
-    for (const auto& stored : rows) {
-      const auto key = row_key::from_text(stored["row_key"]);
-      const auto held_at = stored.number("height");
-      auto row = held_row_in(stored);
-      TALLYMESH_TRY(const bool has_changed, erase_values(chain, key, row, held_at));
-      const auto replace_row = [&]() -> result<void> {
-        TALLYMESH_CHECK(ours_.execute("delete_held_rows",
-                                      {{"keys", ours_.sql().key_list(std::array{key})}}));
-        return insert({{key, row}}, "kept", std::max(through, held_at));
-      };
-      if (has_changed) TALLYMESH_CHECK(ours_.transaction(replace_row));
-      has_erased = has_erased || has_changed;
+/// A held row that is erased does not say by which order, because that has no old key any more.
+/// It is one of them for certain, unless it was inserted.
+result<row_trail> held_store::follow(erased_row& row) {
+  using finding = row_trail::finding;
+  const auto& sql = ours_.sql();
+  TALLYMESH_TRY(
+      const auto moved,
+      ours_.select("held_rows_from_keys", {{"keys", sql.key_list(std::array{row.local_key})}}));
+  for (const auto& stored : moved)
+    if (stored["origin_key"] == row.local_key.to_text() && stored.number("group_id") > 0) {
+      // The chain has the row under its old key until the group is sent.
+      if (stored["row_key"] == stored["origin_key"]) return row_trail();
+      row.local_key = row_key::from_text(stored["row_key"]);
+      return row_trail();
     }
-    return {};
-  };
-  TALLYMESH_CHECK(in_parts(keys, erase_among));
-  return has_erased ? ours_.execute("forget_old_pages") : result<void>();
+  row_trail trail;
+  TALLYMESH_TRY(const auto known, look_up({row.local_key}));
+  if (const auto* held = known.empty() ? nullptr : &known.begin()->second) {
+    trail.has_values = held->version() != nullptr;
+    if (held->is_erased() && !held->version()->is_inserted) return trail;
+    if (held->version() != nullptr) return row_trail{finding::in_doubt};
+  }
+  TALLYMESH_TRY(const auto erased,
+                ours_.select("erased_held_rows", {{"target", sql.text(row.key.table)}}));
+  std::vector<row_key> certain;
+  for (const auto& stored : erased) {
+    if (stored.is_true("is_followed") || !(row.is_whole() || stored.is_true("is_inserted")))
+      continue;
+    if (!stored.is_true("is_inserted"))
+      certain.push_back(row_key::from_text(stored["row_key"]));
+    const bool is_discarded = stored["status"] == name_of(entry_status::discarded);
+    if (trail.state != finding::lost)
+      trail.state = is_discarded ? finding::given_up : finding::lost;
+  }
+  if (!certain.empty()) trail.erased_key = certain.front();
+  return trail;
 }
 
 } // namespace tallymesh::tally::sync

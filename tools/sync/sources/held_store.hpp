@@ -4,6 +4,7 @@
 // Errors are those of the database that has our tables. One thread.
 #pragma once
 
+#include "tools/sync/erasure/erased_rows.hpp"
 #include "tools/sync/machines/held_rows.hpp"
 #include "tools/sync/survey.hpp"
 
@@ -65,26 +66,18 @@ public:
   /// Within a transaction. These rows differ, and the next repair sends them together.
   result<void> add_compared(const std::set<row_key>& keys);
 
-  /// L7: removes the values of rows that the chain has erased or anonymised. Nothing may be
+  /// L7: removes the values of a row that the chain has erased or anonymised. Nothing may be
   /// staged.
-  result<void> apply_erasures(chain_view& chain);
+  result<void> purge(const erased_row& order, chain_view& chain);
+  /// Through the held changes of its key. It can change `local_key`.
+  result<row_trail> follow(erased_row& row);
 
 private:
-  struct erasure_order {
-    std::uint64_t height = 0;
-    field_names anonymised{};
-  };
-
   result<void> insert(const streaming::held_rows& rows, const std::string& stage,
                       std::uint64_t height);
-  result<bool> erase_values(chain_view& chain, const row_key& key, streaming::held_row& row,
-                            std::uint64_t held_at);
 
   const plan& plan_;
   local_database& ours_;
-  std::map<row_key, std::vector<erasure_order>> erasures_;
-  std::uint64_t erased_through_ = 0;
-  bool has_unchecked_rows_ = true; ///< they can be of old erasures
 };
 
 /// For a comparison: any row of the table can differ.

@@ -4,6 +4,7 @@
 #include "messages/base/clock.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/sync/outbox/declared_keys.hpp"
+#include "tools/sync/outbox/erasing.hpp"
 
 #include <algorithm>
 
@@ -89,6 +90,8 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   TALLYMESH_CHECK(read_turn(window, request));
   if (window.entries.empty()) return window;
   TALLYMESH_CHECK(truncates_.see(window.entries));
+  TALLYMESH_TRY(const bool has_changed, purge_erased_values(window.entries));
+  if (has_changed) return std::nullopt;
   if (const auto replaced = replaced_rows(window.entries);
       local_.sql().traits.knows_transactions && !replaced.empty()) {
     TALLYMESH_CHECK(local_.transaction([&] { return fold(replaced); }));
@@ -102,6 +105,28 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   TALLYMESH_CHECK(find_empty_tables(window));
   TALLYMESH_CHECK(refuse_duplicates(local_, plan_, window));
   return window;
+}
+
+/// R4.8: the chain cannot tell an erased row that is deleted and inserted again from a new one.
+/// So the orders are read before each round. Returns whether entries have changed.
+result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entries) {
+  erased_rows orders(plan_, local_, chain_);
+  if (!orders.can_concern_sender() && !has_reopened_) return false;
+  TALLYMESH_CHECK(orders.read_new_orders());
+  std::set<row_key> keys;
+  for (const auto& change : entries)
+    each_key(change, [&](const row_key& key) { keys.insert(key); });
+  TALLYMESH_TRY(auto rows, orders.open_under(keys));
+  bool has_changed = false;
+  for (auto& row : rows) {
+    const auto* binding = plan_.of_local(row.local_table);
+    if (binding == nullptr && plan_.blocked_table(row.local_table) != nullptr) continue;
+    TALLYMESH_TRY(const auto where,
+                  binding != nullptr ? orders.locate(row, *binding) : whereabouts::here);
+    TALLYMESH_TRY(const auto trail, purge_outbox(local_, chain_, plan_, row, where));
+    has_changed = has_changed || trail.has_changed_entries;
+  }
+  return has_changed;
 }
 
 result<void> sender_driver::read_entries(sending::window_read& window,
@@ -451,6 +476,7 @@ result<chain_row> sender_driver::newest_row(const row_key& key,
   if (last.state == chain_row::presence::deleted && being_erased.contains(key))
     row.state = chain_row::presence::erased;
   if (last.state != chain_row::presence::present) return row;
+  row.anonymised = last.anonymised;
   auto values = typed_row(*declared, last.row);
   if (!values) return chain_row{.state = last.state, .problem = values.error().context};
   row.opaque = opaque_fields(*declared, client::principal_of(chain_.self), *values);
@@ -578,6 +604,10 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
 /// neither stuck nor in its window when it looked, or would hold entries that nothing releases
 /// again. So it stores nothing, and ends. That is safe wherever a failure would be.
 sender_driver::answer sender_driver::carry_out(const sending::persist& request) {
+  for (const auto& key : request.anonymised) {
+    has_reopened_ = true;
+    TALLYMESH_CHECK(erased_rows(plan_, local_, chain_).reopen(key));
+  }
   TALLYMESH_CHECK(local_.transaction([&]() -> result<void> {
     if (last_decision_) {
       TALLYMESH_TRY(const auto now, local_.select("lock_last_decision"));
