@@ -292,7 +292,7 @@ a_customer_with_an_invoice_is_anonymised() {
   at_partner our_tables_lack SECRET
   once_any
   soon certificate_says waiting '{"hq/sync": "waiting"}' # erp only sends, and its application has not erased yet
-  db "update people set name = '', phone = concat('***000000000000000', id), mail = null"
+  db "update people set name = '', phone = case id when 1 then '***0000000000000001' else '***0000000000000002' end, mail = null"
   once_any
   soon certificate_says complete '{"hq/sync": "erased", "hq/partner": "erased"}'
   ! search_data -q SECRET "$mesh/hq/data" || fail 'the node still has the values'

@@ -110,6 +110,7 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
 /// R4.8: the chain cannot tell an erased row that is deleted and inserted again from a new one.
 /// So the orders are read before each round. Returns whether entries have changed.
 result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entries) {
+  anonymised_.clear();
   erased_rows orders(plan_, local_, chain_);
   if (!orders.can_concern_sender() && !has_reopened_) return false;
   TALLYMESH_CHECK(orders.read_new_orders());
@@ -125,6 +126,9 @@ result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entrie
                   binding != nullptr ? orders.locate(row, *binding) : whereabouts::here);
     TALLYMESH_TRY(const auto trail, purge_outbox(local_, chain_, plan_, row, where));
     has_changed = has_changed || trail.has_changed_entries;
+    if (binding != nullptr && where != whereabouts::elsewhere
+        && row.stage != erasure_stage::replaced)
+      anonymised_[row.local_key].merge(present_names(*binding->declared, row.scope.fields));
   }
   return has_changed;
 }
@@ -285,7 +289,10 @@ result<void> sender_driver::complete_overwrites(sending::window_read& window) {
     const auto is_whole = [&] { return change.after->values.size() == binding.fields.size(); };
     if (!is_whole()) add_unchanged(entries, i);
     if (is_whole() || !change.after->problem.empty()) continue;
-    TALLYMESH_TRY(const auto row, read_local_row(local_, binding, change.key, ""));
+    TALLYMESH_TRY(auto row, read_local_row(local_, binding, change.key, ""));
+    std::erase_if(row.values, [&](const auto& field) {
+      return anonymised_[change.key].contains(field.first);
+    });
     add_unchanged(change, row.values);
   }
   return {};

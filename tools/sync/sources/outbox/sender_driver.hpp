@@ -69,9 +69,10 @@ private:
   std::map<std::string, std::uint64_t> first_sent_ms_;
   bool has_reopened_ = false; ///< an erasure, perhaps of a table that the file lacks
   // Of this round:
-  std::optional<end_mark> split_;            ///< its window has the parts of this mark
-  std::optional<std::string> last_decision_; ///< none: nothing is stuck
-  bool is_outdated_ = false;                 ///< a person has decided since it began
+  std::map<row_key, field_names> anonymised_; ///< the local row can still have these values
+  std::optional<end_mark> split_;             ///< its window has the parts of this mark
+  std::optional<std::string> last_decision_;  ///< none: nothing is stuck
+  bool is_outdated_ = false;                  ///< a person has decided since it began
   sending::end_round end_;
 };
 
