@@ -141,13 +141,14 @@ void command::option(std::string name, std::string& out, std::string help,
 
 void command::option(std::string name, std::optional<std::string>& out, std::string help) {
   static const std::string left_out(1, '\0'); // no argument can have this
-  const auto assign = [&out](const std::string& input) {
+  const auto assign = [&out, name](const std::string& input) {
+    // The parser runs no check on an empty value that can be left out.
+    if (input.empty()) throw CLI::ValidationError(name, check_not_empty(input));
     out = input == left_out ? "" : input;
   };
   state_->app->add_option_function<std::string>(name, assign, help)
       ->expected(0, 1)
       ->default_str(left_out)
-      ->check(check_not_empty)
       ->option_text("[TEXT]");
 }
 

@@ -125,7 +125,7 @@ BOOST_AUTO_TEST_CASE(a_query_goes_to_the_next_gateway_and_stays_there) {
   std::atomic<int> refused = 0;
   server busy([&](const received_request&) { return ++refused, server_answer{503, "{}"}; });
   server ready([](const received_request&) {
-    return server_answer{200, R"({"key":["a",true],"row":{"name":"Ann"}})"};
+    return server_answer{200, R"({"key":["a",true],"row":{"name":"Ann"},"identity":"1-0"})"};
   });
   connection mesh(std::vector{busy.target(), ready.target()});
   BOOST_TEST(mesh.find_row("people.persons", {"a", "true"}).value()->text("name") == "Ann");
