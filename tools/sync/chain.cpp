@@ -128,17 +128,6 @@ result<std::set<row_key>> ordered_erasures(client::connection& node) {
   return keys;
 }
 
-result<std::set<std::string>> anonymised_keys(client::connection& node,
-                                              const std::string& table) {
-  std::set<std::string> keys;
-  TALLYMESH_CHECK(
-      node.each_row("erasure.erasures", {{"table", table}}, [&](const client::row& order) {
-        if (!order.text("fields").empty()) keys.insert(order.text("row_key"));
-        return true;
-      }));
-  return keys;
-}
-
 bool may_retire(const contracts::table& declared) {
   const auto& name = declared.full_name;
   return declared.retire || name == "settlement.entries" || name == "settlement.closed_rows"
@@ -172,6 +161,7 @@ result<std::map<std::string, std::uint64_t>> erasure_heights(client::connection&
   std::map<std::string, std::uint64_t> heights;
   TALLYMESH_CHECK(
       node.each_row("erasure.erasures", {{"table", table}}, [&](const client::row& order) {
+        if (!order.text("fields").empty()) return true;
         auto& height = heights[order.text("row_key")];
         height =
             std::max(height, static_cast<std::uint64_t>(number_at(order.fields, "height")));
@@ -197,11 +187,14 @@ result<last_change> last_change_of(client::connection& node, const contracts::ta
     if (last.state == unknown && change.action == "retire" && before.is_object()) {
       last = {retired, before, change.height, change.author};
     } else if (last.state == unknown) {
-      last = {after.is_object()               ? present
-              : change.erased.value_or(false) ? erased
-                                              : deleted,
+      last = {after.is_object()                  ? present
+              : change.erased && !change.new_key ? erased
+                                                 : deleted,
               after, change.height, change.author};
       last.is_erased_later = last.state == erased && change.action == "store";
+      last.identity = change.identity;
+      if (change.anonymised)
+        last.anonymised = {change.anonymised->begin(), change.anonymised->end()};
     }
     if (change.height <= since) return false;
     if (before.is_object()) last.past.push_back(before);

@@ -211,10 +211,6 @@ debezium_large_values() {
   at hq once
   chain_gives "select n from $shared.samples" 1
   chain_gives "select n, length(v) from $shared.tags" '1|3008'
-  # The chain has an hstore as JSON, so a comparison would report it.
-  at hq db 'delete from tags'
-  soon topic_has tags '"op":"d"'
-  at hq once
   at hq on 0 verify
   kill_process "$connect_pid"
 }
@@ -340,7 +336,7 @@ debezium_sink() {
       -1234567890123456789012345678.0123456789, gen_random_uuid(), '{\"b\": [1, 2.50]}', '\\x00ff', -1.28, '1969-12-31', true, E'中\\n\"', 9007199254740993);
     insert into samples (id) values (2), (3); insert into counts select i, 'p', 0 from generate_series(1, 3000) i"
   "$postgres_bin/pg_dump" -h "$scratch/pg" -U erp --schema-only "${shared}_hq" | at coop postgresql_script > /dev/null
-  adopt 0 --cleaned counts
+  adopt 0 --cleaned counts --erasers hq
   vote "$shared.lua"
   at hq once
   expect 0 "$tally" sync init coop.toml --node coop --kafka "$brokers" --topics 'mesh.*' --mirror "$shared.samples=samples" --mirror "$shared.counts=counts"

@@ -307,6 +307,7 @@ bool needs_triggers(const first_options& tried, const plan& planned, first_optio
 struct adopt_options : first_options {
   std::string contract;
   name_option writers, readers, erasers;
+  bool erases_here = false;
 };
 
 std::string contract_name_for(local_database& local) {
@@ -597,6 +598,7 @@ result<std::string> draft_adoption(adopt_options& options, examined& both, findi
       (column.is_generated || choices.except.has(name, column.name) ? listed.local_columns
                                                                     : listed.columns)
           .push_back(column.name);
+    listed.erases = options.erases_here;
     listed.key = choices.key_of(name);
     notes.add(present, *table);
     taken.push_back(tables.emplace_back(std::move(*table)).name);
@@ -1184,6 +1186,8 @@ void add_adoption(command& parent) {
                        "Parties, accounts or tiers that may erase and anonymise rows; with "
                        "--owner, `owners` lets each erase its own (default: no one)");
   declare_columns(adopt_command, adopting->choices);
+  adopt_command.flag("--erase-here", adopting->erases_here,
+                     "Let erasures delete or clear rows in this database too");
   adopt_command.flag("--allow-refused-rows", adopting->allows_refused_rows,
                      "Go on although the chain will refuse some rows");
   adopt_command.on_run(

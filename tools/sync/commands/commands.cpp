@@ -358,10 +358,11 @@ outcome show_status(const settings& file, std::optional<status> now, const invoc
         receiving_lag_ms(both.chain, view, tables, now->height.value_or(0));
   evidence.waits = now->waits();
   evidence.has_unsent_changes = now->pending() > 0;
-  for (auto& stuck : now->stuck_rows)
-    if (const auto declared = view.head ? both.chain.table(stuck.key.table) : nullptr;
-        declared && *declared != nullptr)
-      stuck.name = stuck.key.table + " " + key_text(**declared, stuck.key);
+  for (auto* rows : {&now->stuck_rows, &now->erased_rows})
+    for (auto& stuck : *rows)
+      if (const auto declared = view.head ? both.chain.table(stuck.key.table) : nullptr;
+          declared && *declared != nullptr)
+        stuck.name = stuck.key.table + " " + key_text(**declared, stuck.key);
   print_status(file, *now, evidence, args);
   return exit_code_of(evidence);
 }
@@ -709,6 +710,7 @@ struct verify_options {
 };
 
 result<void> end_suspicion(local_database& local, const std::string& table) {
+  TALLYMESH_CHECK(give_up_erasures(local, table, erasure_stage::present));
   TALLYMESH_CHECK(local.change_table(table, table_events::comparison_began{}));
   return local.change_table(table, table_events::comparison_ended{});
 }
@@ -869,6 +871,8 @@ outcome promote(const settings& file, bool is_confirmed, const invocation& args)
     TALLYMESH_CHECK(both.local.suspect(table, "the database was promoted"));
   }
   if (file.reads_log()) {
+    // R4.9: it can be older than erasures that its original has confirmed.
+    TALLYMESH_CHECK(both.local.set_state({{state_key::erased_through, "0"}}));
     TALLYMESH_TRY(const auto position,
                   position_on_chain(both.chain, slot_name(state.instance)));
     TALLYMESH_CHECK(

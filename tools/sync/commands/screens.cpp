@@ -136,6 +136,9 @@ json::object status_json(const settings& file, const status& now,
       if (stuck.state == state)
         rows.push_back(json::object{{"row", stuck.name}, {"problem", stuck.problem}});
   }
+  auto& erased = out["erased_rows"].emplace_array();
+  for (const auto& stuck : now.erased_rows)
+    erased.push_back(json::object{{"row", stuck.name}, {"problem", stuck.problem}});
   out["keeps_lost_rows"] = now.keeps_lost_rows;
   auto& unverified = out["unverified"].emplace_object();
   for (const auto* reasons : {&now.unverified, &now.schema_changes})
@@ -412,6 +415,14 @@ void print_status(const settings& file, const status& now, const health_evidence
       "these large transactions have missed their deadline, so partners show only a part "
       "of each, until its writer completes it or takes it back:",
       expired);
+  std::vector<std::string> erased;
+  for (const auto& stuck : now.erased_rows)
+    erased.push_back(stuck.name + ": " + stuck.problem);
+  if (erased.size() < now.stuck_erasures)
+    erased.push_back("and " + grouped(now.stuck_erasures - erased.size()) + " more");
+  print_lines(
+      "erased on the chain; the certificates wait until these values have gone here too:",
+      erased);
   print_chain_deletes(file, now);
   print_stuck_rows(now, inbox_status::rejected,
                    "rows of the chain that cannot be applied; they are tried again:");

@@ -41,6 +41,11 @@ struct status {
   } referenced;
   std::vector<stuck_entry> stuck;    ///< the first ones
   std::vector<stuck_row> stuck_rows; ///< the first ones
+  /// Open orders: those that need a person or the application, the first of them, and the
+  /// others.
+  std::uint64_t stuck_erasures = 0;
+  std::vector<stuck_row> erased_rows;
+  std::uint64_t open_erasures = 0, oldest_erasure_ms = 0;
   waiting_deletes local_deletes, chain_deletes;
   std::map<std::string, std::string> unverified;     ///< tables that may differ, and why
   std::map<std::string, std::string> schema_changes; ///< see plan

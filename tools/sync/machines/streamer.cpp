@@ -16,15 +16,6 @@ bool concerns_one_row(const sending::receipt& receipt) {
          || std::ranges::count(reasons, receipt.reason) > 0;
 }
 
-/// In an append-only table, the same refusal names the table.
-bool changes_anonymised_field(const step& request, const sending::receipt& receipt) {
-  const auto* row = request.arguments.as<value_map>();
-  return receipt.reason == "wrong_state" && row != nullptr
-         && std::ranges::any_of(*row, [&](const auto& field) {
-              return receipt.detail.ends_with("(" + field.first + ")");
-            });
-}
-
 summary summary_of(std::span<const logged_change> changes) {
   summary all;
   for (const auto& change : changes)
@@ -87,13 +78,21 @@ void streamer::push(transaction added, summary all) {
   queued_bytes_ += last.size_bytes;
 }
 
+void streamer::watch(erasure_watch rows) {
+  for (auto& next : queue_)
+    if (!next.is_repair()) rows.screen(std::span(next.changes).subspan(next.sent));
+  watched_.merge(std::move(rows));
+}
+
 void streamer::add(transaction whole) {
+  if (!whole.is_repair()) watched_.screen(whole.changes);
   auto all = summary_of(whole.changes);
   all.has_cause = all.has_cause || (all.may_double_keys && doubles_a_key(whole.changes));
   push(std::move(whole), std::move(all));
 }
 
 void streamer::add_segment(transaction segment, const summary& all) {
+  if (!segment.is_repair()) watched_.screen(segment.changes);
   if (segment.size == transaction::extent::last_segment)
     std::ranges::move(std::exchange(postponed_, {}), std::back_inserter(segment.changes));
   push(std::move(segment), all);
@@ -332,10 +331,14 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
     cause.is_erased = true;
     return {};
   }
-  if (changes_anonymised_field(cause.request, receipt)) {
-    cause.treatment = treatment::anonymised;
-    return {};
-  }
+  // The refusal names the field. In an append-only table, the same one names the table.
+  if (const auto name = receipt.detail.substr(receipt.detail.rfind('(') + 1);
+      receipt.reason == "wrong_state" && name.ends_with(')'))
+    if (auto cleared = clear_fields(cause, {name.substr(0, name.size() - 1)});
+        !cleared.empty()) {
+      out.anonymised[cause.is_insert ? cause.key : cause.former_key()] = std::move(cleared);
+      return {};
+    }
   const bool needs_order = receipt.result == outcome::needs_other_row;
   // A rekey cannot be postponed, because another row may take its old key.
   constexpr std::size_t max_postponed = 10'000;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "tools/sync/machines/brake.hpp"
+#include "tools/sync/machines/erasure_watch.hpp"
 #include "tools/sync/machines/held_rows.hpp"
 #include "tools/sync/machines/sender.hpp"
 
@@ -72,10 +73,16 @@ public:
     std::size_t done = 0; ///< operations
     std::string delay{};  ///< why nothing can be sent now
     std::optional<refused_segment> refused{};
+    /// L7: values that the chain has refused for anonymised fields. The row goes without them.
+    std::map<row_key, value_map> anonymised{};
   };
   /// One receipt for each operation, and none unknown. Errors: expired, if another operation
   /// has moved the position.
   result<round_outcome> finish_round(std::span<const sending::receipt> receipts);
+
+  /// For rows as the chain has them now. No round may be on its way.
+  void watch(erasure_watch rows);
+  erasure_watch& watched() { return watched_; }
 
   const std::string& open_id() const { return open_id_; }
   /// The owner has held the transaction that was open.
@@ -111,6 +118,7 @@ private:
   const options options_;
   std::string open_id_;
   brake brake_;
+  erasure_watch watched_;
   std::deque<queued> queue_;
   std::size_t queued_changes_ = 0, queued_bytes_ = 0;
   std::size_t window_ = SIZE_MAX; ///< the transactions whose keys were looked up

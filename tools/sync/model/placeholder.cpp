@@ -1,49 +1,39 @@
 #include "tools/sync/model/placeholder.hpp"
 
 #include "contracts/rows/row.hpp"
+#include "messages/base/keys.hpp"
 
 #include <algorithm>
 
 namespace tallymesh::tally::sync {
 
-/// `pattern` is cut at its beginning, or filled up there.
-static std::string fitted_to(const contracts::field& declared, const std::string& pattern) {
-  const auto size = std::clamp<std::size_t>(pattern.size(), declared.min, declared.max);
-  return size <= pattern.size() ? pattern.substr(pattern.size() - size)
-                                : std::string(size - pattern.size(), '*') + pattern;
+namespace {
+
+using contracts::field_kind;
+
+constexpr std::string_view stars = "***", uuid_prefix = "00000000-0000-0000-";
+constexpr std::size_t random_digits = 16, min_random_digits = 8;
+
+std::string fitted_to(const contracts::field& declared, std::string text) {
+  text.resize(std::clamp<std::size_t>(text.size(), declared.min, declared.max), '*');
+  return text;
 }
 
-/// A distinct one is in the highest or lowest sixteenth of the range, which real data avoids.
-static std::int64_t placeholder_units(const contracts::field& declared,
-                                      const std::optional<digest>& distinct) {
-  if (!distinct) return std::clamp<std::int64_t>(0, declared.min, declared.max);
-  std::uint64_t number = 0;
-  for (const auto byte : std::span(distinct->raw).first(8))
-    number = number << 8 | byte;
-  const auto range =
-      static_cast<std::uint64_t>(declared.max) - static_cast<std::uint64_t>(declared.min);
-  const auto offset = static_cast<std::int64_t>(number % (range / 16 + 1));
-  return declared.min < 0 ? declared.min + offset : declared.max - offset;
-}
-
-value placeholder_of(const contracts::field& declared, const std::optional<digest>& distinct) {
-  if (!distinct && !declared.default_value.is_null()) return declared.default_value;
-  const auto digits = distinct.value_or(digest()).hex();
-  const auto stars = distinct ? "***" + digits.substr(0, 16) : "***";
+/// `digits`: hexadecimal, or empty.
+value with_digits(const contracts::field& declared, const std::string& digits) {
   const auto parsed = [&](const std::string& text) {
-    const auto found = value_from_text(declared, text);
+    const auto found = contracts::value_from_text(declared, text);
     return found ? *found : value();
   };
-  using contracts::field_kind;
   switch (declared.kind) {
   case field_kind::text:
-    return fitted_to(declared, stars);
+    return fitted_to(declared, std::string(stars) + digits);
   case field_kind::bytes:
-    return to_bytes(as_bytes(fitted_to(declared, stars)));
+    return to_bytes(as_bytes(fitted_to(declared, std::string(stars) + digits)));
   case field_kind::int64:
-    return placeholder_units(declared, distinct);
+    return std::clamp<std::int64_t>(0, declared.min, declared.max);
   case field_kind::decimal:
-    return decimal{placeholder_units(declared, distinct), declared.scale};
+    return decimal{std::clamp<std::int64_t>(0, declared.min, declared.max), declared.scale};
   case field_kind::boolean:
     return false;
   case field_kind::one_of:
@@ -55,13 +45,40 @@ value placeholder_of(const contracts::field& declared, const std::optional<diges
   case field_kind::local_datetime:
     return parsed("1970-01-02T00:00:00");
   case field_kind::uuid:
-    return parsed(digits.substr(0, 8) + '-' + digits.substr(8, 4) + '-' + digits.substr(12, 4)
-                  + '-' + digits.substr(16, 4) + '-' + digits.substr(20, 12));
+    return parsed(
+        std::string(uuid_prefix)
+        + (digits.empty() ? "0000-000000000000" : std::string(digits).insert(4, "-")));
   case field_kind::json:
     return parsed("{}");
   default:
     return parsed("0");
   }
+}
+
+} // namespace
+
+bool has_distinct_placeholders(const contracts::field& declared) {
+  return declared.kind == field_kind::uuid
+         || ((declared.kind == field_kind::text || declared.kind == field_kind::bytes)
+             && std::cmp_greater_equal(declared.max, stars.size() + min_random_digits));
+}
+
+value placeholder_of(const contracts::field& declared, bool is_distinct) {
+  bytes random(is_distinct && has_distinct_placeholders(declared) ? random_digits / 2 : 0);
+  if (!random.empty()) random_bytes(random);
+  return with_digits(declared, to_hex(random));
+}
+
+bool is_placeholder(const contracts::field& declared, const value& content) {
+  if (content == with_digits(declared, "")) return true;
+  if (declared.kind == field_kind::uuid) return content.to_text().starts_with(uuid_prefix);
+  const auto* raw = content.as<bytes>();
+  const auto text = raw != nullptr ? std::string(as_text(*raw)) : content.to_text();
+  if (!has_distinct_placeholders(declared) || text.size() < stars.size() + min_random_digits)
+    return false;
+  const auto digits = text.substr(stars.size(), random_digits);
+  return digits.find_first_not_of("0123456789abcdef") == digits.npos
+         && content == with_digits(declared, digits);
 }
 
 } // namespace tallymesh::tally::sync

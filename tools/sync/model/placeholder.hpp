@@ -1,14 +1,15 @@
-// What a column that cannot be NULL has in place of an anonymised value. Pure; any thread.
+// What a column that cannot be NULL has in place of an anonymised value (R4.7). Any thread.
 #pragma once
 
 #include "contracts/model/contract.hpp"
-#include "messages/base/digest.hpp"
 
 namespace tallymesh::tally::sync {
 
-/// The default of the field, or else a neutral value, such as "***", 0 or 1970-01-01. With
-/// `distinct`, a value that is derived from it, for a field that must be unique.
-value placeholder_of(const contracts::field& declared,
-                     const std::optional<digest>& distinct = {});
+/// A neutral value, such as "***", 0 or 1970-01-01. With `is_distinct` it has a random part, so
+/// that no other row can have it beforehand.
+value placeholder_of(const contracts::field& declared, bool is_distinct);
+/// Whether the type has room for that part.
+bool has_distinct_placeholders(const contracts::field& declared);
+bool is_placeholder(const contracts::field& declared, const value& content);
 
 } // namespace tallymesh::tally::sync

@@ -348,9 +348,9 @@ void plan_grants(plan_builder& builder) {
   const bool is_replica = planned.acts_as_replica || !planned.grants.empty();
   auto& for_keys = builder.state.is_set_up() ? planned.later_grants : planned.grants;
   for (const auto& binding : planned.tables) {
-    planned.grants.insert(binding.receives ? binding.table.write_grant
-                                           : binding.table.read_grant);
-    if (!binding.receives || binding.settings.is_mirror()) continue;
+    planned.grants.insert(binding.is_written() ? binding.table.write_grant
+                                               : binding.table.read_grant);
+    if (!binding.is_written() || binding.settings.is_mirror()) continue;
     if (rights.is_superuser && binding.table.is_foreign)
       builder.note(binding,
                    "its owner could run code as this superuser, by a default or a constraint; "
@@ -448,7 +448,7 @@ void set_versions(plan& planned, const client::session& session) {
            + (binding.rules.has_declared_key ? "declared" : "")
            + (binding.table.hides_truncate ? "watched" : "")
            + (binding.can_expose_columns() ? binding.table.definition : "");
-    if (!binding.receives || binding.settings.is_mirror()) continue;
+    if (!binding.is_written() || binding.settings.is_mirror()) continue;
     for (const auto& column : binding.table.columns)
       all += column.name
              + std::to_string(column.is_nullable + 2 * column.is_unique
@@ -503,10 +503,9 @@ result<plan> make_plan(const settings& file, const dialect& sql, const plan_inpu
     plan_table(builder, table);
   if (planned.receivers.empty() && !state.position.empty()) plan_end_of_receiving(builder);
   link_tables(planned);
-  // The merger of topics cannot tell the transactions of a table that it does not read.
   const auto sends = [](const table_binding& binding) { return binding.settings.sends(); };
   planned.can_send = std::ranges::none_of(planned.blocked, sends)
-                     || (std::ranges::any_of(planned.tables, sends) && !file.reads_kafka());
+                     || std::ranges::any_of(planned.tables, sends);
   if (file.reads_kafka()) {
     plan_topics(builder);
   } else if (file.reads_log()) {

@@ -95,7 +95,72 @@ result<void> stream_sender::drop_staged_rows_for_good() {
 result<void> stream_sender::look_at_held_rows() {
   if (has_staged_) return {};
   TALLYMESH_TRY(has_held_rows_, held_.has_rows());
-  return held_.apply_erasures(chain_);
+  if (!lines_.empty()) return {};
+  TALLYMESH_CHECK(watch_erasures());
+  TALLYMESH_TRY(
+      const auto open,
+      erased_rows(plan_, local_, chain_).read(local_.ours().sql().fill("is_open_erasure")));
+  std::set<std::uint64_t> orders;
+  for (const auto& row : open) {
+    orders.insert(row.number);
+    if (has_held_rows_) TALLYMESH_CHECK(held_.purge(row, chain_));
+  }
+  machine_->watched().keep_only(orders);
+  return {};
+}
+
+// --- Erasures (L7)
+
+/// No round may be on its way.
+result<void> stream_sender::watch_erasures() {
+  erased_rows orders(plan_, local_, chain_);
+  TALLYMESH_CHECK(orders.read_new_orders());
+  TALLYMESH_TRY(auto rows, orders.read(local_.ours().sql().fill("is_erasure_after",
+                                                                {{"number", last_watched_}})));
+  streaming::erasure_watch watch;
+  for (auto& row : rows) {
+    last_watched_ = row.number;
+    const auto* binding = plan_.of_local(row.local_table);
+    if (binding == nullptr || row.key.hex.empty() || !binding->is_logged(row.local_key))
+      continue;
+    TALLYMESH_TRY(const auto where, orders.locate(row, *binding));
+    if (where == whereabouts::elsewhere || where == whereabouts::deleted) continue;
+    TALLYMESH_TRY(const auto held, held_.follow(row));
+    using enum streaming::watched_row::state;
+    watch.add(row.local_key,
+              {row.number, present_names(*binding->declared, row.scope.fields),
+               [row, binding](const value_map& values) {
+                 return !row.erased_values(*binding, values).empty();
+               },
+               where == whereabouts::here && held.has_values ? present : deleted});
+  }
+  machine_->watch(std::move(watch));
+  return {};
+}
+
+result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
+  if (has_staged_ || !lines_.empty()) return row_trail{row_trail::finding::unsettled};
+  if (row.number > last_watched_) TALLYMESH_CHECK(watch_erasures());
+  const auto* binding = plan_.of_local(row.local_table);
+  if (binding == nullptr || !binding->sends_by_log) return row_trail();
+  TALLYMESH_CHECK(held_.purge(row, chain_));
+  auto followed = row;
+  TALLYMESH_TRY(auto trail, held_.follow(followed));
+  if (where != whereabouts::elsewhere) row.local_key = followed.local_key;
+  const auto* watched = machine_->watched().find(row.number);
+  trail.has_values =
+      watched != nullptr && watched->now == streaming::watched_row::state::present;
+  return trail;
+}
+
+/// A placeholder is refused too, but needs no erasure.
+result<void> stream_sender::reopen_erasures(const std::map<row_key, value_map>& refused) {
+  for (const auto& [key, values] : refused)
+    for (const auto& [name, content] : values)
+      if (const auto* shared = plan_.sender_of(key.table)->column_of(name);
+          shared != nullptr && !shared->is_blank(content))
+        TALLYMESH_CHECK(erased_rows(plan_, local_, chain_).reopen(key));
+  return {};
 }
 
 // --- Transactions come in
@@ -228,6 +293,7 @@ result<void> stream_sender::hold(large_transaction& large) {
   TALLYMESH_CHECK(large.changes.rewind());
   while (large.changes.has_more()) {
     TALLYMESH_TRY(auto segment, large.changes.next_segment());
+    if (!end.is_repair()) machine_->watched().screen(segment);
     for (auto& change : segment) {
       if (large.refused && change.number == large.refused->cause.number)
         change = large.refused->cause;
@@ -248,6 +314,8 @@ result<void> stream_sender::hold(large_transaction& large) {
 // --- Rounds
 
 result<void> stream_sender::plan_round() {
+  if (!is_drained() && erased_rows(plan_, local_, chain_).can_concern_sender())
+    TALLYMESH_CHECK(watch_erasures());
   if (large_) TALLYMESH_CHECK(advance(*large_));
   if (!lines_.empty() || machine_->is_drained()) return {};
   TALLYMESH_TRY(auto held, holder_for(has_held_rows_ ? machine_->keys_to_look_up(links_)
@@ -358,6 +426,7 @@ result<std::string> stream_sender::end_round() {
   if (machine_->deletes() != deletes)
     TALLYMESH_CHECK(
         local_.set_state({{state_key::sender_brake, machine_->deletes().to_text()}}));
+  TALLYMESH_CHECK(reopen_erasures(outcome.anonymised));
   TALLYMESH_CHECK(log_.confirm(moved));
   return outcome.delay;
 }

@@ -49,6 +49,8 @@ public:
   bool take_wish_for_repair() { return std::exchange(wishes_repair_, false); }
   /// After others have written to the held rows.
   result<void> look_at_held_rows();
+  /// See source::follow.
+  result<row_trail> follow(erased_row& row, whereabouts where);
 
 private:
   struct large_transaction {
@@ -63,6 +65,8 @@ private:
   };
 
   result<void> drop_staged_rows_for_good();
+  result<void> watch_erasures();
+  result<void> reopen_erasures(const std::map<row_key, value_map>& refused);
   result<void> spill();
   result<streaming::holder> holder_for(const std::set<row_key>& keys, bool is_repair);
   result<streaming::holder> holder_for(std::span<const streaming::logged_change> changes,
@@ -89,6 +93,7 @@ private:
   stream_position position_;
   streaming::positions on_chain_;  ///< of the other streams
   std::uint64_t suspected_ms_ = 0; ///< of the state, after the last change that is planned
+  std::uint64_t last_watched_ = 0; ///< see erased_row::number
   bool has_held_rows_ = false, wishes_repair_ = false;
 
   std::vector<streaming::logged_change> incoming_; ///< since the last commit or spill

@@ -1,6 +1,7 @@
 #include "tools/sync/sources/outbox/outbox_source.hpp"
 
 #include "tools/sync/outbox/decisions.hpp"
+#include "tools/sync/outbox/erasing.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/outbox/sender_driver.hpp"
 
@@ -33,9 +34,13 @@ public:
     return local_.exists("has_unsent_entries", {{"last", position}});
   }
 
+  result<row_trail> follow(erased_row& row, whereabouts where) override {
+    TALLYMESH_TRY(const row_trail trail, purge_outbox(local_, chain_, plan_, row, where));
+    return trail;
+  }
+
   result<void> maintain() override {
     TALLYMESH_CHECK(sender_.look_for_truncates());
-    TALLYMESH_CHECK(apply_erasures(local_, chain_, plan_));
     // A comparison needs the entries above the height that it has just chosen.
     if (const auto now = std::chrono::steady_clock::now(); now >= next_settling_) {
       next_settling_ = now + std::chrono::seconds(30);

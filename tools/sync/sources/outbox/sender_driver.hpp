@@ -33,6 +33,7 @@ private:
 
   result<void> read_entries(sending::window_read& window, const std::string& condition,
                             const sending::read_window& request);
+  result<bool> purge_erased_values(const std::vector<entry>& entries);
   result<void> check_definitions(std::span<const outbox_row> rows);
   result<void> read_turn(sending::window_read& window, const sending::read_window& request);
   result<void> sum_up(sending::split_transaction& whole);
@@ -66,6 +67,7 @@ private:
   brake brake_; ///< as it is stored
   /// By id, for operations without an outcome whose entries were already old at that time.
   std::map<std::string, std::uint64_t> first_sent_ms_;
+  bool has_reopened_ = false; ///< an erasure, perhaps of a table that the file lacks
   // Of this round:
   std::optional<end_mark> split_;            ///< its window has the parts of this mark
   std::optional<std::string> last_decision_; ///< none: nothing is stuck

@@ -1,0 +1,101 @@
+// The table tally_erasures: the orders that this copy has still to carry out or to confirm, and
+// where the row of each one is. It is restored together with the other tables, so a restored
+// database carries out all later orders again. Errors are those of the database and the
+// gateway. One thread.
+#pragma once
+
+#include "tools/sync/machines/erasure_scope.hpp"
+#include "tools/sync/survey.hpp"
+
+namespace tallymesh::tally::sync {
+
+enum class erasure_stage {
+  open,     ///< the row can be under `local_key`
+  present,  ///< it is there, with values
+  deleted,  ///< by the application, which can still insert it again
+  replaced, ///< another row has taken its key
+  lost,     ///< it is not there, but the table may have it under a key that nobody has seen
+  erased,   ///< no store has a value any more
+  kept,     ///< this copy cannot erase it, or cannot know
+};
+constexpr auto names_of(erasure_stage) {
+  return std::array{"open", "present", "deleted", "replaced", "lost", "erased", "kept"};
+}
+
+/// One order, for one local table.
+struct erased_row {
+  std::uint64_t number = 0, height = 0;
+  std::optional<std::uint64_t> position{}; ///< in its block; none if nobody waits for it
+  std::string local_table{};               ///< empty if the file has none for it
+  row_key key{};                           ///< without `hex` if the account may not see it
+  erasure_scope scope{};
+
+  erasure_stage stage = erasure_stage::open;
+  row_key local_key = key;
+  std::uint64_t last_entry = 0; ///< of the outbox: the row was followed through this one
+  std::string old_values{};     ///< when it was deleted: a digest of `erased_values`
+  std::string problem{};        ///< what a person must do, or why it is kept
+
+  bool is_whole() const { return scope.fields.empty(); }
+  bool is_open() const { return stage < erasure_stage::erased; }
+  /// For a row that has had the key at any time. An unknown one counts as covered.
+  bool covers(const std::string& identity) const;
+  /// Those of its values in a local row that must go, without blank ones.
+  value_map erased_values(const table_binding& binding, const value_map& row) const;
+};
+
+/// What the chain and the inbox say about the row. Unsent changes come after that.
+enum class whereabouts {
+  here,          ///< a local row under `local_key` is the erased one
+  deleted,       ///< the same, but it should have gone before the order
+  deleted_since, ///< the same, after the order
+  elsewhere,     ///< a local row under that key is another one
+};
+
+/// What a source knows about the row from the changes that it has not sent.
+struct row_trail {
+  enum class finding {
+    followed,
+    unsettled, ///< a change of the row has no outcome yet
+    in_doubt,  ///< the row under `local_key` can be a new one, so it must not be written
+    lost,      ///< a held row under another key can be this one
+    given_up,  ///< the same, and a person has discarded that
+  };
+  finding state = finding::followed;
+  bool has_values = true; ///< as far as its changes show
+  row_key erased_key{};   ///< if it is lost: a row that is erased for certain, by some order
+};
+
+class erased_rows {
+public:
+  /// The references must outlive it.
+  erased_rows(const plan& planned, local_database& local, chain_view& chain)
+      : plan_(planned), ours_(local.ours()), chain_(chain) {}
+
+  /// Whether erasures are to be expected in a table that sends.
+  bool can_concern_sender() const;
+  /// Adds the orders since the last call. Returns the height up to which it has had them all.
+  result<std::uint64_t> read_new_orders();
+  /// `orders`: rows of erasure.erasures.
+  result<void> add(std::span<const json::value> orders);
+  /// The application has a value for an anonymised field of the chain's row with this key. That
+  /// needs the same work as an order. Within a transaction, or outside.
+  result<void> reopen(const row_key& key);
+
+  result<std::vector<erased_row>> read(const std::string& condition);
+  result<std::vector<erased_row>> open_under(const std::set<row_key>& keys);
+  result<std::vector<erased_row>> open_in(const table_binding& binding);
+  result<void> save(const erased_row& row);
+
+  /// It can change `local_key`.
+  result<whereabouts> locate(erased_row& row, const table_binding& binding);
+
+private:
+  result<void> insert(const erased_row& order, const sync_state& state);
+
+  const plan& plan_;
+  local_database& ours_;
+  chain_view& chain_;
+};
+
+} // namespace tallymesh::tally::sync

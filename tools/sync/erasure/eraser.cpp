@@ -1,0 +1,346 @@
+#include "tools/sync/erasure/eraser.hpp"
+
+#include "tools/sync/targets/tables/row_writer.hpp"
+
+namespace tallymesh::tally::sync {
+
+namespace {
+
+using applying::local_row, applying::row_write;
+using finding = row_trail::finding;
+
+/// For the functions that return whether the values are gone.
+bool stays(erased_row& row, erasure_stage stage, std::string problem = {}) {
+  row.stage = stage;
+  row.problem = std::move(problem);
+  return false;
+}
+
+std::string request_to_application(const erased_row& row, const table_binding& binding) {
+  std::vector<std::string> columns;
+  for (const auto& name : present_names(*binding.declared, row.scope.fields))
+    if (const auto* shared = binding.column_of(name)) columns.push_back(shared->column.name);
+  return row.is_whole()
+             ? "delete it from " + binding.settings.local
+             : "set " + joined(columns) + " in " + binding.settings.local + " to NULL or ''";
+}
+
+} // namespace
+
+result<bool> eraser::advance(std::chrono::milliseconds time) {
+  using steady = std::chrono::steady_clock;
+  const auto deadline = steady::now() + time;
+  TALLYMESH_CHECK(rows_.read_new_orders());
+  TALLYMESH_TRY(auto open, rows_.read(ours_.sql().fill("is_open_erasure")));
+  if (open.empty()) return false;
+  TALLYMESH_TRY(const auto state, local_.state());
+  // Orders that wait for a person can be many, and must not delay the others.
+  std::ranges::stable_sort(open, {}, [&](const erased_row& row) {
+    return std::pair(!row.problem.empty(), row.number <= last_examined_);
+  });
+  bool has_work = false;
+  std::vector<erased_row> purged;
+  for (auto& row : open) {
+    last_examined_ = row.number;
+    const auto before = std::tuple(row.stage, row.local_key, std::exchange(row.problem, {}));
+    const auto examined = examine(row, state);
+    if (!examined && examined.error().code != errc::overloaded) return examined.error();
+    const bool is_gone = examined && *examined;
+    TALLYMESH_CHECK(purge_undo(row, plan_.of_local(row.local_table)));
+    if (is_gone || row.stage == erasure_stage::kept) TALLYMESH_CHECK(purge_records(row));
+    if (is_gone)
+      purged.push_back(row);
+    else if (!row.problem.empty() || before != std::tie(row.stage, row.local_key, row.problem))
+      TALLYMESH_CHECK(rows_.save(row));
+    has_work = has_work || row.problem.empty() || row.problem != std::get<2>(before);
+    if (steady::now() > deadline) break;
+  }
+  writer_.reset();
+  if (purged.empty()) return has_work;
+  TALLYMESH_TRY(const bool is_clean, purge_old_pages());
+  TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+    for (auto& row : purged) {
+      if (is_clean) row.stage = erasure_stage::erased;
+      row.problem = is_clean ? ""
+                             : "the write-ahead log can still have its values; end the long "
+                               "transaction that reads the database";
+      sights_.erase(row.number);
+      TALLYMESH_CHECK(rows_.save(row));
+    }
+    return {};
+  }));
+  return has_work;
+}
+
+result<bool> eraser::examine(erased_row& row, const sync_state& state) {
+  using enum erasure_stage;
+  const auto* binding = plan_.of_local(row.local_table);
+  if (binding == nullptr && !row.local_table.empty()
+      && std::ranges::count(plan_.problems, row.local_table, &problem::table) > 0)
+    return stays(row, row.stage, row.local_table + " is blocked; see `tally sync check`");
+  if (binding == nullptr || binding->rules.is_keyless) {
+    TALLYMESH_TRY(const auto trail, source_.follow(row, whereabouts::here));
+    if (trail.state == finding::unsettled) return false;
+    return binding == nullptr || stays(row, kept, "its table has no key");
+  }
+  if (binding->settings.sends() && !plan_.can_send) return false;
+  // The position of the applier is that of tally_history too.
+  const bool is_mirror = binding->settings.is_mirror();
+  if (binding->receives
+      && (state.loaded_for != plan_.load_version || number_in(state.position) < row.height
+          || (is_mirror ? state.height : state.local_height.value_or(0)) < row.height))
+    return false;
+  if (row.key.hex.empty()) // the table can have it only from the time of other rights
+    return is_mirror ? true : examine_absence(row, *binding, {});
+  if (!key_values(*binding->declared, row.key))
+    return is_mirror || stays(row, kept, "its key is of an earlier version of the table");
+  return is_mirror ? examine_mirror(row, *binding) : examine_table(row, *binding);
+}
+
+result<eraser::sight> eraser::look_at(const erased_row& row, const table_binding& binding,
+                                      local_database& local, const std::string& lock) {
+  const auto found = read_local_row(local, binding, row.local_key, lock);
+  if (!found && found.error().code != errc::refused) return found.error();
+  sight seen{row.local_key};
+  if (!found || found->state == local_row::presence::absent
+      || found->state == local_row::presence::ambiguous)
+    return seen;
+  auto values = found->values;
+  for (const auto* shared : binding.columns()) // one that does not fit its field is a value too
+    if (find(values, shared->field->name) == nullptr)
+      put(values, shared->field->name, value_list{true});
+  seen.values = row.erased_values(binding, values);
+  // A row that has only a key says something by being there.
+  if (row.is_whole() && binding.columns().size() == binding.rules.key.size())
+    seen.values = values;
+  return seen;
+}
+
+/// A mirror has the chain's row, unless that waits, or a recovery has lost blocks (R4.5).
+result<bool> eraser::examine_mirror(erased_row& row, const table_binding& binding) {
+  TALLYMESH_TRY(const auto trail, source_.follow(row, whereabouts::here));
+  if (trail.state == finding::unsettled) return false;
+  TALLYMESH_TRY(const auto seen, look_at(row, binding, local_));
+  if (!seen.values || (!row.is_whole() && seen.values->empty())) return true;
+  TALLYMESH_TRY(const auto where, rows_.locate(row, binding));
+  if (row.local_key != seen.key) return false;
+  if (where == whereabouts::elsewhere && (!plan_.keeps_lost_rows || row.scope.is_earlier_key))
+    return true;
+  return purge_table(row, binding, seen);
+}
+
+/// The row is read first. So whatever has happened to it before is among the changes that the
+/// source then shows. A log shows them only later, so there the same row must be seen twice.
+result<bool> eraser::examine_table(erased_row& row, const table_binding& binding) {
+  using enum erasure_stage;
+  const auto earlier = sights_.extract(row.number);
+  if (earlier) {
+    TALLYMESH_TRY(const bool is_unread, source_.has_unsent(earlier.mapped().position));
+    if (is_unread) sights_[row.number] = earlier.mapped();
+    if (is_unread) return false;
+  }
+  sight seen;
+  auto where = whereabouts::here;
+  row_trail trail;
+  for (int moves = 0; moves == 0 || seen.key != row.local_key; ++moves) {
+    if (moves == 3) return false;
+    TALLYMESH_TRY(seen,
+                  plan_.log.is_kafka ? sight{row.local_key} : look_at(row, binding, local_));
+    TALLYMESH_TRY(where, rows_.locate(row, binding));
+    TALLYMESH_TRY(trail, source_.follow(row, where));
+  }
+  if (trail.state == finding::unsettled || !row.is_open()) return false;
+  if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
+  if (where == whereabouts::elsewhere || row.stage == replaced || row.stage == deleted)
+    seen.values.reset();
+  const bool is_logged = binding.is_logged(row.local_key);
+  const bool may_write = (binding.settings.erases || (binding.receives && !is_logged))
+                         && trail.state != finding::in_doubt;
+  if (seen.values && !seen.values->empty() && !may_write)
+    return stays(row, present, request_to_application(row, binding));
+  if (is_logged
+      && (!earlier || earlier.mapped().key != seen.key
+          || earlier.mapped().values != seen.values)) {
+    TALLYMESH_TRY(seen.position, source_.end_position());
+    sights_[row.number] = std::move(seen);
+    return false;
+  }
+  if (seen.values && (!seen.values->empty() || (row.is_whole() && may_write)))
+    return purge_table(row, binding, seen);
+  if (seen.values) return true;
+  if (trail.state < finding::lost
+      && (where != whereabouts::here || row.stage == replaced || row.stage == deleted))
+    return true;
+  return examine_absence(row, binding, trail);
+}
+
+/// R4.9: nothing shows how the row has gone. If changes can have bypassed the capture, it may
+/// only have got another key.
+result<bool> eraser::examine_absence(erased_row& row, const table_binding& binding,
+                                     row_trail trail) {
+  using enum erasure_stage;
+  if (!trail.erased_key.empty() && !plan_.log.is_kafka) { // no other order follows that row
+    row.local_key = trail.erased_key;
+    return stays(row, open);
+  }
+  if (trail.state == finding::given_up)
+    return stays(row, kept, "a person has kept a row that may be the erased one");
+  if (trail.state == finding::lost)
+    return stays(row, lost, "it can be one of the rows that are refused as erased");
+  TALLYMESH_TRY(const auto state, local_.state());
+  const auto& table = state.table(binding.settings.local);
+  const auto& verified = table.verified;
+  if (verified.differences > 0)
+    return stays(row, lost,
+                 "it can be among the rows of " + binding.settings.local
+                     + " that differ from the chain; see `tally sync verify`");
+  if (!verified.suspicion.empty() || (!verified.comparing.empty() && verified.skipped.empty())
+      || (binding.settings.sends() && table.sending != sending_phase::live))
+    return stays(row, lost);
+  return true;
+}
+
+/// R4.8. It changes nothing unless the row still has the values that were seen.
+result<bool> eraser::purge_table(erased_row& row, const table_binding& binding,
+                                 const sight& seen) {
+  if (binding.receives) { // the applier has its own way with a row that others refer to
+    TALLYMESH_TRY(const auto inbox,
+                  ours_.select("inbox_rows_of_keys",
+                               {{"keys", ours_.sql().key_list(std::array{seen.key})}}));
+    for (const auto& waiting : inbox)
+      if (waiting["action"] == name_of(change_action::erase)
+          && waiting["status"] == name_of(inbox_status::referenced))
+        return waiting.is_true("is_emptied")
+               || stays(row, erasure_stage::present, "other rows refer to it");
+  }
+  if (!writer_) {
+    TALLYMESH_TRY(writer_, connect_());
+  }
+  replica transaction(*writer_, plan_);
+  row_write write{seen.key, row.is_whole() ? row_write::kind::erase : row_write::kind::update};
+  for (const auto& [name, content] : row.is_whole() ? value_map() : *seen.values)
+    write.values.emplace_back(name, value());
+  write.anonymised = present_names(*binding.declared, row.scope.fields);
+  applying::rows_written written;
+  const auto attempt = [&]() -> result<bool> {
+    TALLYMESH_CHECK(transaction.begin());
+    TALLYMESH_TRY(const auto now,
+                  look_at(row, binding, *writer_, writer_->sql().fill("lock_for_delete")));
+    if (now.values != seen.values) return false;
+    TALLYMESH_TRY(written, write_local_rows(transaction, plan_, {&write, 1}, 0, &binding));
+    if (!written.violations.empty()) return false;
+    TALLYMESH_CHECK(writer_->execute("commit_batch"));
+    return true;
+  };
+  for (;;) {
+    written = {};
+    const auto is_written = attempt();
+    if (is_written && *is_written) break;
+    std::ignore = writer_->run("rollback");
+    if (written.violations.empty()) return is_written;
+    const auto& found = written.violations.begin()->second;
+    if (found.cause == applying::violation::kind::locked) return false;
+    // A delete could cascade into rows that are not shared.
+    if (found.is_referenced() && write.action == row_write::kind::erase)
+      write.action = row_write::kind::clear;
+    else // the message of a constraint can quote the values
+      return stays(row, erasure_stage::present,
+                   "the database does not let us erase it; "
+                       + request_to_application(row, binding));
+  }
+  if (!written.not_cleared.empty())
+    return stays(row, erasure_stage::present,
+                 "other rows refer to it, and these columns take no other value: "
+                     + written.not_cleared.begin()->second);
+  if (!binding.is_logged(seen.key)) return true;
+  // The log brings our change, which takes the place of a held one.
+  if (!row.is_whole()) return false;
+  TALLYMESH_CHECK(
+      ours_.execute("release_erased_row", {{"key", ours_.sql().text(seen.key.to_text())}}));
+  return true;
+}
+
+/// Without a binding, nothing says which columns had the fields, so whole copies go.
+result<void> eraser::purge_undo(const erased_row& row, const table_binding* binding) {
+  const auto& sql = ours_.sql();
+  TALLYMESH_TRY(const auto copies,
+                ours_.select("copies_of_keys",
+                             {{"keys", sql.key_list(std::set{row.key, row.local_key})}}));
+  for (const auto& copy : copies) {
+    if (!row.covers(copy["row_identity"])) continue;
+    sql_arguments arguments{{"number", copy.number("number")}};
+    auto values = exact_row_in(copy["old_row"]); // a damaged copy goes as a whole
+    if (!row.is_whole() && binding != nullptr && values) {
+      if (copy["local_table"] != binding->settings.local) continue; // a child of the row
+      std::size_t removed = 0;
+      for (const auto& name :
+           binding->column_names_of(present_names(*binding->declared, row.scope.fields)))
+        removed += values->erase(name);
+      if (removed == 0) continue;
+      arguments.emplace_back("old_row", sql.text(exact_json(*values)));
+    }
+    TALLYMESH_CHECK(arguments.size() > 1 && !values->empty()
+                        ? ours_.execute("replace_copy_values", arguments)
+                        : ours_.execute("delete_copy", arguments));
+  }
+  return {};
+}
+
+/// The inbox and the accepted differences have no values, but digests of them.
+result<void> eraser::purge_records(const erased_row& row) {
+  const std::set keys{row.key, row.local_key};
+  TALLYMESH_CHECK(ours_.execute("forget_inbox_values", {{"keys", ours_.sql().key_list(keys)}}));
+  if (plan_.of_local(row.local_table) == nullptr) return {};
+  return ours_.transaction([&]() -> result<void> {
+    for (const auto& key : keys) {
+      TALLYMESH_CHECK(local_.change_table(row.local_table, table_events::row_erased{key}));
+    }
+    return {};
+  });
+}
+
+/// SQLite overwrites what we delete, but its write-ahead log has the earlier pages. False if a
+/// reader still needs them.
+result<bool> eraser::purge_old_pages() {
+  if (!plan_.reads_log()) TALLYMESH_CHECK(ours_.execute("forget_trigger_values"));
+  if (ours_.sql().fill("forget_old_pages").empty()) return true;
+  const auto done = ours_.select("forget_old_pages");
+  if (!done && done.error().code != errc::overloaded) return done.error();
+  return done && !done->at(0).is_true("busy");
+}
+
+result<void> eraser::confirm(copy_registration& copy) {
+  TALLYMESH_TRY(const auto awaited, copy.open_erasures(chain_));
+  if (!awaited.empty()) TALLYMESH_CHECK(rows_.read_new_orders());
+  TALLYMESH_TRY(const auto rows, rows_.read("true"));
+  using place = std::pair<std::uint64_t, std::uint64_t>;
+  std::map<place, std::vector<const erased_row*>> by_operation;
+  for (const auto& row : rows)
+    if (row.position) by_operation[{row.height, *row.position}].push_back(&row);
+  std::vector<erasure_result> results;
+  std::set<place> unconfirmed;
+  for (const auto& operation : awaited) {
+    const place at{operation.height, operation.position};
+    unconfirmed.insert(at);
+    const auto& orders = by_operation[at];
+    if (orders.empty()) // the file of the state is new
+      TALLYMESH_CHECK(ours_.transaction([&] { return rows_.add(operation.orders); }));
+    if (orders.empty() || std::ranges::any_of(orders, &erased_row::is_open)) continue;
+    auto& done = results.emplace_back(erasure_result{operation.height, operation.position});
+    for (const auto* order : orders)
+      if (order->stage == erasure_stage::kept)
+        done = {done.height, done.position, erasure_outcome::kept, order->problem};
+    unconfirmed.erase(at);
+  }
+  TALLYMESH_CHECK(copy.confirm(chain_, results));
+  // The orders of a block that is newer than `awaited` are all still open.
+  std::vector<std::uint64_t> finished;
+  for (const auto& row : rows)
+    if (!row.is_open() && !(row.position && unconfirmed.contains({row.height, *row.position})))
+      finished.push_back(row.number);
+  return in_parts(finished, [&](const auto& part) {
+    return ours_.execute("delete_erasures", {{"numbers", number_list(part)}});
+  });
+}
+
+} // namespace tallymesh::tally::sync

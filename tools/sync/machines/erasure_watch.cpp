@@ -1,0 +1,65 @@
+#include "tools/sync/machines/erasure_watch.hpp"
+
+namespace tallymesh::tally::sync::streaming {
+
+namespace {
+
+using state = watched_row::state;
+
+/// `is_replace`: its transaction has deleted the row, so an insert leaves the same one.
+void screen_change(logged_change& change, watched_row& row, bool is_replace) {
+  const auto* values = change.request.arguments.as<value_map>();
+  if (change.is_delete() || values == nullptr) {
+    row.now = state::deleted;
+    change.is_confirmed = change.is_confirmed || row.fields.empty(); // the chain loses no row
+    return;
+  }
+  const bool has_values = row.is_shown_by(*values);
+  const bool is_in_doubt = change.is_insert && !(is_replace && !row.fields.empty());
+  row.now = has_values ? state::present : state::cleared;
+  if (change.treatment == treatment::skip) return;
+  if (row.fields.empty() || (is_in_doubt && has_values))
+    change.is_erased = true;
+  else if (!is_in_doubt)
+    clear_fields(change, row.fields);
+}
+
+} // namespace
+
+void erasure_watch::keep_only(const std::set<std::uint64_t>& orders) {
+  std::erase_if(rows_, [&](const auto& row) { return !orders.contains(row.second.order); });
+}
+
+const watched_row* erasure_watch::find(std::uint64_t order) const {
+  for (const auto& [key, row] : rows_)
+    if (row.order == order) return &row;
+  return nullptr;
+}
+
+void erasure_watch::screen(std::span<logged_change> changes) {
+  std::set<row_key> deleted;
+  for (auto& change : rows_.empty() ? changes.first(0) : changes) {
+    if (change.begins_another) deleted.clear();
+    const bool moves = !change.old_key.empty();
+    // With a deferred key, the erased row can leave after the other one has come.
+    if (moves && !change.table->has_deferred_key) rows_.erase(change.key);
+    const auto [first, end] = rows_.equal_range(moves ? change.old_key : change.key);
+    const bool is_replace = change.is_insert && deleted.contains(change.key);
+    for (auto row = first; row != end; ++row)
+      screen_change(change, row->second, is_replace);
+    if (first != end && change.is_delete()) deleted.insert(change.key);
+    while (moves && rows_.contains(change.old_key))
+      rows_.emplace(change.key, std::move(rows_.extract(change.old_key).mapped()));
+  }
+}
+
+value_map clear_fields(logged_change& change, const field_names& fields) {
+  value_map cleared;
+  if (auto* values = change.request.arguments.as<value_map>())
+    for (auto& [name, content] : *values)
+      if (fields.contains(name) && !content.is_null())
+        cleared.emplace_back(name, std::exchange(content, value()));
+  return cleared;
+}
+
+} // namespace tallymesh::tally::sync::streaming
