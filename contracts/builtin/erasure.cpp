@@ -88,8 +88,9 @@ public:
     tx_.count(&effect_counts::erased);
     std::vector<change_place> spared;
     for (const auto& other : others) {
-      if (!held.row && other.departure >= held.last_change && asked_.rows == scope::named_row)
-        return erase_departed_row(other.created);
+      if (!held.row && other.departure >= held.last_change && asked_.rows == scope::named_row) {
+        TALLYMESH_CHECK(erase_departed_row(other.created));
+      }
       spared.push_back(other.created);
     }
     std::ranges::sort(spared);
@@ -135,6 +136,8 @@ private:
   }
 
   /// The part of a row that an erasure under its last key has left out, or would leave out.
+  /// The order for the deleted rows of the key still spares it, or a copy that lags would take
+  /// that order for the end of the row.
   result<void, refusal> erase_departed_row(change_place identity) const {
     TALLYMESH_TRY(auto all_keys, row_keys::keys_of(tx_, identity));
     const auto has_last_key = std::ranges::any_of(all_keys, &row_keys::entry::is_last);
@@ -142,11 +145,13 @@ private:
     // The row would live on, although its erasure seems to be done.
     if (!has_last_key || std::ranges::any_of(keys.reached, &row_keys::entry::is_last))
       return refuse(outcome::wrong_state, "the row has a new key; see its history");
+    if (!asked_.fields.empty())
+      return refuse(outcome::wrong_state,
+                    "the row has left this key; erase it here without fields");
     std::stable_partition(keys.reached.begin(), keys.reached.end(),
                           [&](const auto& each) { return each.key == key_; });
-    return order_keys(keys.reached, {.before = tx_.next_place(),
-                                     .fields = asked_.fields,
-                                     .omitted = std::move(keys.omitted)});
+    return order_keys(keys.reached,
+                      {.before = tx_.next_place(), .omitted = std::move(keys.omitted)});
   }
 
   result<divided_keys, refusal> divide(std::vector<row_keys::entry> all_keys) const {

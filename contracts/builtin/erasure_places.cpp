@@ -131,7 +131,11 @@ void place_list::add_order(const tallymesh::erasure& order,
     else
       add({place_kind::node, node, place_state::waiting});
   }
-  if (!order.spared.empty())
+  // If a former owner erases its part of a row, that row has an order of its own.
+  if (order.is_earlier_key && order.identity) ordered_rows_.emplace(order.key, *order.identity);
+  if (std::ranges::any_of(order.spared, [&](change_place row) {
+        return !ordered_rows_.contains({order.key, row});
+      }))
     add({place_kind::spared_rows, order.table, place_state::excepted,
          "rows that have left this key for another one keep their history under it"});
   for (const auto& omitted : order.omitted)

@@ -6,6 +6,7 @@
 #include "messages/results/erasure.hpp"
 
 #include <map>
+#include <set>
 #include <span>
 
 namespace tallymesh::contracts::erasure {
@@ -70,6 +71,7 @@ private:
   void add(const place& added);
 
   std::map<std::pair<place_kind, std::string>, place> places_;
+  std::set<std::pair<bytes, change_place>> ordered_rows_; ///< earlier keys, with the identity
 };
 
 /// "hq" for a node, and "database sd/erp" or "former member east" for others.

@@ -249,10 +249,13 @@ BOOST_AUTO_TEST_CASE(an_erasure_leaves_the_history_under_another_owner_and_says_
 }
 
 BOOST_AUTO_TEST_CASE(the_former_owner_of_a_row_erases_its_own_part) {
-  apply({step("store", "cards", R"("row":{"site":"h","name":"a"})"),
+  apply({step("store", "cards", R"("row":{"site":"h","name":"SECRET"})"),
+         step("delete", "cards", R"("key":["h"])"),
+         step("store", "cards", R"("row":{"site":"h","name":"a"})"),
          step("rekey", "cards", R"("key":["h"],"row":{"site":"c","name":"b"})"),
          step("erase", "cards", R"("key":["h"],"reason":"asked")")});
   BOOST_TEST(history("c", "", "crm.cards") == "+h? -h? +cb");
+  BOOST_TEST(history("h", "", "crm.cards") == "+h? -h? +h? -h?");
   BOOST_TEST(has(events(), R"("earlier_key":["h"])"));
   BOOST_TEST(has(events(), R"("omitted":[{"owner":"c","count":1}])"));
   check_that_the_tables_tell_what_is_erased();
