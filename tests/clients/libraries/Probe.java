@@ -96,7 +96,7 @@ public final class Probe {
 
   private static Row described(Change change) {
     return Row.of("key", change.key(), "height", change.height(), "time", change.time(), "operation_id", change.operationId(), "author", change.author(),
-        "action", change.action(), "before", change.before().orElse(null), "after", change.after().orElse(null), "erased", change.erased(),
+        "action", change.action(), "before", change.before().orElse(null), "after", change.after().orElse(null), "erased", change.erased(), "anonymises", change.anonymises(),
         "migration", change.migration().map(each -> Row.of("contract", each.contract(), "version", each.version(), "proposal", each.proposal())).orElse(null),
         "old_key", change.oldKey().orElse(null), "new_key", change.newKey().orElse(null));
   }

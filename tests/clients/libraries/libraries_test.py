@@ -388,7 +388,7 @@ class Faults(WithProbe):
         self.connect(node := self.gateway(history("a", migrated, {"old_key": ["2"]}), history("b"),
                                           history(None, {"key": ["2"], "new_key": ["1"], "action": "delete", "after": None, "erased": True})))
         plain = {"key": [1], "height": 5, "time": "2026-11-05T08:30:00.123Z", "operation_id": ID, "author": "li-na@hq", "action": "store",
-                 "before": None, "after": {"id": 1}, "erased": False, "migration": None, "old_key": None, "new_key": None}
+                 "before": None, "after": {"id": 1}, "erased": False, "migration": None, "old_key": None, "new_key": None, "anonymises": False}
         self.assertEqual(self.ask("history", table="shop.samples", key=[1]), [
             {**plain, "migration": migration, "before": {"id": 1, "count": "007"}, "after": {"id": 1, "count": 7}}, {**plain, "old_key": [2]},
             {**plain, "key": [2], "new_key": [1], "action": "delete", "after": None, "erased": True}])
