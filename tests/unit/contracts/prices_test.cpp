@@ -282,9 +282,9 @@ void add_rows(priced_mesh& mesh, examples& all) {
   std::string tables = "shop.items";
   for (int i = 0; i < 2000; ++i)
     tables += " shop.table" + std::to_string(i);
-  const auto copy = make_row(
-      {{"name", "erp"}, {"account", "admin"}, {"kind", "database"}, {"contracts", "shop"}});
-  const auto start = make_row({{"name", "erp"}, {"instance", "1"}, {"tables", tables}});
+  const fields copy{
+      {"name", "erp"}, {"account", "admin"}, {"kind", "database"}, {"contracts", "shop"}};
+  const fields start{{"name", "erp"}, {"instance", "1"}, {"tables", tables}};
   mesh.act(0, "erasure.register_copy", copy);
   mesh.act(0, "erasure.start_copy", start);
   add(all, "erasure.register_copy", copy);
