@@ -11,7 +11,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   std::ignore = api::parse<files::manifest>(text);
   std::ignore = files::gunzip({data, size}, 100'000);
   TALLYMESH_INVARIANT(files::gunzip(files::gzip(text), size).value() == text);
-  const files::erasures erased{.keys = {{R"({"id":1)", {5, 2}}}, .changes = {{7, 0}}};
+  const files::erasures erased{{R"({"id":1)", {{{5, 2}, {}}}},
+                               {R"({"id":2)", {{{7, 0}, {"3-0", true}}}}};
   const auto kept = files::without_erased(text, erased);
   if (!kept) return 0;
   TALLYMESH_INVARIANT(std::ranges::count(*kept, '\n') == std::ranges::count(text, '\n'));
