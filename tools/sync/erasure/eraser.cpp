@@ -160,7 +160,10 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   const bool may_write = (binding.settings.erases || (binding.receives && !is_logged))
                          && trail.state != finding::in_doubt;
   if (seen.values && !seen.values->empty() && !may_write)
-    return stays(row, present, request_to_application(row, binding));
+    return stays(row, present,
+                 trail.state == finding::in_doubt
+                     ? "the row with this key can be a new one; first resolve what is refused"
+                     : request_to_application(row, binding));
   if (is_logged
       && (!earlier || earlier.mapped().key != seen.key
           || earlier.mapped().values != seen.values)) {
