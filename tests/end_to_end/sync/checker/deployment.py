@@ -65,6 +65,10 @@ class Mesh:
     def rows(self, table):
         return [each['row'] for each in json.loads(self._request(f'/v1/tables/{table}/rows?limit=1000'))['rows']]
 
+    def changes(self, table):
+        """As the text of the answer."""
+        return self._request(f'/v1/tables/{table}/changes?limit=1000').decode()
+
     def version_of(self, contract):
         return json.loads(self._request(f'/v1/contracts/{contract}'))['version']
 

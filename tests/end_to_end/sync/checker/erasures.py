@@ -249,7 +249,7 @@ class Erasures:
         self.await_rows(scenario.sites)
         covered = {customer for order in self.orders for customer in order.customers}
         others = {mark for customer in self.customers if customer not in covered and not customer.is_excused for mark in customer.marks}
-        history = self.mesh.tally('sql', 'select * from history(shop.customers)', '-o', 'csv').stdout
+        history = self.mesh.changes('shop.customers')
         if lost := [mark for mark in others if mark not in history]:
             raise Violation(Violation.UNTOUCHED, f'the history on the chain lacks {lost[0]}, which no order covers')
         for site in scenario.sites:

@@ -42,9 +42,9 @@ class Story:
             stopped.append(self.writer)
             self._stop(self.writer)
             self._take(*self._choose(self.new_phone, *local_steps))
-            # A running process could confirm between these two, and then the insert is new data. The log has no old values,
-            # so there the insert waits for a person, as after a gap.
-            local_steps += [self.delete_and_insert] * (has_gap or scenario.plan.source != 'log')
+            # A running process could confirm between these two, and then the insert is new data. From the log or Kafka,
+            # the insert waits for a person, as after a gap.
+            local_steps += [self.delete_and_insert] * (has_gap or not scenario.plan.keeps_rows)
         order = erasures.order(key, covered, self.anonymise, spares_a_row)
         self._take(*self._choose(self.new_version, self.version_without_right, limit=1))
         if self.writer in stopped or self.writer is scenario.source and scenario.plan.application_erases:
@@ -89,10 +89,10 @@ class Story:
             site.terminate()
 
     def _lose_track(self):
-        has_left_log, self.customer.is_renewed = self.customer.is_renewed and self.scenario.plan.source == 'log', True
+        was_inserted_again, self.customer.is_renewed = self.customer.is_renewed, True
         self.scenario.may_need_person = self.erasures.has_lost_row = True
-        if has_left_log and self.random.random() < 0.5:
-            return  # the delete and the insert are enough
+        if was_inserted_again and self.random.random() < 0.5:
+            return  # the source has lost track without a gap
         if self.scenario.plan.source == 'log' and self.random.random() < 0.7:
             self.scenario.note('the slot is dropped')
             self.writer.database.drop_slots()
