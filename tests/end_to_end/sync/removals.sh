@@ -292,7 +292,7 @@ a_customer_with_an_invoice_is_anonymised() {
   at_partner our_tables_lack SECRET
   once_any
   soon certificate_says waiting '{"hq/sync": "waiting"}' # erp only sends, and its application has not erased yet
-  db "update people set name = '', phone = concat('***000000000000000', id), mail = null"
+  db "update people set name = '', phone = case id when 1 then '***0000000000000001' else '***0000000000000002' end, mail = null"
   once_any
   soon certificate_says complete '{"hq/sync": "erased", "hq/partner": "erased"}'
   ! search_data -q SECRET "$mesh/hq/data" || fail 'the node still has the values'
@@ -331,7 +331,7 @@ an_accepted_difference_leaves_no_digest_of_anonymised_values() {
   share_a_secret
   db "insert into items values (2, 'other', 1, 5)"
   once
-  bypass_capture 'update items set quantity = 7'
+  miss_change 'update items set quantity = 7'
   once 1
   on 0 verify --accept
   db_gives "select length(accepted) - length(replace(accepted, ':', '')) from tally_tables" 2
@@ -467,7 +467,7 @@ a_table_that_only_sends_can_let_us_erase() {
 scenario a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed sqlite
 a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed() {
   send_secrets
-  bypass_capture 'update items set id = 11 where id = 1'
+  miss_change 'update items set id = 11 where id = 1'
   anonymise trade.items 1 name
   once 1
   on 2 verify --repair-from local --yes
@@ -765,7 +765,7 @@ scenario a_repair_deletes_no_more_rows_than_were_confirmed postgresql
 a_repair_deletes_no_more_rows_than_were_confirmed() {
   create_items
   share_items 3
-  bypass_capture "delete from items where id = 1; update items set name = 'mine'"
+  miss_change "delete from items where id = 1; update items set name = 'mine'"
   once 1
   mkfifo reply
   answer_from_input verify --repair-from local < reply &

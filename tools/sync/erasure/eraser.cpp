@@ -48,6 +48,9 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
     const bool is_gone = examined && *examined;
     TALLYMESH_CHECK(purge_undo(row, plan_.of_local(row.local_table)));
     if (is_gone || row.stage == erasure_stage::kept) TALLYMESH_CHECK(purge_records(row));
+    if ((is_gone || !row.is_open())
+        && !std::exchange(row.old_values, {}).empty()) // it would confirm a guess
+      TALLYMESH_CHECK(rows_.save(row));
     if (is_gone)
       purged.push_back(row);
     else if (!row.problem.empty() || before != std::tie(row.stage, row.local_key, row.problem))
@@ -267,7 +270,8 @@ result<void> eraser::purge_undo(const erased_row& row, const table_binding* bind
                 ours_.select("copies_of_keys",
                              {{"keys", sql.key_list(std::set{row.key, row.local_key})}}));
   for (const auto& copy : copies) {
-    if (!row.covers(copy["row_identity"])) continue;
+    TALLYMESH_TRY(const bool is_covered, covers(chain_, row, copy["row_identity"]));
+    if (!is_covered) continue;
     sql_arguments arguments{{"number", copy.number("number")}};
     auto values = exact_row_in(copy["old_row"]); // a damaged copy goes as a whole
     if (!row.is_whole() && binding != nullptr && values) {
