@@ -24,7 +24,8 @@ public:
         connect_(std::move(connect)), rows_(planned, local, chain) {}
 
   /// Looks at the open orders, as far as `time` allows; the next call goes on with the others.
-  /// Returns whether one has moved on, or waits only for the sender, the applier or a comparison.
+  /// Returns whether one has moved on, or waits only for the sender, the applier or a
+  /// comparison.
   result<bool> advance(std::chrono::milliseconds time);
   /// Tells the chain of the erasures whose orders are all carried out, and forgets them.
   result<void> confirm(copy_registration& copy);

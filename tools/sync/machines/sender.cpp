@@ -633,7 +633,7 @@ void sender::explain(outcome failure, const std::map<row_key, chain_row>& on_cha
   bool has_anonymised_values = false;
   for (const auto* change : failure.entries)
     if (const auto row = on_chain.find(expected_key(*change));
-        row != on_chain.end() && change->attempts < max_attempts
+        row != on_chain.end() && (change->attempts + 1) % max_attempts != 0
         && has_any_of(*change, row->second.anonymised)) {
       round_.unsaved.anonymised.insert(row->first);
       has_anonymised_values = true;

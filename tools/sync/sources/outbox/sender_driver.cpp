@@ -112,8 +112,11 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
 result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entries) {
   anonymised_.clear();
   erased_rows orders(plan_, local_, chain_);
-  if (!orders.can_concern_sender() && !has_reopened_) return false;
+  if (!orders.can_concern_sender() && refused_rows_.empty()) return false;
   TALLYMESH_CHECK(orders.read_new_orders());
+  for (const auto& key : refused_rows_) {
+    TALLYMESH_CHECK(orders.reopen(key));
+  }
   std::set<row_key> keys;
   for (const auto& change : entries)
     each_key(change, [&](const row_key& key) { keys.insert(key); });
@@ -130,6 +133,7 @@ result<bool> sender_driver::purge_erased_values(const std::vector<entry>& entrie
         && row.stage != erasure_stage::replaced)
       anonymised_[row.local_key].merge(present_names(*binding->declared, row.scope.fields));
   }
+  if (!has_changed) refused_rows_.clear();
   return has_changed;
 }
 
@@ -611,10 +615,7 @@ result<sending::receipt> sender_driver::receipt_in(api::result_line response,
 /// neither stuck nor in its window when it looked, or would hold entries that nothing releases
 /// again. So it stores nothing, and ends. That is safe wherever a failure would be.
 sender_driver::answer sender_driver::carry_out(const sending::persist& request) {
-  for (const auto& key : request.anonymised) {
-    has_reopened_ = true;
-    TALLYMESH_CHECK(erased_rows(plan_, local_, chain_).reopen(key));
-  }
+  refused_rows_.insert(request.anonymised.begin(), request.anonymised.end());
   TALLYMESH_CHECK(local_.transaction([&]() -> result<void> {
     if (last_decision_) {
       TALLYMESH_TRY(const auto now, local_.select("lock_last_decision"));

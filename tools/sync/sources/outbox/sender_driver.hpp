@@ -67,7 +67,7 @@ private:
   brake brake_; ///< as it is stored
   /// By id, for operations without an outcome whose entries were already old at that time.
   std::map<std::string, std::uint64_t> first_sent_ms_;
-  bool has_reopened_ = false; ///< an erasure, perhaps of a table that the file lacks
+  std::set<row_key> refused_rows_; ///< see persist::anonymised; until the next round
   // Of this round:
   std::map<row_key, field_names> anonymised_; ///< the local row can still have these values
   std::optional<end_mark> split_;             ///< its window has the parts of this mark
