@@ -230,6 +230,7 @@ def attacks_on(victim):
         "getReceipt": get(FILTERED, done + author),
         "traceOperation": get(FILTERED, f"{done}/trace{author}&calls=true"),
         "proveOperation": get(DENIED | FILTERED | {503}, f"{done}/proof{author}"),
+        "getErasure": get(DENIED, f"{done}/erasure{author}"),
         "proveOwnOperations": [(DENIED, "POST", "/v1/proofs", {"ids": [receipt["id"]]})],
         "listRows": get(FILTERED | DENIED, f"{table}/rows?owner={party}", *(f"/v1/tables/{each['table']}/rows?limit=1000" for each in victim.admin.get("/v1/tables"))),
         "getRow": get(DENIED, row) + get(FILTERED, card),

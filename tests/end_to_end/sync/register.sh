@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154
+# shellcheck shell=bash disable=SC2154,SC2034 # `run` sets these variables, and the helpers of removals.sh read `erasure`
 # The register of copies, and what certificates say about them.
 
 # erase_item KEY: sets `erasure`.
