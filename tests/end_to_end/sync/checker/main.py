@@ -63,7 +63,8 @@ def choose_plan(seed, options):
                     options.writers or draw.choice([1, 2, 2]), [])
         if plan.writers == 2 and (plan.keeps_rows or plan.targets[0] not in PRODUCTS):
             continue
-        possible = {name: trouble for name, trouble in TROUBLES.items() if trouble.applies(plan) and name not in options.without}
+        possible = {name: trouble for name, trouble in TROUBLES.items() if trouble.applies(plan) and name not in options.without
+                    and (options.erasing or options.troubles or not trouble.erases)}
         names = options.troubles or draw.choices(list(possible), [trouble.weight for trouble in possible.values()], k=draw.randint(2, 4))
         if not set(names) <= {*possible, 'none'}:
             continue
@@ -96,7 +97,7 @@ def parse_options():
     parser.add_argument('--writers', type=int, choices=[1, 2], help='the second one is the first target')
     parser.add_argument('--troubles', type=list_of([*TROUBLES, 'none']), help='exactly these, in this order')
     parser.add_argument('--without', type=list_of(TROUBLES), default=[], help='none of these troubles')
-    parser.add_argument('--erasing', action='store_true', help='each seed has a trouble that erases')
+    parser.add_argument('--erasing', action='store_true', help='each seed has a trouble that erases; otherwise none has, unless it is named')
     parser.add_argument('--eraser', choices=ERASERS, help="who erases in the source's database; behind Kafka always the application")
     parser.add_argument('--exports', type=list_of([*EXPORTS, 'none']), help=f'further copies of what is erased, among {",".join(EXPORTS)}')
     parser.add_argument('--patience', type=float, default=90, help='seconds after which a wait counts as endless (default: 90)')
