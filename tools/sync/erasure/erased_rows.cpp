@@ -115,10 +115,11 @@ result<std::uint64_t> erased_rows::read_new_orders() {
     TALLYMESH_CHECK(
         chain_.node.each_row("erasure.erasures", {{"height.gt", through}}, add_order));
     if (orders.empty()) return through;
-    TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+    const auto store = [&]() -> result<void> {
       TALLYMESH_CHECK(add(orders));
       return ours_.set_state({{state_key::erased_through, std::to_string(through)}});
-    }));
+    };
+    TALLYMESH_CHECK(ours_.transaction(store));
     if (orders.size() < max_orders) return through;
   }
 }

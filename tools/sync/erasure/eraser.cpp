@@ -61,7 +61,7 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
   writer_.reset();
   if (purged.empty()) return has_work;
   TALLYMESH_TRY(const bool is_clean, purge_old_pages());
-  TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+  const auto save_purged = [&]() -> result<void> {
     for (auto& row : purged) {
       if (is_clean) row.stage = erasure_stage::erased;
       row.problem = is_clean ? ""
@@ -71,7 +71,8 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
       TALLYMESH_CHECK(rows_.save(row));
     }
     return {};
-  }));
+  };
+  TALLYMESH_CHECK(ours_.transaction(save_purged));
   return has_work;
 }
 

@@ -334,11 +334,12 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
       row.status = entry_status::waiting;
       row.reason = row.detail = {};
     }
-    TALLYMESH_CHECK(ours_.transaction([&]() -> result<void> {
+    const auto replace_row = [&]() -> result<void> {
       TALLYMESH_CHECK(
           ours_.execute("delete_held_rows", {{"keys", sql.key_list(std::array{key})}}));
       return insert({{key, row}}, "kept", std::max(order.height, held_at));
-    }));
+    };
+    TALLYMESH_CHECK(ours_.transaction(replace_row));
   }
   return {};
 }

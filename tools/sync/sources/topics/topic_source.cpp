@@ -330,24 +330,24 @@ private:
     const auto table = table_of_[partition];
     const auto stream = blocked_stream_of(plan_, partitions_[partition]);
     passed_[streams_[partition]] = reached.to_text();
-    auto start = unheld;
-    start.open_offsets = 0;
+    auto resumed = unheld;
+    resumed.open_offsets = 0;
     if (bindings_[table]->is_blocked) {
-      passed_[stream] = start.to_text();
+      passed_[stream] = resumed.to_text();
       return std::nullopt;
     }
     passed_[stream] = not_blocked;
     unblocked_.insert(table);
-    if (start.next_offset < first_offset) {
+    if (resumed.next_offset < first_offset) {
       observed(table).rows = coverage::some_rows;
       TALLYMESH_CHECK(suspect(table, "Kafka has deleted records of "
                                          + partitions_[partition].to_text()
                                          + " while it was blocked"));
-      start.next_offset = first_offset;
+      resumed.next_offset = first_offset;
     }
-    start.joined_ms =
-        std::max(start.joined_ms, reached.written_ms); // their markers have passed
-    return start.next_offset < reached.next_offset ? std::optional(start) : std::nullopt;
+    resumed.joined_ms =
+        std::max(resumed.joined_ms, reached.written_ms); // their markers have passed
+    return resumed.next_offset < reached.next_offset ? std::optional(resumed) : std::nullopt;
   }
 
   /// `has_moved`: the offsets on the chain are those of another cluster.
