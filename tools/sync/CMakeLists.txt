@@ -65,7 +65,6 @@ add_library(tallymesh_sync STATIC
   chain_reports.cpp
   copy_registration.cpp
   erasure/erased_rows.cpp
-  erasure/eraser.cpp
   feed.cpp
   local_database.cpp
   operation_text.cpp
@@ -117,6 +116,7 @@ add_library(tallymesh_sync_sources STATIC
   sources/topics/positions.cpp
   sources/topics/topic_source.cpp
   verification/column_identity.cpp
+  verification/eraser.cpp
   verification/repair.cpp
   verification/verification.cpp
 )

@@ -51,7 +51,8 @@ a_captured_table_is_never_written() {
   delete items 2
   erase items 3
   put marks '{"id":"last","counter":1}'
-  once
+  once 1
+  status_says 'delete it from items'
   db_gives 'select id from marks' last
   db_gives 'select id, name from items order by id' '1|item' '2|item' '3|item'
 }

@@ -603,7 +603,8 @@ a_repair_of_several_tables_is_one_transaction() {
   init 0 --both-ways items=trade.items --both-ways orders=trade.orders
   once
   db "$(db "select name from sqlite_master where type = 'trigger'" | sed 's/.*/drop trigger &;/')
-    insert into items (id) values (1); insert into orders (id, amount) values ('a', 1000)"
+    insert into items (id) values (1); insert into orders (id, amount) values ('a', 1000);
+    $(db "select sql || ';' from sqlite_master where type = 'trigger'")"
   once 1
   on 1 verify --repair-from local
   once 1 # the order is refused

@@ -7,7 +7,6 @@
 #include "tools/sync/commands/screens.hpp"
 #include "tools/sync/commands/supervision.hpp"
 #include "tools/sync/commands/trial.hpp"
-#include "tools/sync/erasure/eraser.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
 #include "tools/sync/targets/files/exporter.hpp"
@@ -16,6 +15,7 @@
 #include "tools/sync/targets/tables/mirror_writer.hpp"
 #include "tools/sync/targets/topics/publisher.hpp"
 #include "tools/sync/verification/column_identity.hpp"
+#include "tools/sync/verification/eraser.hpp"
 #include "tools/sync/verification/verification.hpp"
 
 #include <atomic>

@@ -61,6 +61,7 @@ drop table if exists {tally_outbox};
 drop table if exists {tally_held};
 drop table if exists {tally_inbox};
 drop table if exists {tally_undo};
+drop table if exists {tally_erasures};
 drop table if exists {tally_history};
 drop table if exists {tally_columns};
 drop table if exists {tally_tables};

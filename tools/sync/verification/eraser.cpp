@@ -1,4 +1,4 @@
-#include "tools/sync/erasure/eraser.hpp"
+#include "tools/sync/verification/eraser.hpp"
 
 #include "tools/sync/targets/tables/row_writer.hpp"
 
