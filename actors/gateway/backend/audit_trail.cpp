@@ -57,8 +57,10 @@ void add_with_keys(std::vector<api::audit_entry>& entries, api::audit_entry entr
   }
 }
 
-/// Programs poll the public tables of nodes, accounts and contracts, and ask for new erasures.
+/// Programs poll the public tables of nodes, accounts, contracts and copies, and ask for new
+/// erasures.
 bool is_routine_poll(std::string_view table, std::uint64_t rows) {
+  if (table == "erasure.copies") return true;
   return table.starts_with("mesh.") ? table != "mesh.misfits"
                                     : table == "erasure.erasures" && rows == 0;
 }

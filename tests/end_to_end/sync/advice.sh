@@ -386,6 +386,20 @@ the_advice_ends_failed_preconditions_of_mappings() {
   chain_gives 'select what from app.events' a
 }
 
+scenario the_advice_ends_failed_preconditions_of_personal_fields postgresql
+the_advice_ends_failed_preconditions_of_personal_fields() {
+  propose_app 'people = { key = { "id" }, personal = { "badge" }, read = all, store = all, fields = { id = int64, badge = int64 } }'
+  db 'create table people (id int primary key, badge int not null unique); insert into people values (1, 7)'
+  lines '[fields]' 'id = "id"' 'badge = { value = "1" }' > people.toml
+  init 1 --both-ways people=app.people --map people=people.toml
+  status_says 'is personal, so it cannot have a constant' 'correct the mapping'
+  sed -i 's/^badge = .*/badge = "badge"/' people.toml
+  status_says 'is personal, unique and NOT NULL' 'let it take NULL'
+  db 'alter table people alter badge drop not null'
+  once
+  chain_gives 'select badge from app.people' 7
+}
+
 scenario the_advice_ends_failed_preconditions_of_rights sqlite
 the_advice_ends_failed_preconditions_of_rights() {
   local fields='key = { "id" }, fields = { id = int64 }' name

@@ -179,7 +179,7 @@ repeats_are_proven_by_records_in_kafka() {
 
 scenario repeats_after_a_fail_over_bring_no_erased_row_back sqlite
 repeats_after_a_fail_over_bring_no_erased_row_back() {
-  share_topic 1
+  share_topic 1 --erasers hq
   changes() { gtid=a:1 commit_ms=100 emit c 2 "$(named erased)" && gtid=a:2 commit_ms=100 emit c 4 "$(named kept)"; }
   changes
   once
