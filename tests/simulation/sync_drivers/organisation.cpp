@@ -1,9 +1,9 @@
 #include "tests/simulation/sync_drivers/organisation.hpp"
 
-#include "tools/sync/erasure/eraser.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/outbox/outbox_source.hpp"
 #include "tools/sync/targets/tables/comparison.hpp"
+#include "tools/sync/verification/eraser.hpp"
 
 #include <boost/test/unit_test.hpp>
 #include <sqlite3.h>

@@ -24,7 +24,7 @@ struct doubt {
   /// Whether the unsent changes can have been captured under other names than the present ones.
   enum class scope { table, captured_changes } concerns = scope::table;
 };
-using finding = result<std::optional<doubt>>;
+using examination = result<std::optional<doubt>>;
 
 /// A field with a digest of its value, so that memory does not depend on the size of rows.
 using field_value = std::pair<std::string_view, digest>;
@@ -41,7 +41,7 @@ public:
                   chain_view& chain, const std::function<bool(std::uint64_t)>& report)
       : binding_(binding), state_(state), local_(local), chain_(chain), report_(report) {}
 
-  finding run(const plan& planned) {
+  examination run(const plan& planned) {
     if (!binding_.rules.may_read) return cannot_tell("this account may not read the chain");
     if (binding_.rules.is_keyless) return compare_rows(planned);
     const auto read = [&]() -> result<void> {
@@ -68,7 +68,7 @@ private:
   }
 
   /// Rows without a key cannot be looked up.
-  finding compare_rows(const plan& planned) {
+  examination compare_rows(const plan& planned) {
     if (binding_.sends_by_log) return cannot_tell("it has no key");
     TALLYMESH_TRY(const auto compared,
                   compare(binding_, planned, local_, chain_, {.report = report_}));
@@ -156,7 +156,7 @@ private:
     });
   }
 
-  finding examine(const row_key& key, row_evidence& row) {
+  examination examine(const row_key& key, row_evidence& row) {
     if (!report_(++examined_rows_)) return make_error(errc::expired, "stopped by a signal");
     const auto find_unwritten = [&] {
       return std::ranges::find_if(row.seen, [&](const field_value& found) {
