@@ -61,7 +61,7 @@ struct erase_event {
   /// The identities of rows that have left `key` for another one. They are not erased
   std::optional<std::vector<std::string>> spared;
   /// Only these fields must go, because the row stays without them. A change with `anonymises`
-  /// follows, unless the row now belongs to another owner
+  /// follows
   std::optional<std::vector<std::string>> anonymised;
   /// Keys of the row that are left out, because the author may not erase under their owner
   std::optional<std::vector<omitted_keys>> omitted;

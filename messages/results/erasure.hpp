@@ -31,7 +31,7 @@ struct erasure_reach {
   bool is_earlier_key = false;
   std::vector<change_place> spared = {};  ///< rows that have left the key; ascending
   std::vector<std::string> fields = {};   ///< the row stays without these; none: it goes
-  std::vector<omitted_keys> omitted = {}; ///< only in the first order of an erasure
+  std::vector<omitted_keys> omitted = {}; ///< only in the first order for a row
 
   /// For the change of the order's key at `place`, which belongs to the row `created`.
   bool covers(change_place place, change_place created) const;
