@@ -28,8 +28,7 @@ std::string request_to_application(const erased_row& row, const table_binding& b
 } // namespace
 
 result<bool> eraser::advance(std::chrono::milliseconds time) {
-  using steady = std::chrono::steady_clock;
-  const auto deadline = steady::now() + time;
+  const auto deadline = std::chrono::steady_clock::now() + time;
   TALLYMESH_CHECK(rows_.read_new_orders());
   TALLYMESH_TRY(auto open, rows_.read(ours_.sql().fill("is_open_erasure")));
   if (open.empty()) return false;
@@ -56,7 +55,7 @@ result<bool> eraser::advance(std::chrono::milliseconds time) {
     else if (!row.problem.empty() || before != std::tie(row.stage, row.local_key, row.problem))
       TALLYMESH_CHECK(rows_.save(row));
     has_work = has_work || row.problem.empty() || row.problem != std::get<2>(before);
-    if (steady::now() > deadline) break;
+    if (std::chrono::steady_clock::now() > deadline) break;
   }
   writer_.reset();
   if (purged.empty()) return has_work;
