@@ -47,24 +47,24 @@ public:
         bindings_.push_back(&binding);
   }
 
-  result<std::size_t> open(const start& from) override {
+  result<std::size_t> open(const start& known_start) override {
     TALLYMESH_CHECK(list_partitions());
     TALLYMESH_TRY(const auto cluster_id, catalog_.brokers().id());
     const auto cluster = derived_name(cluster_id).substr(6);
-    TALLYMESH_TRY(on_chain_, progress_in(from.on_chain, plan_, partitions_));
+    TALLYMESH_TRY(on_chain_, progress_in(known_start.on_chain, plan_, partitions_));
     TALLYMESH_TRY(const auto state, local_.state());
-    const auto known = from.on_chain.find(streaming::main_stream);
-    const bool has_sent = known != from.on_chain.end();
+    const auto known = known_start.on_chain.find(streaming::main_stream);
+    const bool has_sent = known != known_start.on_chain.end();
     const bool has_moved = has_sent && known->second != cluster;
     if (has_moved && state.promoted_at != known->second)
       return make_error(errc::bad_config,
                         "the chain has got these topics from another cluster of Kafka, so "
                         "nothing is sent. If this one replaces it, run `tally sync promote "
                             + file_.path + "`");
-    has_lost_rows_ = from.has_lost_rows;
-    lost_since_ = from.lost_since;
-    TALLYMESH_TRY(auto earlier, from.before_lost_rows && !has_moved
-                                    ? progress_to_replay(*from.before_lost_rows)
+    has_lost_rows_ = known_start.has_lost_rows;
+    lost_since_ = known_start.lost_since;
+    TALLYMESH_TRY(auto earlier, known_start.before_lost_rows && !has_moved
+                                    ? progress_to_replay(*known_start.before_lost_rows)
                                     : progress_list());
     const bool is_in_doubt =
         (has_lost_rows_ && earlier.empty()) || (has_sent && !state.has_read_log);
@@ -78,7 +78,7 @@ public:
         local_.set_state({{state_key::has_read_log, "yes"},
                           {state_key::promoted_at, has_moved ? known->second : ""}}));
     if (!has_sent || has_moved) passed_[streaming::main_stream] = cluster;
-    TALLYMESH_CHECK(start_reading(from, has_moved, earlier));
+    TALLYMESH_CHECK(start_reading(known_start, has_moved, earlier));
     TALLYMESH_CHECK(look_for_partitions());
     const auto is_blocked_stream = [&](const kafka::partition_name& partition) {
       return passed_.contains(blocked_stream_of(plan_, partition));
@@ -351,7 +351,7 @@ private:
   }
 
   /// `has_moved`: the offsets on the chain are those of another cluster.
-  result<void> start_reading(const start& from, bool has_moved,
+  result<void> start_reading(const start& known_start, bool has_moved,
                              const progress_list& to_replay) {
     TALLYMESH_TRY(auto offsets, catalog_.brokers().first_offsets(partitions_));
     const auto now_ms = static_cast<std::uint64_t>(wall_clock_ms());
@@ -376,7 +376,8 @@ private:
       has_gap = has_gap || !gap.empty();
       if (!gap.empty() && offsets[i] < ends_[i]) after_gaps_.emplace(i, offsets[i]);
       starts.push_back({table_of_[i], progress});
-      auto& since = blocked.emplace_back(blocked_since(from.on_chain, plan_, partitions_[i]));
+      auto& since =
+          blocked.emplace_back(blocked_since(known_start.on_chain, plan_, partitions_[i]));
       const bool is_blocked =
           table_of_[i] != merger::markers && bindings_[table_of_[i]]->is_blocked;
       if (since ? !gap.empty() : is_blocked) since = progress;
@@ -404,8 +405,9 @@ private:
     needs_start_ = has_passed_tables_ = !passed_.empty();
     is_replaying_ = !replay_ends_.empty();
     // The rest of an open transaction may never come.
-    ends_transaction_ = !is_replaying_ && !is_in_transaction_
-                        && (from.is_in_transaction || has_lost_rows_ || !unblocked_.empty());
+    ends_transaction_ =
+        !is_replaying_ && !is_in_transaction_
+        && (known_start.is_in_transaction || has_lost_rows_ || !unblocked_.empty());
     is_in_transaction_ = is_in_transaction_ || is_replaying_ || ends_transaction_;
     std::vector<std::string> collections;
     for (const auto* binding : bindings_) {
