@@ -320,13 +320,15 @@ result<void> remove_log(settings file) {
   poll_until(30s, poll_interval, [&] { return (removed = remove()).has_value(); });
   if (!removed || !file.has_state_file()) return removed;
   TALLYMESH_CHECK(both.chain.refresh());
-  // The database goes on as another copy, which has its state in it.
-  TALLYMESH_TRY(const auto copy, copy_registration::find(file, both.chain, state.instance));
+  // The database goes on as another copy, which has its state in it. But that one answers only
+  // for later erasures.
+  TALLYMESH_TRY(auto copy, copy_registration::find(file, both.chain, state.instance));
   if (copy) {
     TALLYMESH_CHECK(
         chain_reporter(copy->name()).report(file, both.chain, writer_state::removed));
-    TALLYMESH_TRY(const auto note,
-                  end_copy(file, both.chain, state.instance, remains::nothing));
+    TALLYMESH_TRY(const auto open, copy->open_erasures(both.chain));
+    TALLYMESH_TRY(const auto note, end_copy(file, both.chain, state.instance,
+                                            open.empty() ? remains::nothing : remains::rows));
     if (!note.empty()) std::cerr << printable(note) << '\n';
   }
   for (const auto* suffix : {"-wal", "-shm", "-tally", ""})

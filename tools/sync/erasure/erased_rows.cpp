@@ -191,13 +191,25 @@ result<void> erased_rows::save(const erased_row& row) {
                                           {"problem", text(row.problem)}});
 }
 
+result<void> erased_rows::set_stage(const std::vector<std::uint64_t>& numbers,
+                                    erasure_stage stage) {
+  return in_parts(numbers, [&](const auto& part) {
+    return ours_.execute("set_erasure_stage",
+                         {{"numbers", number_list(part)}, {"stage", constant(stage)}});
+  });
+}
+
 /// Keys are used again, and a database can lag behind the chain or be ahead of it. So the local
 /// row under the key of an order need not be the erased one. If a change of that key waits in
 /// the inbox, it names the local row. Otherwise that is the row of the last change which the
 /// table has: the last one that was applied, or in a table that only sends, its own last one.
+///
+/// The outbox keeps each change, so a row is followed through it once. A log keeps only the net
+/// effect of those that wait, so there the way begins at the key of the order each time.
 result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& binding) {
   using enum whereabouts;
   if (row.stage == erasure_stage::replaced) return elsewhere;
+  if (binding.is_logged(row.key)) row.local_key = row.key;
   const bool receives = binding.receives && !binding.is_logged(row.local_key);
   const bool is_followed = row.last_entry > 0; // so the outbox tells about its own changes
   std::uint64_t through = UINT64_MAX;
@@ -236,8 +248,8 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
     newest = of_row = of_anyone = std::nullopt;
     TALLYMESH_CHECK(each_change(chain_.node, *binding.declared, row.local_key, through, look));
     // A change of others rewrites all shared columns, but its own leaves them as they are.
-    if (of_row && of_row->new_key && of_row->height >= row.height && !of_row->erased
-        && of_row->author == chain_.self.account)
+    if (of_row && of_row->new_key && of_row->height >= row.height
+        && !(of_row->erased && row.is_whole()) && of_row->author == chain_.self.account)
       next = key_of(binding, of_row->new_key->json);
   }
   if (!newest) // a load sends no row that the chain has already

@@ -59,12 +59,12 @@ struct row_trail {
     followed,
     unsettled, ///< a change of the row has no outcome yet
     in_doubt,  ///< the row under `local_key` can be a new one, so it must not be written
-    lost,      ///< a held row under another key can be this one
-    given_up,  ///< the same, and a person has discarded that
+    lost,      ///< a held row under any key can be this one, so none must be written
+    given_up,  ///< one of these two, and a person has discarded that row
   };
   finding state = finding::followed;
-  bool has_values = true; ///< as far as its changes show
-  row_key erased_key{};   ///< if it is lost: a row that is erased for certain, by some order
+  std::optional<whereabouts> where{}; ///< if these changes correct that
+  bool has_values = true;             ///< as far as its changes show
 };
 
 class erased_rows {
@@ -87,6 +87,9 @@ public:
   result<std::vector<erased_row>> open_under(const std::set<row_key>& keys);
   result<std::vector<erased_row>> open_in(const table_binding& binding);
   result<void> save(const erased_row& row);
+
+  /// For orders that are open.
+  result<void> set_stage(const std::vector<std::uint64_t>& numbers, erasure_stage stage);
 
   /// It can change `local_key`.
   result<whereabouts> locate(erased_row& row, const table_binding& binding);

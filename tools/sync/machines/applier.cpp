@@ -161,7 +161,7 @@ row_change merged(std::span<const row_change> steps) {
   auto change = steps.front();
   for (const auto& later : steps.subspan(1))
     merge_changes(change, later);
-  change.was_deleted = std::ranges::any_of(steps, &row_change::is_delete);
+  change.was_deleted = change.removes_row();
   return change;
 }
 
@@ -420,7 +420,9 @@ void applier::follow_move(task& row, const row_change& later) {
     change.deleted_by.clear();
     if (change.action == change_action::erase) change.action = change_action::remove;
   } else if (later.is_delete() && later.number == 0) {
-    change.was_deleted = true;
+    row.last_deleted = {later.whole_transaction(), change.origin,
+                        std::exchange(change.was_deleted, true)};
+    if (later.action == change_action::erase) row.last_deleted.reset();
     const auto former = batch_.tasks.find(std::exchange(change.origin, {}));
     if (later.action != change_action::erase || former == batch_.tasks.end()) return;
     auto& [key, left] = *former; // R4.2: the local row is still there
@@ -429,6 +431,14 @@ void applier::follow_move(task& row, const row_change& later) {
     if (left.change.is_delete()) left.change.action = change_action::erase;
     left.change.was_erased = !left.change.is_delete();
     left.change.status = inbox_status::waiting;
+  } else if (later.is_new && later.number == 0) { // R6.9: it can be the same row again
+    const auto deleted = std::exchange(row.last_deleted, std::nullopt);
+    if (deleted && deleted->transaction == later.whole_transaction()) {
+      change.origin = deleted->origin;
+      change.was_deleted = deleted->was_deleted;
+    } else if (!change.deleted_by.empty() && takes_delete_back(change, later)) {
+      change.was_deleted = false;
+    }
   }
 }
 
@@ -605,6 +615,11 @@ void applier::plan(task& row, const local_row& local) {
                 "several rows of the database have this key; leave one of them");
   row.has_unsent = has_unsent && is_erasure;
   if (change.is_delete()) {
+    // R4.9: nothing explains why the row is missing, so it may have got another key here.
+    row.differs =
+        row.differs
+        || (is_erasure && local.state == local_row::presence::absent && !has_unsent
+            && !change.identity.empty() && row.transactions.empty() && row.stored.empty());
     if (local.state != local_row::presence::present) return;
     row.write = {change.key, !is_erasure ? remove : row.held ? clear : erase};
     row.write->cascades = change.confirmed == consent::cascade;
@@ -734,6 +749,10 @@ void applier::plan_update(task& row, const local_row& local, const value_map& ta
             || (is_as_before && stored->fields.contains(name)));
     if (!is_of_chain && !is_anonymised) write.copied.insert(name); // R4.1
   }
+  write.copies_in_doubt =
+      !change.anonymised.empty() && std::ranges::none_of(write.copied, [&](const auto& name) {
+        return find(change.before, name) != nullptr;
+      });
   if (!write.values.empty()) row.write = std::move(write);
 }
 

@@ -51,8 +51,10 @@ struct row_write {
   };
   row_key key;
   kind action = kind::update;
-  value_map values{};    ///< the fields to write
-  field_names copied{};  ///< of an update: these old values are kept for undo
+  value_map values{};   ///< the fields to write
+  field_names copied{}; ///< of an update: these old values are kept for undo
+  /// R4.7: they may be earlier values of the chain, whose history has lost them.
+  bool copies_in_doubt = false;
   bool cascades = false; ///< the actions of foreign keys may change rows that are not shared
   /// R6.3: the new row gets the unshared columns of this local row, and what refers to it.
   row_key origin{};
@@ -211,6 +213,13 @@ private:
     std::vector<row_change> steps{};
     std::size_t applied_steps = 0;
     std::optional<violation> of_last_step{};
+    /// R6.9: the transaction of its last delete, and which local row the key had until then.
+    struct deleted_row {
+      std::string transaction;
+      row_key origin;
+      bool was_deleted = false;
+    };
+    std::optional<deleted_row> last_deleted{};
     bool is_separable = true;
     std::size_t order = 0; ///< of its last change
     bool catches_up = false;

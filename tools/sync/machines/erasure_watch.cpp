@@ -4,31 +4,33 @@ namespace tallymesh::tally::sync::streaming {
 
 namespace {
 
-using state = watched_row::state;
-
 /// `is_replace`: its transaction has deleted the row, so an insert leaves the same one.
 void screen_change(logged_change& change, watched_row& row, bool is_replace) {
   const auto* values = change.request.arguments.as<value_map>();
   if (change.is_delete() || values == nullptr) {
-    row.now = state::deleted;
+    row.has_values = false;
     change.is_confirmed = change.is_confirmed || row.fields.empty(); // the chain loses no row
     return;
   }
-  const bool has_values = row.is_shown_by(*values);
+  row.has_values = row.is_shown_by(*values);
   const bool is_in_doubt = change.is_insert && !is_replace;
-  row.now = has_values ? state::present : state::cleared;
   if (change.treatment == treatment::skip) return;
   if (row.fields.empty() && is_replace) { // as an update, it is held as the erased row itself
     change.is_insert = false;
     change.request.expect = "not_erased";
   }
-  if (row.fields.empty() || (is_in_doubt && has_values))
-    change.is_erased = true;
+  if (row.fields.empty() || (is_in_doubt && row.has_values))
+    change.erased = {row.erased_key};
   else if (!is_in_doubt)
     clear_fields(change, row.fields);
 }
 
 } // namespace
+
+void erasure_watch::merge(erasure_watch other) {
+  rows_.merge(other.rows_);
+  news_.merge(other.news_);
+}
 
 void erasure_watch::keep_only(const std::set<std::uint64_t>& orders) {
   std::erase_if(rows_, [&](const auto& row) { return !orders.contains(row.second.order); });
@@ -49,8 +51,12 @@ void erasure_watch::screen(std::span<logged_change> changes) {
     if (moves && !change.table->has_deferred_key) rows_.erase(change.key);
     const auto [first, end] = rows_.equal_range(moves ? change.old_key : change.key);
     const bool is_replace = change.is_insert && deleted.contains(change.key);
-    for (auto row = first; row != end; ++row)
-      screen_change(change, row->second, is_replace);
+    for (auto each = first; each != end; ++each) {
+      auto& row = each->second;
+      const bool had_values = row.has_values;
+      screen_change(change, row, is_replace);
+      if (row.has_values != had_values) news_[row.order] = row.has_values;
+    }
     if (first != end && change.is_delete()) deleted.insert(change.key);
     while (moves && rows_.contains(change.old_key))
       rows_.emplace(change.key, std::move(rows_.extract(change.old_key).mapped()));

@@ -20,6 +20,15 @@ void set_status(held_row& row, entry_status status, std::string reason = {},
   row.decision = decision::none;
 }
 
+/// R6.9: the row that the transaction has deleted under the key of this store. Null if none.
+const row_version* replaced_by(const logged_change& change, const held_row* row,
+                               const holder::context& transaction) {
+  const bool is_replace = row != nullptr && row->deleted && !transaction.is_repair
+                          && transaction.first != 0 && row->last_change > transaction.first
+                          && !change.is_delete() && change.old_key.empty();
+  return is_replace ? &*row->deleted : nullptr;
+}
+
 /// The newest change of a row decides whether it is a cause. So when the application corrects
 /// or deletes a refused row, its group is repaired without a person.
 void judge_row(held_row& row, const logged_change& change, const holder::context& transaction) {
@@ -99,9 +108,11 @@ footprint holder::footprint_of(const logged_change& change, bool is_held) const 
 
 bool holder::is_apart(const context& transaction, const logged_change& change) const {
   if (change.treatment == treatment::skip) return false;
-  if (change.is_erased || change.treatment == treatment::give_up) return true;
+  if (change.is_erased() || change.treatment == treatment::give_up) return true;
+  if (const auto* replaced = replaced_by(change, find_row(change.key), transaction))
+    return replaced->is_erased();
   if (change.is_insert)
-    return change.is_attached && transaction.deleted && transaction.deleted->is_erased;
+    return change.is_attached && transaction.deleted && transaction.deleted->is_erased();
   const auto* row = find_row(change.former_key());
   return row != nullptr && row->is_erased();
 }
@@ -197,7 +208,7 @@ row_version holder::take_row(const context& transaction, const logged_change& ch
                            || (may_be_doubled && found == versions.end() && !row.has_left
                                && std::ranges::none_of(versions, is_older));
   if (is_original) {
-    if (change.is_erased) return {};
+    if (change.is_erased()) return {};
     return {.origin = std::exchange(row.has_left, true) ? row_key() : change.former_key()};
   }
   if (!may_be_doubled || found == versions.end()) found = std::prev(versions.end());
@@ -213,10 +224,14 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
     if (row.last_change < transaction.first && row.versions.size() > 1)
       row.versions.erase(row.versions.begin(), std::prev(row.versions.end()));
     row.last_change = ++last_number_;
+    row.deleted.reset();
     changed_.insert(key);
     return row;
   };
   const auto deleted = std::exchange(transaction.deleted, std::nullopt);
+  std::optional<row_version> replaced;
+  if (const auto* found = replaced_by(change, find_row(change.key), transaction))
+    replaced = *found;
   auto& row = touch(change.key);
   if (is_provided(change.key) || change.key.hex.empty()) {
     if (change.request.action == entry_action::truncate) row.versions = {{last_number_}};
@@ -230,11 +245,13 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
       former.is_erased()
       && (former.status == entry_status::discarded || former.decision == decision::discard);
   row_version version{.is_inserted = change.request.expect.is_null()};
-  if (!change.is_insert)
+  if (replaced)
+    version = std::move(*replaced);
+  else if (!change.is_insert)
     version = take_row(transaction, change, former);
   else if (change.is_attached && deleted && !transaction.is_repair)
     version = *deleted;
-  version.is_erased = version.is_erased || change.is_erased;
+  if (!version.is_erased()) version.erased = change.erased;
   if (!version.moved_since && !change.is_delete() && !version.origin.empty()
       && version.origin != change.key)
     version.moved_since = change.moved_since;
@@ -245,28 +262,34 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   // repair deletes it, and the brake does not count that. Not so if an equal row may have
   // stayed (R6.5).
   const bool may_be_on_chain =
-      version.number != 0 && !version.is_erased
+      version.number != 0 && !version.is_erased()
       && (version.number < transaction.first || change.old_image.empty());
   if ((change.is_delete() || &former != &row) && may_be_on_chain
       && !std::exchange(former.has_left, true))
     former.decision = decision::confirm;
 
   if (change.is_delete()) {
+    // With a deferred key, another row can have come there first.
+    if (row.versions.empty())
+      row.deleted = {.origin = version.origin,
+                     .is_inserted = version.is_inserted,
+                     .erased = version.erased,
+                     .moved_since = version.moved_since};
     transaction.deleted = std::move(version);
     return;
   }
-  auto columns = version.is_erased ? value_map() : change.columns;
+  auto columns = version.is_erased() ? value_map() : change.columns;
   for (auto& [name, content] : columns)
     if (const auto* earlier = find(version.columns, name);
         earlier && content == unavailable_value)
       content = *earlier;
   version.columns = std::move(columns);
   version.number = last_number_;
-  if (version.is_erased) version.origin = {};
+  if (version.is_erased()) version.origin = {};
   if (transaction.is_repair && change.old_key.empty() && change.request.expect.is_null())
     version.is_inserted = true;
   if (const auto* values = change.request.arguments.as<value_map>();
-      values && !version.is_erased)
+      values && !version.is_erased())
     version.image = image_digest(*values);
   row.versions.push_back(std::move(version));
   judge_row(row, change, transaction);

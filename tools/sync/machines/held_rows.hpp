@@ -16,13 +16,15 @@ struct row_version {
   std::uint64_t number = 0; ///< of its last change
   row_key origin{};         ///< its key on the chain; empty if the chain lacks it
   bool is_inserted = false; ///< so it may take the key of an erased row
-  bool is_erased = false;
-  std::string image{}; ///< see logged_change::old_image
+  erased_origin erased{};   ///< then it has no `origin` and no values
+  std::string image{};      ///< see logged_change::old_image
   value_map columns{};
   /// R6.3, once a held change has given it a new key. An interrupted repair can have moved it
   /// on the chain too, so `origin` is its key at this height. 0 until the chain has passed that
   /// change.
   std::optional<std::uint64_t> moved_since{};
+
+  bool is_erased() const { return !erased.key.empty(); }
 };
 
 /// Besides the keys of rows, these have one: `all_rows_of` a table, the rows without a key, the
@@ -38,9 +40,12 @@ struct held_row {
   /// The last one counts. There are several only within a transaction (R6.5). `all_rows_of` has
   /// one if the table was truncated, which ends the versions with lower numbers.
   std::vector<row_version> versions{};
+  /// What the last change has deleted, without values. If its transaction inserts the key
+  /// again, that is the same row (R6.9).
+  std::optional<row_version> deleted{};
 
   const row_version* version() const { return versions.empty() ? nullptr : &versions.back(); }
-  bool is_erased() const { return !versions.empty() && versions.back().is_erased; }
+  bool is_erased() const { return !versions.empty() && versions.back().is_erased(); }
 };
 using held_rows = std::map<row_key, held_row>;
 

@@ -31,6 +31,15 @@ enum class treatment {
   give_up, ///< a person has discarded it
 };
 
+/// L7: which of the chain's erased rows a local row is, or can be. The application can go on
+/// changing the key of that row, and the order must find it all the same.
+struct erased_origin {
+  row_key key{};            ///< on the chain; `all_rows_of` the table if it can be any
+  std::uint64_t height = 0; ///< no later order can mean it; 0 until it is stored
+
+  bool operator==(const erased_origin&) const = default;
+};
+
 struct logged_change {
   const captured_table* table = nullptr;
   row_key key{};     ///< without `hex` if the table has no key, or it cannot be read
@@ -41,7 +50,7 @@ struct logged_change {
   std::size_t size_bytes = 0;
   bool is_insert = false;
   bool is_confirmed = false; ///< a delete that a person has agreed to
-  bool is_erased = false;    ///< L7: the chain has erased its row
+  erased_origin erased{};    ///< without a key, unless the chain has erased its row
   /// It goes into the operation of the change before it. An insert of the log that has this can
   /// be the row that was just deleted, on its way to another partition.
   bool is_attached = false;
@@ -57,6 +66,7 @@ struct logged_change {
   std::uint64_t number = 0; ///< in its transaction, from 0
 
   bool is_delete() const { return request.action == entry_action::remove; }
+  bool is_erased() const { return !erased.key.empty(); }
   /// The key that its row had before. Empty for an insert.
   const row_key& former_key() const { return is_insert || !old_key.empty() ? old_key : key; }
 };

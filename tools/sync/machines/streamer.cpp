@@ -51,7 +51,7 @@ void summary::add(const logged_change& change) {
                     || ((change.is_delete() || is_rekey) && !change.old_image.empty()
                         && with_new_keys.contains(change.table));
   if (change.is_insert || is_rekey) with_new_keys.insert(change.table);
-  if (change.is_erased || change.treatment == treatment::skip
+  if (change.is_erased() || change.treatment == treatment::skip
       || change.treatment > treatment::repair)
     return;
   has_cause = has_cause || change.problem || change.treatment != treatment::send;
@@ -328,7 +328,7 @@ result<void> streamer::judge(const extent& failed, const sending::receipt& recei
   const auto [refused, place] = rows[names_row ? receipt.step - 2 : 0];
   auto& cause = refused->changes[place];
   if (receipt.result == outcome::conflict && cause.request.expect == value("not_erased")) {
-    cause.is_erased = true;
+    cause.erased = {cause.key};
     return {};
   }
   // The refusal names the field. In an append-only table, the same one names the table.

@@ -19,26 +19,42 @@ value_map values_in_text(const std::string& text) {
   return values ? std::move(*values) : value_map();
 }
 
-/// All versions but the last, each as a word.
-std::string duplicates_text(const held_row& row) {
-  std::string text;
-  for (std::size_t i = 0; i + 1 < row.versions.size(); ++i) {
-    const auto& version = row.versions[i];
-    text += packed_text({{"columns", version.columns},
-                         {"image", version.image},
-                         {"is_erased", version.is_erased},
-                         {"is_inserted", version.is_inserted},
-                         {"moved_since",
-                          version.moved_since ? std::to_string(*version.moved_since) : ""},
-                         {"number", std::to_string(version.number)},
-                         {"origin", version.origin.to_text()}})
-            + " ";
-  }
-  return text;
-}
-
 std::optional<std::uint64_t> height_in_text(const std::string& text) {
   return text.empty() ? std::nullopt : std::optional(number_in(text));
+}
+
+/// As one word. Only the last version of a row has columns of its own.
+std::string version_text(const row_version& version) {
+  return packed_text(
+      {{"columns", version.columns},
+       {"erased_at", std::to_string(version.erased.height)},
+       {"erased_key", version.erased.key.to_text()},
+       {"image", version.image},
+       {"is_inserted", version.is_inserted},
+       {"moved_since", version.moved_since ? std::to_string(*version.moved_since) : ""},
+       {"number", std::to_string(version.number)},
+       {"origin", version.origin.to_text()}});
+}
+
+std::optional<row_version> version_in(const std::string& word) {
+  const auto members = values_in_text(word);
+  if (members.size() != 8 || !members[0].second.as<value_map>()) return std::nullopt;
+  const auto text = [&](std::size_t place) { return members[place].second.to_text(); };
+  return row_version{.number = number_in(text(6)),
+                     .origin = row_key::from_text(text(7)),
+                     .is_inserted = members[4].second == value(true),
+                     .erased = {row_key::from_text(text(2)), number_in(text(1))},
+                     .image = text(3),
+                     .columns = *members[0].second.as<value_map>(),
+                     .moved_since = height_in_text(text(5))};
+}
+
+/// All versions but the last.
+std::string duplicates_text(const held_row& row) {
+  std::string text;
+  for (std::size_t i = 0; i + 1 < row.versions.size(); ++i)
+    text += version_text(row.versions[i]) + " ";
+  return text;
 }
 
 held_row held_row_in(const text_row& stored) {
@@ -51,19 +67,18 @@ held_row held_row_in(const text_row& stored) {
                enum_named<decision>(stored["decision"]).value_or(decision::none),
                stored.is_true("has_left")};
   for (const auto& word : words_in(stored["duplicates"]))
-    if (const auto members = values_in_text(word);
-        members.size() == 7 && members[0].second.as<value_map>())
-      row.versions.push_back(
-          {number_in(members[5].second.to_text()),
-           row_key::from_text(members[6].second.to_text()), members[3].second == value(true),
-           members[2].second == value(true), members[1].second.to_text(),
-           *members[0].second.as<value_map>(), height_in_text(members[4].second.to_text())});
+    if (auto version = version_in(word)) row.versions.push_back(std::move(*version));
+  if (!stored["deleted"].empty()) row.deleted = version_in(stored["deleted"]);
   std::ranges::sort(row.versions, {}, &row_version::number);
   if (stored.number("written") > 0)
-    row.versions.push_back({stored.number("written"), row_key::from_text(stored["origin_key"]),
-                            stored.is_true("is_inserted"), stored.is_true("is_erased"),
-                            stored["row_digest"], values_in_text(stored["row_values"]),
-                            height_in_text(stored["moved_since"])});
+    row.versions.push_back(
+        {stored.number("written"),
+         row_key::from_text(stored["origin_key"]),
+         stored.is_true("is_inserted"),
+         {row_key::from_text(stored["erased_key"]), stored.number("erased_at")},
+         stored["row_digest"],
+         values_in_text(stored["row_values"]),
+         height_in_text(stored["moved_since"])});
   return row;
 }
 
@@ -179,19 +194,24 @@ result<void> held_store::insert(const held_rows& rows, const std::string& stage,
                text_or_null(version.origin.to_text()),
                version.moved_since ? number_cell(*version.moved_since) : database::cell(),
                number_cell(version.is_inserted ? 1 : 0),
-               number_cell(version.is_erased ? 1 : 0),
+               text_or_null(version.erased.key.to_text()),
+               number_cell(version.erased.height != 0 || !version.is_erased()
+                               ? version.erased.height
+                               : height),
                text_or_null(version.image),
                text_or_null(packed_text(version.columns)),
-               text_or_null(duplicates_text(row))});
+               text_or_null(duplicates_text(row)),
+               text_or_null(row.deleted ? version_text(*row.deleted) : "")});
         }
-        return ours_.sql().insert(ours_.session(),
-                                  ours_.sql().table("tally_held")
-                                      + " (row_key, chain_table, stage, number, last_change, "
-                                        "group_id, height, status, "
-                                        "reason, detail, decision, request, has_left, written, "
-                                        "origin_key, moved_since, is_inserted, "
-                                        "is_erased, row_digest, row_values, duplicates)",
-                                  all);
+        return ours_.sql().insert(
+            ours_.session(),
+            ours_.sql().table("tally_held")
+                + " (row_key, chain_table, stage, number, last_change, "
+                  "group_id, height, status, "
+                  "reason, detail, decision, request, has_left, written, "
+                  "origin_key, moved_since, is_inserted, "
+                  "erased_key, erased_at, row_digest, row_values, duplicates, deleted)",
+            all);
       },
       500);
 }
@@ -249,8 +269,8 @@ result<void> held_store::drop_staged() {
 result<void> held_store::start_over(bool has_lost_rows) {
   TALLYMESH_CHECK(drop_staged());
   const auto drop_rows = [&]() -> result<void> {
-    TALLYMESH_CHECK(ours_.execute("drop_doubtful_rows",
-                                  {{"condition", has_lost_rows ? "is_erased = 0" : "true"}}));
+    TALLYMESH_CHECK(ours_.execute(
+        "drop_doubtful_rows", {{"condition", has_lost_rows ? "erased_key is null" : "true"}}));
     return ours_.set_state({{state_key::held_digest, has_lost_rows ? "lost" : nothing_held}});
   };
   TALLYMESH_CHECK(ours_.transaction(drop_rows));
@@ -288,13 +308,18 @@ result<void> held_store::add_compared(const std::set<row_key>& keys) {
   std::vector<row_key> replaced;
   for (const auto& key : keys) {
     const auto found = known.find(key);
-    if (found != known.end() && (found->second.group != 0 || found->second.is_erased()))
-      continue;
+    if (found != known.end() && found->second.group != 0) continue;
     if (found != known.end()) replaced.push_back(key);
     const auto number = ++stored.last_number;
     rows[key] = {
         number, number, group, entry_status::waiting, compared_reason, {}, decision::confirm,
         true};
+    // L7: only `retry --overwrite` sends an erased row, so it is refused again.
+    if (found != known.end() && found->second.is_erased())
+      rows[key] = {.number = number,
+                   .last_change = number,
+                   .group = group,
+                   .versions = found->second.versions};
   }
   TALLYMESH_CHECK(in_parts(replaced, [&](const auto& part) {
     return ours_.execute("delete_held_rows", {{"keys", ours_.sql().key_list(part)}});
@@ -311,11 +336,26 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   TALLYMESH_TRY(const auto rows,
                 ours_.select("held_rows_from_keys",
                              {{"keys", sql.key_list(std::set{order.key, order.local_key})}}));
+  TALLYMESH_TRY(
+      const auto marked,
+      ours_.select("erased_held_rows", {{"keys", sql.key_list(std::array{order.key})}}));
+  const bool is_found =
+      std::ranges::any_of(
+          rows,
+          [&](const text_row& stored) { return stored["origin_key"] == order.key.to_text(); })
+      || std::ranges::any_of(marked, [&](const text_row& stored) {
+           return stored.number("erased_at") >= order.height;
+         });
   for (const auto& stored : rows) {
     const auto key = row_key::from_text(stored["row_key"]);
     auto row = held_row_in(stored);
     auto version = row.versions.back();
-    if (version.is_inserted && version.origin.empty()) continue; // a new row
+    // R4.8: held transactions have deleted the row, and have inserted its key again.
+    const bool is_new = version.is_inserted && version.origin.empty();
+    const bool is_in_doubt = is_new && row.has_left && key == order.key && !is_found
+                             && !order.scope.is_earlier_key
+                             && row.decision != decision::overwrite;
+    if (is_new && !is_in_doubt) continue;
     const auto chain_key = version.origin.empty() ? key : version.origin;
     TALLYMESH_TRY(const auto last, last_change_of(chain.node, *binding->declared, chain_key));
     TALLYMESH_TRY(const bool is_covered, covers(chain, order, last.identity));
@@ -324,9 +364,12 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
         binding->column_names_of(present_names(*binding->declared, order.scope.fields));
     for (auto& [name, content] : version.columns)
       if (names.contains(name)) content = streaming::unavailable_value;
-    if (order.is_whole()) version = {.number = version.number, .is_erased = true};
+    if (order.is_whole() || is_in_doubt)
+      version = {.number = version.number,
+                 .is_inserted = is_in_doubt,
+                 .erased = {order.key, order.height}};
     const auto held_at = stored.number("height");
-    const bool is_judged = held_at >= order.height && !order.is_whole();
+    const bool is_judged = held_at >= order.height && !version.is_erased();
     if (is_judged && version.columns == row.version()->columns) continue;
     version.image.clear();
     row.versions = {version};
@@ -344,41 +387,57 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   return {};
 }
 
-/// A held row that is erased does not say by which order, because that has no old key any more.
-/// It is one of them for certain, unless it was inserted.
-result<row_trail> held_store::follow(erased_row& row) {
+/// The chain says where the row was at our position, and the held rows continue its way. One
+/// that is marked as erased remembers its key on the chain. That key can have had several
+/// erased rows, and the order means the first that was marked after it. Any other held row
+/// remembers its origin.
+result<row_trail> held_store::follow(erased_row& row, whereabouts where) {
   using finding = row_trail::finding;
   const auto& sql = ours_.sql();
-  TALLYMESH_TRY(
-      const auto moved,
-      ours_.select("held_rows_from_keys", {{"keys", sql.key_list(std::array{row.local_key})}}));
-  for (const auto& stored : moved)
-    if (stored["origin_key"] == row.local_key.to_text() && stored.number("group_id") > 0) {
-      // The chain has the row under its old key until the group is sent.
-      if (stored["row_key"] == stored["origin_key"]) return row_trail();
-      row.local_key = row_key::from_text(stored["row_key"]);
-      return row_trail();
-    }
+  const auto chain_key = row.local_key, any_row = streaming::all_rows_of(row.key.table);
+  TALLYMESH_TRY(const auto marked,
+                ours_.select("erased_held_rows",
+                             {{"keys", sql.key_list(std::set{row.key, chain_key, any_row})}}));
   row_trail trail;
-  TALLYMESH_TRY(const auto known, look_up({row.local_key}));
-  if (const auto* held = known.empty() ? nullptr : &known.begin()->second) {
-    trail.has_values = held->version() != nullptr;
-    if (held->is_erased() && !held->version()->is_inserted) return trail;
-    if (held->version() != nullptr) return row_trail{finding::in_doubt};
-  }
-  TALLYMESH_TRY(const auto erased,
-                ours_.select("erased_held_rows", {{"target", sql.text(row.key.table)}}));
-  std::vector<row_key> certain;
-  for (const auto& stored : erased) {
-    if (stored.is_true("is_followed") || !(row.is_whole() || stored.is_true("is_inserted")))
+  std::optional<row_key> found;
+  for (const auto& stored : marked) {
+    const auto key = row_key::from_text(stored["row_key"]);
+    const bool is_later = stored.number("erased_at") >= row.height;
+    if (stored["erased_key"] == any_row.to_text()) {
+      const bool has_left_key = row.scope.is_earlier_key && where != whereabouts::here;
+      if (has_left_key || (!is_later && key != chain_key)) continue;
+      trail.state = std::max(trail.state, finding::lost);
+    } else if (!found && (is_later || row.scope.identity.empty())) {
+      found = key;
+      if (!stored.is_true("is_inserted")) continue;
+      trail.state = std::max(trail.state, finding::in_doubt);
+    } else {
       continue;
-    if (!stored.is_true("is_inserted"))
-      certain.push_back(row_key::from_text(stored["row_key"]));
-    const bool is_discarded = stored["status"] == name_of(entry_status::discarded);
-    if (trail.state != finding::lost)
-      trail.state = is_discarded ? finding::given_up : finding::lost;
+    }
+    if (stored["status"] == name_of(entry_status::discarded)) trail.state = finding::given_up;
   }
-  if (!certain.empty()) trail.erased_key = certain.front();
+  if (found) {
+    row.local_key = *found;
+    trail.where = whereabouts::here;
+    return trail;
+  }
+
+  TALLYMESH_TRY(
+      const auto changed,
+      ours_.select("held_rows_from_keys", {{"keys", sql.key_list(std::array{chain_key})}}));
+  for (const auto& stored : changed)
+    if (where == whereabouts::here && stored["origin_key"] == chain_key.to_text()
+        && (stored.number("group_id") > 0 || stored["row_key"] == stored["origin_key"])) {
+      row.local_key = row_key::from_text(stored["row_key"]);
+      return trail;
+    }
+  TALLYMESH_TRY(const auto known, look_up({chain_key}));
+  if (known.empty() || known.begin()->second.is_erased()) return trail;
+  const auto& held = known.begin()->second;
+  if (held.version() != nullptr)
+    trail.where = whereabouts::elsewhere;
+  else if (where == whereabouts::here && held.has_left && held.reason != compared_reason)
+    trail.where = whereabouts::deleted_since;
   return trail;
 }
 

@@ -69,8 +69,9 @@ public:
   /// L7: removes the values of a row that the chain has erased or anonymised. Nothing may be
   /// staged.
   result<void> purge(const erased_row& order, chain_view& chain);
-  /// Through the held changes of its key. It can change `local_key`.
-  result<row_trail> follow(erased_row& row);
+  /// Through the held changes, from where erased_rows::locate has found it. It can change
+  /// `local_key`.
+  result<row_trail> follow(erased_row& row, whereabouts where);
 
 private:
   result<void> insert(const streaming::held_rows& rows, const std::string& stage,

@@ -193,12 +193,17 @@ private:
 
   result<void> repair_in_place(const row_key& key, const held_row& row, logged_change* now,
                                remedy action) {
-    if (action == remedy::give_up) return give_up(key, now != nullptr, row.is_erased());
+    const auto erased = row.is_erased() ? row.version()->erased : streaming::erased_origin();
+    if (action == remedy::give_up) return give_up(key, now != nullptr, erased);
+    if (action == remedy::withhold && row.has_left) { // it has taken the key of a deleted row
+      TALLYMESH_TRY(const auto last, last_change_of(job_.chain.node, declared_, key));
+      if (is_present(last)) TALLYMESH_CHECK(emit(removal_of(key, row)));
+    }
     auto change = action == remedy::none     ? change_of_key(key, treatment::skip)
                   : action == remedy::remove ? removal_of(key, row)
                                              : std::move(*now);
-    change.is_erased = action == remedy::withhold;
-    if (change.is_erased && row.version()->is_inserted) // it stays in doubt (R4.9)
+    if (action == remedy::withhold) change.erased = erased;
+    if (change.is_erased() && row.version()->is_inserted) // it stays in doubt (R4.9)
       change = as_new(std::move(change));
     if (action == remedy::write || action == remedy::insert) {
       // An insert that is read again (L6) takes no erased key, but the brake must count it.
@@ -215,14 +220,15 @@ private:
     return emit(std::move(change));
   }
 
-  result<void> give_up(const row_key& key, bool has_row = false, bool is_erased = false) {
+  result<void> give_up(const row_key& key, bool has_row = false,
+                       const streaming::erased_origin& erased = {}) {
     has_given_up_ = true;
     if (!key.hex.empty() && !binding_.is_logged(key)) // R1.4
       TALLYMESH_CHECK(job_.local.ours().append_to_inbox(
           std::array{row_change{key, change_action::repair, binding_.shared_fields()}}));
     auto change = change_of_key(key, treatment::give_up);
     if (!has_row) change.request.action = entry_action::remove;
-    change.is_erased = has_row && is_erased;
+    if (has_row) change.erased = erased;
     return emit(std::move(change));
   }
 
@@ -372,7 +378,7 @@ private:
     on_chain_.take(key);
     if (step.removes_occupant) TALLYMESH_CHECK(emit(removal_of(key, row)));
     store.is_attached = step.is_attached;
-    store.is_erased = step.action == remedy::withhold;
+    if (step.action == remedy::withhold) store.erased = {row.version()->origin};
     store.moved_since = job_.height;
     if (step.action == remedy::rekey)
       return emit(as_rekey(binding_, std::move(store), row.version()->origin));
@@ -439,7 +445,8 @@ private:
   }
 
   /// A row that a person has given up is left out as long as it cannot be sent.
-  result<void> store_row(row_image row, remedy action) {
+  /// `erased_key`: for `withhold`, see erased_origin.
+  result<void> store_row(row_image row, remedy action, const row_key& erased_key = {}) {
     // Only a row that the chain has can be erased meanwhile, so the others need no condition.
     auto change = store_of(binding_, std::move(row), action != remedy::write);
     const auto& hex = change.key.hex;
@@ -447,7 +454,7 @@ private:
         && (discarded_rows_.contains(hex)
             || (hex.empty() && unkeyed_.decision == decision::discard)))
       return {};
-    change.is_erased = action == remedy::withhold;
+    if (action == remedy::withhold) change.erased = {erased_key};
     return emit(std::move(change));
   }
 
@@ -469,7 +476,8 @@ private:
         {.is_local = true, .on_chain = theirs ? presence::present : absence_of(row.key)});
     if (action == remedy::none) return {};
     TALLYMESH_TRY(const bool is_in_doubt, may_be_erased(row, theirs.has_value()));
-    return store_row(std::move(row), is_in_doubt ? remedy::withhold : action);
+    const auto erased_key = is_in_doubt ? streaming::all_rows_of(table_) : row.key;
+    return store_row(std::move(row), is_in_doubt ? remedy::withhold : action, erased_key);
   }
 
   /// R4.9: in a gap, a row whose erasure is open can have got any key. So each row is in doubt

@@ -74,9 +74,9 @@ private:
                                                              change.reached.end());
     (*this)(change.table, change.key, change.old_key, change.moved_since, request.action,
             request.target, request.arguments, request.expect, request.old_key,
-            change.size_bytes, change.is_insert, change.is_confirmed, change.is_erased,
-            change.is_attached, change.begins_another, change.treatment, change.old_image,
-            change.columns, change.number, reached);
+            change.size_bytes, change.is_insert, change.is_confirmed, change.erased.key,
+            change.erased.height, change.is_attached, change.begins_another, change.treatment,
+            change.old_image, change.columns, change.number, reached);
     if (IsReading) change.reached.insert(reached.begin(), reached.end());
     if (!transferred(change.problem.has_value())) return;
     if (IsReading) change.problem = error{errc::malformed, {}};

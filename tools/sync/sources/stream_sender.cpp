@@ -123,16 +123,16 @@ result<void> stream_sender::watch_erasures() {
     const auto* binding = plan_.of_local(row.local_table);
     if (binding == nullptr || row.key.hex.empty() || !binding->is_logged(row.local_key))
       continue;
-    TALLYMESH_TRY(const auto where, orders.locate(row, *binding));
+    TALLYMESH_TRY(const auto on_chain, orders.locate(row, *binding));
+    TALLYMESH_TRY(const auto held, held_.follow(row, on_chain));
+    const auto where = held.where.value_or(on_chain);
     if (where == whereabouts::elsewhere || where == whereabouts::deleted) continue;
-    TALLYMESH_TRY(const auto held, held_.follow(row));
-    using enum streaming::watched_row::state;
     watch.add(row.local_key,
-              {row.number, present_names(*binding->declared, row.scope.fields),
+              {row.number, row.key, present_names(*binding->declared, row.scope.fields),
                [row, binding](const value_map& values) {
                  return !row.erased_values(*binding, values).empty();
                },
-               where == whereabouts::here && held.has_values ? present : deleted});
+               where == whereabouts::here && row.stage != erasure_stage::deleted});
   }
   machine_->watch(std::move(watch));
   return {};
@@ -144,13 +144,22 @@ result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
   const auto* binding = plan_.of_local(row.local_table);
   if (binding == nullptr || !binding->sends_by_log) return row_trail();
   TALLYMESH_CHECK(held_.purge(row, chain_));
-  auto followed = row;
-  TALLYMESH_TRY(auto trail, held_.follow(followed));
-  if (where != whereabouts::elsewhere) row.local_key = followed.local_key;
+  TALLYMESH_TRY(auto trail, held_.follow(row, where));
   const auto* watched = machine_->watched().find(row.number);
   trail.has_values =
-      watched != nullptr && watched->now == streaming::watched_row::state::present;
+      watched != nullptr ? watched->has_values : trail.where == whereabouts::here;
   return trail;
+}
+
+/// Behind Kafka, only an event shows that the application has erased a row, and the chain does
+/// not. So that is stored before the position passes the event.
+result<void> stream_sender::note_erased_values() {
+  for (const auto& [order, has_values] : machine_->watched().take_news())
+    if (plan_.log.is_kafka)
+      TALLYMESH_CHECK(
+          erased_rows(plan_, local_, chain_)
+              .set_stage({order}, has_values ? erasure_stage::open : erasure_stage::deleted));
+  return {};
 }
 
 /// A placeholder is refused too, but needs no erasure.
@@ -317,6 +326,7 @@ result<void> stream_sender::plan_round() {
   if (!is_drained() && erased_rows(plan_, local_, chain_).can_concern_sender())
     TALLYMESH_CHECK(watch_erasures());
   if (large_) TALLYMESH_CHECK(advance(*large_));
+  TALLYMESH_CHECK(note_erased_values());
   if (!lines_.empty() || machine_->is_drained()) return {};
   TALLYMESH_TRY(auto held, holder_for(has_held_rows_ ? machine_->keys_to_look_up(links_)
                                                      : std::set<row_key>(),

@@ -66,6 +66,7 @@ private:
 
   result<void> drop_staged_rows_for_good();
   result<void> watch_erasures();
+  result<void> note_erased_values();
   result<void> reopen_erasures(const std::map<row_key, value_map>& refused);
   result<void> spill();
   result<streaming::holder> holder_for(const std::set<row_key>& keys, bool is_repair);

@@ -23,6 +23,9 @@ update {tally_erasures}
 set stage = {stage}, local_key = {local_key}, last_entry = {last_entry}, old_values = {old_values}, problem = {problem}
 where number = {number} and stage <> 'kept'
 
+-- name: set_erasure_stage
+update {tally_erasures} set stage = {stage}, problem = null where number in {numbers} and {is_open_erasure}
+
 -- name: delete_erasures
 delete from {tally_erasures} where number in {numbers}
 

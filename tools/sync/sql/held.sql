@@ -7,7 +7,7 @@ select name, value from {tally_state} where name in ('held_digest', 'staged_dige
 
 -- name: is_in_effect
 -- A discarded row holds up nothing. An erased one must still be kept from the chain.
-(group_id > 0 or is_erased = 1)
+(group_id > 0 or erased_key is not null)
 
 -- name: has_held_rows
 select 1 from {tally_held} where stage <> 'removed' and {is_in_effect} limit 1
@@ -49,7 +49,10 @@ delete from {tally_held} where {condition}
 -- Repairs (L5)
 
 -- name: groups_with_causes
-select group_id from {tally_held} where status in ('refused', 'paused')
+select group_id from {tally_held} where {holds_its_group}
+-- name: holds_its_group
+-- An erased row does not: the repair of its group leaves it behind (L7).
+status in ('refused', 'paused') and erased_key is null
 
 -- name: due_groups
 -- The comparison of a whole table finds the causes again.
@@ -99,14 +102,13 @@ update {tally_held} set status = 'waiting' where status = 'refused'
 -- Erasures (L7)
 
 -- name: erased_held_rows
-select row_key, status, is_inserted, row_key in (select local_key from {tally_erasures} where stage <> 'kept' and local_key is not null) as is_followed
-from {tally_held} where chain_table = {target} and is_erased = 1 and stage <> 'added'
+select * from {tally_held} where erased_key in {keys} and stage <> 'added' order by erased_at, number
 
 -- name: release_erased_row
-update {tally_held} set status = 'waiting' where row_key = {key} and is_erased = 1 and status = 'refused'
+update {tally_held} set status = 'waiting' where row_key = {key} and erased_key is not null and status = 'refused'
 
 -- name: held_rows_from_keys
-select * from {tally_held} where (row_key in {keys} or origin_key in {keys}) and written is not null and is_erased = 0
+select * from {tally_held} where (row_key in {keys} or origin_key in {keys}) and written is not null and erased_key is null
 
 -- name: delete_held_rows
 delete from {tally_held} where row_key in {keys}
@@ -145,7 +147,7 @@ status in ('refused', 'paused') and group_id in (select group_id from {tally_hel
 number = {number} and last_change = {version}
 
 -- name: has_held_causes
-{groups_with_causes} limit 1
+select 1 from {tally_held} where status in ('refused', 'paused') limit 1
 
 -- name: count_held_causes
 select count(*) from {tally_held} where stage = 'kept' and ({condition})
@@ -158,7 +160,7 @@ where stage = 'kept'
     then {is_moved} and exists (select 1 from {tally_held} where row_key = held.origin_key and written is not null and not ({discarded}))
     else written is null and has_left = 1 and decision is null and not {is_left_by_move} end
   and group_id in (select group_id from {tally_held} where {condition})
-  and group_id not in (select group_id from {tally_held} where status in ('refused', 'paused') and not ({condition}))
+  and group_id not in (select group_id from {tally_held} where {holds_its_group} and not ({condition}))
 
 -- name: count_changes_with_paused_rows
 select count(*) from {tally_held} where stage = 'kept' and written is not null
@@ -168,10 +170,11 @@ select count(*) from {tally_held} where stage = 'kept' and written is not null
 -- R4.9: a person who sends a row that may be erased can bring its values back, so its order is no longer confirmed.
 update {tally_erasures} set stage = 'kept', problem = 'a person has sent a row that may be the erased one'
 where {decision} = 'overwrite' and stage <> 'erased'
-  and (local_key in (select row_key from {tally_held} where is_erased = 1 and ({condition}))
-    or stage <> 'present' and chain_table in (select chain_table from {tally_held} where is_erased = 1 and ({condition})));
+  and (local_key in (select row_key from {tally_held} where erased_key is not null and ({condition}))
+    or row_key in (select erased_key from {tally_held} where {condition})
+    or stage <> 'present' and chain_table || ':*' in (select erased_key from {tally_held} where {condition}));
 update {tally_held}
 set decision = case when status = 'paused' and {decision} <> 'discard' then 'confirm' else {decision} end, status = 'waiting',
   is_inserted = case when {decision} = 'overwrite' and written is not null then 1 else is_inserted end,
-  is_erased = case when {decision} = 'overwrite' then 0 else is_erased end
+  erased_key = case when {decision} = 'overwrite' then null else erased_key end
 where {condition};

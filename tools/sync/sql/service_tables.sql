@@ -38,10 +38,11 @@ create index tally_outbox_height on {tally_outbox} (height);
   id {serial_key}, created_at {created_at},
   row_key {key_text}, chain_table varchar(200), stage varchar(8), number bigint, last_change bigint, group_id bigint,
   height bigint, status varchar(16), reason varchar(64), detail {long_text}, decision varchar(16), request {long_text},
-  has_left smallint, written bigint, origin_key {key_text}, moved_since bigint, is_inserted smallint, is_erased smallint,
-  row_digest varchar(32), row_values {long_text}, duplicates {long_text}){table_options};
+  has_left smallint, written bigint, origin_key {key_text}, moved_since bigint, is_inserted smallint,
+  erased_key {key_text}, erased_at bigint, row_digest varchar(32), row_values {long_text}, duplicates {long_text}, deleted {long_text}){table_options};
 create index tally_held_row_key on {tally_held} (row_key);
 create index tally_held_origin_key on {tally_held} (origin_key);
+create index tally_held_erased_key on {tally_held} (erased_key);
 create index tally_held_group on {tally_held} (group_id, row_key);
 create index tally_held_status on {tally_held} (status, group_id);
 create index tally_held_stage on {tally_held} (stage);

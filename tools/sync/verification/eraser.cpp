@@ -93,8 +93,14 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
       && (state.loaded_for != plan_.load_version || number_in(state.position) < row.height
           || (is_mirror ? state.height : state.local_height.value_or(0)) < row.height))
     return false;
-  if (row.key.hex.empty()) // the table can have it only from the time of other rights
-    return is_mirror ? true : examine_absence(row, *binding, {});
+  if (row.key.hex.empty()) {
+    // Otherwise the table can have the row only from the time of other rights, as a difference.
+    const bool may_have_row = (binding->settings.sends() && !binding->rules.may_read)
+                              || !state.table(row.local_table).verified.accepted.empty();
+    if (may_have_row && !is_mirror)
+      return stays(row, kept, "its account may not see which row is meant");
+    return is_mirror ? true : examine_absence(row, *binding);
+  }
   if (!key_values(*binding->declared, row.key))
     return is_mirror || stays(row, kept, "its key is of an earlier version of the table");
   return is_mirror ? examine_mirror(row, *binding) : examine_table(row, *binding);
@@ -151,19 +157,25 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
                   plan_.log.is_kafka ? sight{row.local_key} : look_at(row, binding, local_));
     TALLYMESH_TRY(where, rows_.locate(row, binding));
     TALLYMESH_TRY(trail, source_.follow(row, where));
+    where = trail.where.value_or(where);
   }
   if (trail.state == finding::unsettled || !row.is_open()) return false;
+  if (trail.state == finding::given_up)
+    return stays(row, kept, "a person has kept a row that may be the erased one");
   if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
   if (where == whereabouts::elsewhere || row.stage == replaced || row.stage == deleted)
     seen.values.reset();
   const bool is_logged = binding.is_logged(row.local_key);
   const bool may_write = (binding.settings.erases || (binding.receives && !is_logged))
-                         && trail.state != finding::in_doubt;
-  if (seen.values && !seen.values->empty() && !may_write)
+                         && trail.state == finding::followed;
+  const bool has_values = seen.values && !seen.values->empty();
+  if (trail.state == finding::lost && !seen.values)
+    return stays(row, lost, "it can be one of the rows that are refused as erased");
+  if (trail.state == finding::lost || (trail.state == finding::in_doubt && has_values))
     return stays(row, present,
-                 trail.state == finding::in_doubt
-                     ? "the row with this key can be a new one; first resolve what is refused"
-                     : request_to_application(row, binding));
+                 "the row with this key can be a new one; first resolve what is refused");
+  if (has_values && !may_write)
+    return stays(row, present, request_to_application(row, binding));
   if (is_logged
       && (!earlier || earlier.mapped().key != seen.key
           || earlier.mapped().values != seen.values)) {
@@ -171,28 +183,18 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
     sights_[row.number] = std::move(seen);
     return false;
   }
-  if (seen.values && (!seen.values->empty() || (row.is_whole() && may_write)))
+  if (has_values || (seen.values && row.is_whole() && may_write))
     return purge_table(row, binding, seen);
-  if (seen.values) return true;
-  if (trail.state < finding::lost
-      && (where != whereabouts::here || row.stage == replaced || row.stage == deleted))
+  if (seen.values || where != whereabouts::here || row.stage == replaced
+      || row.stage == deleted)
     return true;
-  return examine_absence(row, binding, trail);
+  return examine_absence(row, binding);
 }
 
 /// R4.9: nothing shows how the row has gone. If changes can have bypassed the capture, it may
 /// only have got another key.
-result<bool> eraser::examine_absence(erased_row& row, const table_binding& binding,
-                                     row_trail trail) {
+result<bool> eraser::examine_absence(erased_row& row, const table_binding& binding) {
   using enum erasure_stage;
-  if (!trail.erased_key.empty() && !plan_.log.is_kafka) { // no other order follows that row
-    row.local_key = trail.erased_key;
-    return stays(row, open);
-  }
-  if (trail.state == finding::given_up)
-    return stays(row, kept, "a person has kept a row that may be the erased one");
-  if (trail.state == finding::lost)
-    return stays(row, lost, "it can be one of the rows that are refused as erased");
   TALLYMESH_TRY(const auto state, local_.state());
   const auto& table = state.table(binding.settings.local);
   const auto& verified = table.verified;

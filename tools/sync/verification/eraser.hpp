@@ -42,7 +42,7 @@ private:
   result<bool> examine(erased_row& row, const sync_state& state);
   result<bool> examine_mirror(erased_row& row, const table_binding& binding);
   result<bool> examine_table(erased_row& row, const table_binding& binding);
-  result<bool> examine_absence(erased_row& row, const table_binding& binding, row_trail trail);
+  result<bool> examine_absence(erased_row& row, const table_binding& binding);
   result<bool> purge_table(erased_row& row, const table_binding& binding, const sight& seen);
 
   result<sight> look_at(const erased_row& row, const table_binding& binding,

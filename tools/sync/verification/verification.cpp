@@ -84,8 +84,18 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
     if (binding.sends_by_log && has_snapshots(planned) && !binding.rules.is_keyless
         && ended.differences > 0 && before.comparing == bypass_cause)
       TALLYMESH_CHECK(local.change_table(name, table_events::repair_needed{}));
-    if (options.accepts && !compared.differences.empty())
+    // R4.9: an erased row can be among those that a person accepts, or has accepted before.
+    if (options.accepts
+            ? !compared.differences.empty()
+            : ended.differences == 0
+                  && std::ranges::count(compared.differences, difference::kind::only_local,
+                                        &difference::type)
+                         > 0)
       TALLYMESH_CHECK(give_up_erasures(local, name, erasure_stage::lost));
+    // Otherwise only events show that, and a lost state has missed them.
+    if (planned.log.is_kafka)
+      TALLYMESH_CHECK(erased_rows(planned, local, chain)
+                          .set_stage(compared.erased, erasure_stage::deleted));
     return local.change_table(name, ended);
   };
   TALLYMESH_CHECK(local.ours().transaction(record));

@@ -74,7 +74,8 @@ class Administrator:
             return self.tries[site.name, words, entries[0] if entries else None]
 
         offers = [words for words in advice_in(screen) if tries(words) < MAX_TRIES and (entries or 'NUMBER' not in words)]
-        if ': erased:' in screen and self.scenario.erasures.has_lost_row:  # `status` warns that this would bring the row back
+        has_erased_row = ': erased:' in screen
+        if has_erased_row and self.scenario.erasures.source_has_marks():  # `status` warns that this would bring the row back
             offers = [words for words in offers if '--overwrite' not in words]
         if not offers or self.tries.total() > 100 * MAX_TRIES:
             return False
@@ -83,6 +84,8 @@ class Administrator:
         self.tries[site.name, words, entries[0] if entries else None] += 1
         words = [self.scenario.choices.choice(entries) if word == 'NUMBER' else word for word in words]
         self._tell_history(site, words)
+        if has_erased_row and (words[0] == 'discard' or '--overwrite' in words):
+            self.scenario.erasures.has_decided = True
         result = site.sync(*words, *['--yes'] * ('--yes' not in words), must_succeed=False)
         self.scenario.note(f'tally sync {" ".join(words)}: exit {result.returncode}, {result.stdout.strip().splitlines()[-1:]}')
         if result.returncode == 64:

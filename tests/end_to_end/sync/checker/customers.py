@@ -68,10 +68,11 @@ def check_findings(order, certificate, findings):
                                           f'and excepts {list(excepted)}')
 
 
-def check_final_certificate(order, certificate, kinds):
-    """`kinds` has the kind of each node and copy. Only topics and spared rows cannot be erased."""
-    erased = {name: kind for name, kind in kinds.items() if kind != 'topics'}
-    excepted = sorted([kind for kind in kinds.values() if kind == 'topics'] + ['spared_rows'] * order.spares_a_row)
+def check_final_certificate(order, certificate, kinds, may_keep=frozenset()):
+    """`kinds` has the kind of each node and copy. Only topics and spared rows cannot be erased, unless a person has decided so."""
+    kept = may_keep & places_in(certificate, 'excepted').keys()
+    erased = {name: kind for name, kind in kinds.items() if kind != 'topics' and name not in kept}
+    excepted = sorted([kind for name, kind in kinds.items() if name not in erased] + ['spared_rows'] * order.spares_a_row)
     if (places_in(certificate, 'erased') != erased or sorted(places_in(certificate, 'excepted').values()) != excepted
             or certificate['verdict'] != ('complete_except' if excepted else 'complete')):
         raise Violation(Violation.CONFIRMED, f'{order.operation} should be erased at {list(erased)}, except for {excepted}, '
@@ -89,8 +90,8 @@ def difference(customers, place, rows):
         if key not in rows:
             return f'{place} lacks the customer {key} = {customer.values}'
         for column, found in rows[key].items():
-            if column in customer.anonymised:  # only a database may have a placeholder
-                wanted, is_right = None, found is None or place != CHAIN and found not in customer.marks
+            if column in customer.anonymised:  # only a database may have a placeholder; a new row has the application's own blank
+                wanted, is_right = None, found is None or place != CHAIN and found not in customer.marks or customer.is_renewed and found == ''
             elif column == 'remark':
                 wanted = customer.remarks.get(place)
                 is_right = found == wanted or found is None and customer.is_renewed

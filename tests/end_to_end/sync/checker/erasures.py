@@ -84,7 +84,7 @@ class Erasures:
         self.bystander = None  # transactions change it together with a row that is erased
         self.contract = None  # as `adopt` has written it
         self.version, self.may_erase = 1, True
-        self.has_lost_row = False  # the source has an erased row that `tally sync` cannot tell from a new one
+        self.has_decided = False  # a person has sent or kept a row that `tally sync` could not tell from an erased one
 
     # --- The customers
 
@@ -119,6 +119,12 @@ class Erasures:
         for customer in self.customers:
             if customer.key and not customer.is_erased and difference([customer], CHAIN, {key: rows[key] for key in rows.keys() & {customer.key}}):
                 customer.is_excused = True
+
+    def source_has_marks(self):
+        """Whether its table of customers still has an erased value."""
+        with closing(self.scenario.source.database.connect()) as session:
+            values = {value for row in session(f'select {", ".join(PERSONAL)} from customers') for value in row}
+        return any(order.marks & values for order in self.orders)
 
     def images(self, site):
         """Without the columns in which equal copies may differ."""
@@ -243,9 +249,10 @@ class Erasures:
         kinds = {NODE: 'node'} | {site.name: 'database' for site in scenario.sites} | {export.kind: export.kind for export in self.exports}
         if scenario.connector:
             kinds[scenario.source.name] = 'topics'
-        # A row that a person has given up can be the erased one, as far as the source knows. It then reports that it has kept it.
-        for order in [] if any(customer.is_excused for customer in self.customers) else self.orders:
-            check_final_certificate(order, self.certificate(order), kinds)
+        # A row that a person has given up or sent can be the erased one, as far as the source knows.
+        may_keep = self.has_decided or any(customer.is_excused for customer in self.customers)
+        for order in self.orders:
+            check_final_certificate(order, self.certificate(order), kinds, {scenario.source.name} if may_keep else set())
         self.await_rows(scenario.sites)
         covered = {customer for order in self.orders for customer in order.customers}
         others = {mark for customer in self.customers if customer not in covered and not customer.is_excused for mark in customer.marks}

@@ -73,8 +73,6 @@ class Scenario:
         self.note('the faults end')
         for end in filter(None, self.random.sample(endings, len(endings))):
             end()
-        if self.erasures:
-            self.erasures.has_lost_row = False
         administrator.settle(may_decide=awaits_person or self.may_need_person)
         self.note('the copies are equal')
         self._is_deciding = False

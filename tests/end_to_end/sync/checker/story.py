@@ -90,7 +90,7 @@ class Story:
 
     def _lose_track(self):
         was_inserted_again, self.customer.is_renewed = self.customer.is_renewed, True
-        self.scenario.may_need_person = self.erasures.has_lost_row = True
+        self.scenario.may_need_person = True
         if was_inserted_again and self.random.random() < 0.5:
             return  # the source has lost track without a gap
         if self.scenario.plan.source == 'log' and self.random.random() < 0.7:

@@ -696,7 +696,8 @@ applier_driver::answer applier_driver::carry_out(applying::write_rows& request) 
   }
   std::set<const table_binding*> overwritten;
   for (const auto& write : request.writes)
-    if (!write.copied.empty()) overwritten.insert(plan_.follower_of(write.key.table));
+    if (!write.copied.empty() && !write.copies_in_doubt)
+      overwritten.insert(plan_.follower_of(write.key.table));
   for (const auto* binding : overwritten) // R6.6
     if (!binding->settings.sends() || binding->sends_by_log) {
       TALLYMESH_CHECK(

@@ -99,13 +99,20 @@ private:
 
   /// R4.8: `status` lists these rows by themselves, and no repair may send them.
   result<void> skip_open_erasures() {
-    if (out_.differences.empty() || !binding_.settings.sends()) return {};
+    if (!binding_.settings.sends()) return {};
     TALLYMESH_TRY(const auto rows, erased_rows(plan_, local_, chain_).open_in(binding_));
     std::set<row_key> keys;
     for (const auto& row : rows)
       if (row.stage == erasure_stage::present) keys.insert(row.local_key);
-    std::erase_if(out_.differences,
-                  [&](const difference& found) { return keys.contains(found.key); });
+    std::set<row_key> with_values;
+    std::erase_if(out_.differences, [&](const difference& found) {
+      if (keys.contains(found.key)) with_values.insert(found.key);
+      return keys.contains(found.key);
+    });
+    for (const auto& row : rows)
+      if (out_.differences.empty() && row.height <= head_ && !row.key.hex.empty()
+          && !with_values.contains(row.local_key) && skipped_.empty())
+        out_.erased.push_back(row.number);
     return {};
   }
 

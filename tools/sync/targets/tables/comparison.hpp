@@ -29,6 +29,8 @@ struct comparison {
   std::uint64_t retired = 0; ///< local rows that are too old for the chain (R1.6)
   std::vector<difference> differences{};
   std::optional<row_counts> only_local{}; ///< of a table without a key
+  /// R4.9: open orders whose rows it has found without values, while no other row differs.
+  std::vector<std::uint64_t> erased{};
 };
 
 struct comparison_options {

@@ -20,7 +20,8 @@ struct undo_copy {
   enum class kind {
     remove,
     update,
-    undo, ///< an update by `tally sync undo`
+    anonymise, ///< an update of an anonymised row, whose old values can be those of the chain
+    undo,      ///< an update by `tally sync undo`
   };
   std::string table;
   kind action = kind::remove;
@@ -30,7 +31,9 @@ struct undo_copy {
   std::uint64_t height = 0;
   std::string identity{}; ///< of `cause`, if it is known
 };
-constexpr auto names_of(undo_copy::kind) { return std::array{"delete", "update", "undo"}; }
+constexpr auto names_of(undo_copy::kind) {
+  return std::array{"delete", "update", "anonymise", "undo"};
+}
 
 std::string exact_json(const exact_row& row);
 /// Errors: malformed.

@@ -423,7 +423,9 @@ private:
         copied.push_back(shared->column.name);
     }
     return replica_.keep({row.binding->settings.local,
-                          is_lost ? undo_copy::kind::remove : undo_copy::kind::update,
+                          is_lost                      ? undo_copy::kind::remove
+                          : row.write->copies_in_doubt ? undo_copy::kind::anonymise
+                                                       : undo_copy::kind::update,
                           part_of(row.old_row, id),
                           is_lost ? row.old_row : part_of(row.old_row, copied), row.key,
                           row.write->has_left ? 0 : height_, row.write->identity});
