@@ -145,7 +145,7 @@ void place_list::add_order(const tallymesh::erasure& order,
 }
 
 void place_list::add_awaited(const place& copy) {
-  if (copy.state == place_state::waiting && outcome() == verdict::waiting) add(copy);
+  if (copy.state != place_state::erased && outcome() == verdict::waiting) add(copy);
 }
 
 verdict place_list::outcome() const {

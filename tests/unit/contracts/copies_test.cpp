@@ -192,6 +192,13 @@ BOOST_AUTO_TEST_CASE(an_unsigned_word_changes_no_verdict) {
   BOOST_TEST(to_string(list.outcome()) == "complete");
 }
 
+BOOST_AUTO_TEST_CASE(a_list_that_waits_names_the_copies_that_keep_the_value) {
+  auto list = list_of({{"a", {}}});
+  list.add_awaited({place_kind::topics, "b/events", place_state::excepted});
+  BOOST_TEST(list.names(place_state::excepted) == "topics b/events");
+  BOOST_TEST(to_string(list.outcome()) == "waiting");
+}
+
 BOOST_AUTO_TEST_CASE(a_list_that_is_too_long_keeps_its_exceptions) {
   std::vector<place> places{{place_kind::files, "b/lake", place_state::excepted, "why not"}};
   BOOST_TEST((contracts::erasure::places_in(contracts::erasure::to_text(places)) == places));

@@ -113,6 +113,7 @@ private:
       if (out_.differences.empty() && row.height <= head_ && !row.key.hex.empty()
           && !with_values.contains(row.local_key) && skipped_.empty())
         out_.erased.push_back(row.number);
+    skipped_.merge(with_values); // so the comparison is repeated if a person keeps them
     return {};
   }
 

@@ -167,11 +167,13 @@ result<erasure_certificate> fetch_certificate(client::connection& client,
   TALLYMESH_TRY(const auto answer, client.erasure(request.operation));
   TALLYMESH_TRY(auto certificate, check_certificate_text(answer.certificate, anchor));
   TALLYMESH_CHECK(check_covers_request(client, certificate.erasures, request));
-  // No signature names a copy before it has confirmed.
+  // No signature names a copy before all copies of its node have confirmed.
   for (const auto& each : answer.places)
     if (const auto kind = contracts::erasure::place_kind_named(each.kind);
-        kind && kind != contracts::erasure::place_kind::node && each.state == "waiting")
-      certificate.places.add_awaited({*kind, each.name, place_state::waiting});
+        kind && kind != contracts::erasure::place_kind::node && each.state != "erased")
+      certificate.places.add_awaited(
+          {*kind, each.name,
+           each.state == "waiting" ? place_state::waiting : place_state::excepted, each.why});
   const auto is_signed = [](const proven_erasure& each) { return each.basis.has_value(); };
   if (!request.to.empty() && std::ranges::all_of(certificate.erasures, is_signed))
     TALLYMESH_CHECK(write_certificate(request.to, answer.certificate));
