@@ -45,6 +45,8 @@ const watched_row* erasure_watch::find(std::uint64_t order) const {
 void erasure_watch::screen(std::span<logged_change> changes) {
   std::set<row_key> deleted;
   for (auto& change : rows_.empty() ? changes.first(0) : changes) {
+    // L6: it is read again, so its keys are older than ours. Its repair looks for erased rows.
+    if (change.moved_since != 0) continue;
     if (change.begins_another) deleted.clear();
     const bool moves = !change.old_key.empty();
     // With a deferred key, the erased row can leave after the other one has come.

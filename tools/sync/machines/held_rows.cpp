@@ -241,9 +241,8 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   }
 
   auto& former = change.old_key.empty() ? row : touch(change.old_key);
-  const bool stays_discarded =
-      former.is_erased()
-      && (former.status == entry_status::discarded || former.decision == decision::discard);
+  const bool was_discarded = former.is_erased() && former.status == entry_status::discarded;
+  const bool is_to_discard = former.is_erased() && former.decision == decision::discard;
   row_version version{.is_inserted = change.request.expect.is_null()};
   if (replaced)
     version = std::move(*replaced);
@@ -293,7 +292,11 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
     version.image = image_digest(*values);
   row.versions.push_back(std::move(version));
   judge_row(row, change, transaction);
-  if (stays_discarded && row.is_erased()) set_status(row, entry_status::discarded);
+  if (was_discarded && row.is_erased()) set_status(row, entry_status::discarded);
+  if (is_to_discard && row.is_erased()) { // only its repair reports that the table differs then
+    set_status(row, entry_status::waiting);
+    row.decision = decision::discard;
+  }
 }
 
 held_update holder::update() const {

@@ -23,6 +23,9 @@ inline const value unavailable_value = false;
 /// The key of a change after which any row of the table can differ.
 inline row_key all_rows_of(const std::string& table) { return {table, "*"}; }
 
+/// L6: the key that joins the changes which were read again, because the held rows were lost.
+inline row_key lost_rows_of(const std::string& table) { return {table, "~"}; }
+
 enum class treatment {
   send,
   skip,    ///< the chain has it, so only its key matters

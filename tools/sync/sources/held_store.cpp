@@ -387,6 +387,14 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   return {};
 }
 
+result<void> held_store::mark_in_doubt(const row_key& key, std::uint64_t height) {
+  const auto& sql = ours_.sql();
+  return ours_.execute("mark_row_in_doubt",
+                       {{"key", sql.text(key.to_text())},
+                        {"erased_key", sql.text(streaming::all_rows_of(key.table).to_text())},
+                        {"height", height}});
+}
+
 /// The chain says where the row was at our position, and the held rows continue its way. One
 /// that is marked as erased remembers its key on the chain. That key can have had several
 /// erased rows, and the order means the first that was marked after it. Any other held row

@@ -98,7 +98,10 @@ public:
       else if (row.group == group_ && row.version() != nullptr)
         truncated_at_ = row.version()->number;
     }
-    return correct_origins();
+    TALLYMESH_CHECK(correct_origins());
+    TALLYMESH_TRY(const auto lost, job_.held.look_up({streaming::lost_rows_of(table_)}));
+    return !lost.empty() && lost.begin()->second.group == group_ ? mark_rows_in_doubt()
+                                                                 : result<void>();
   }
 
   /// They come first, and children before their parents, so that they free unique values.
@@ -240,6 +243,35 @@ private:
     if (!is_present(last) || ours == nullptr) return false;
     const auto theirs = typed_row(declared_, last.row);
     return theirs && comparable(binding_, binding_.project(*theirs)) == *ours;
+  }
+
+  /// R4.9: the lost rows were all that knew where the erased ones are. So the changes that were
+  /// read again are judged like the differences after a gap.
+  result<void> mark_rows_in_doubt() {
+    TALLYMESH_CHECK(read_open_erasures());
+    if (open_erasures_.empty()) return {};
+    return each_held_page({}, [&](held_rows page) -> result<void> {
+      TALLYMESH_TRY(const auto local, read_local(page));
+      for (const auto& [key, store] : local) {
+        const auto* version = page.at(key).version();
+        const auto* values = store.request.arguments.as<value_map>();
+        if (version == nullptr || version->is_erased() || values == nullptr
+            || page.at(key).decision != decision::none)
+          continue;
+        const auto& chain_key = version->origin.empty() ? key : version->origin;
+        TALLYMESH_TRY(const bool is_in_doubt, may_be_erased({chain_key, *values}, true));
+        if (is_in_doubt) TALLYMESH_CHECK(job_.held.mark_in_doubt(key, job_.height));
+      }
+      return {};
+    });
+  }
+
+  result<void> read_open_erasures() {
+    erased_rows erasures(job_.planned, job_.local, job_.chain);
+    TALLYMESH_CHECK(erasures.read_new_orders());
+    TALLYMESH_TRY(open_erasures_, erasures.open_in(binding_));
+    std::erase_if(open_erasures_, [](const erased_row& row) { return row.key.hex.empty(); });
+    return {};
   }
 
   // --- Rows with a new key (R6.3); see repairing::move_order
@@ -421,10 +453,7 @@ private:
                                                 : std::string());
     // L7
     TALLYMESH_TRY(const auto* orders, job_.erasures_of(table_));
-    erased_rows erasures(job_.planned, job_.local, job_.chain);
-    TALLYMESH_CHECK(erasures.read_new_orders());
-    TALLYMESH_TRY(open_erasures_, erasures.open_in(binding_));
-    std::erase_if(open_erasures_, [](const erased_row& row) { return row.key.hex.empty(); });
+    TALLYMESH_CHECK(read_open_erasures());
     for (const auto& [hex, height] : *orders) {
       if (hex.empty() || on_chain_.rest().contains(hex)) continue;
       TALLYMESH_TRY(const auto last, last_change_of(node, declared_, {table_, hex}));
@@ -483,9 +512,9 @@ private:
   /// R4.9: in a gap, a row whose erasure is open can have got any key. So each row is in doubt
   /// that the chain lacks, or has with other values in the erased fields. Under its own key,
   /// the chain refuses these.
-  result<bool> may_be_erased(const row_image& row, bool is_on_chain) {
+  result<bool> may_be_erased(const row_image& row, bool may_be_on_chain) {
     if (open_erasures_.empty() || row.key.empty()) return false;
-    TALLYMESH_TRY(const auto last, is_on_chain
+    TALLYMESH_TRY(const auto last, may_be_on_chain
                                        ? last_change_of(job_.chain.node, declared_, row.key)
                                        : last_change());
     chain_row theirs;
@@ -494,7 +523,7 @@ private:
       auto values = order.erased_values(binding_, row.values);
       std::erase_if(values, [&](const auto& field) {
         return last.anonymised.contains(field.first)
-               || (is_on_chain && !declared_.personal.empty()
+               || (is_present(last) && !declared_.personal.empty()
                    && !declared_.find_field(field.first)->is_personal);
       });
       return !has_values(theirs, values);

@@ -133,6 +133,7 @@ private:
     TALLYMESH_CHECK(local_.while_idle([&] {
       return repair_rows(plan_, local_, chain_, held_, *log_, *sender_, *point_, progress_);
     }));
+    TALLYMESH_CHECK(sender_->watch_erasures_anew());
     point_.reset();
     has_due_groups_ = has_asked_for_repair_ = false;
     TALLYMESH_CHECK(log_->end_repair());

@@ -138,6 +138,13 @@ result<void> stream_sender::watch_erasures() {
   return {};
 }
 
+result<void> stream_sender::watch_erasures_anew() {
+  TALLYMESH_CHECK(note_erased_values());
+  machine_->watched() = {};
+  last_watched_ = 0;
+  return watch_erasures();
+}
+
 result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
   if (has_staged_ || !lines_.empty()) return row_trail{row_trail::finding::unsettled};
   if (row.number > last_watched_) TALLYMESH_CHECK(watch_erasures());

@@ -49,6 +49,8 @@ public:
   bool take_wish_for_repair() { return std::exchange(wishes_repair_, false); }
   /// After others have written to the held rows.
   result<void> look_at_held_rows();
+  /// After a repair, which can have moved erased rows. The sender must be drained.
+  result<void> watch_erasures_anew();
   /// See source::follow.
   result<row_trail> follow(erased_row& row, whereabouts where);
 

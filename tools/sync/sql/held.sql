@@ -104,6 +104,13 @@ update {tally_held} set status = 'waiting' where status = 'refused'
 -- name: erased_held_rows
 select * from {tally_held} where erased_key in {keys} and stage <> 'added' order by erased_at, number
 
+-- name: mark_row_in_doubt
+-- If it has kept its key, the chain keeps its row until a person decides.
+update {tally_held}
+set erased_key = {erased_key}, erased_at = {height}, is_inserted = 1, has_left = case when origin_key = row_key then 0 else has_left end,
+  origin_key = null, row_digest = null, row_values = null, duplicates = null
+where row_key = {key} and stage <> 'added'
+
 -- name: release_erased_row
 update {tally_held} set status = 'waiting' where row_key = {key} and erased_key is not null and status = 'refused'
 

@@ -319,6 +319,8 @@ result<bool> eraser::purge_old_pages() {
 }
 
 result<void> eraser::confirm(copy_registration& copy) {
+  // Behind Kafka, a new or old state cannot see again what has ended the confirmed orders.
+  TALLYMESH_TRY(const auto settled_height, plan_.log.is_kafka ? rows_.read_new_orders() : 0);
   TALLYMESH_TRY(const auto awaited, copy.open_erasures(chain_));
   if (!awaited.empty()) TALLYMESH_CHECK(rows_.read_new_orders());
   TALLYMESH_TRY(const auto rows, rows_.read("true"));
@@ -345,7 +347,8 @@ result<void> eraser::confirm(copy_registration& copy) {
   // The orders of a block that is newer than `awaited` are all still open.
   std::vector<std::uint64_t> finished;
   for (const auto& row : rows)
-    if (!row.is_open() && !(row.position && unconfirmed.contains({row.height, *row.position})))
+    if ((!row.is_open() || (row.position && row.height <= settled_height))
+        && !(row.position && unconfirmed.contains({row.height, *row.position})))
       finished.push_back(row.number);
   return in_parts(finished, [&](const auto& part) {
     return ours_.execute("delete_erasures", {{"numbers", number_list(part)}});

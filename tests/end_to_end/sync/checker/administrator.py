@@ -76,6 +76,9 @@ class Administrator:
         offers = [words for words in advice_in(screen) if tries(words) < MAX_TRIES and (entries or 'NUMBER' not in words)]
         has_erased_row = ': erased:' in screen
         if has_erased_row and self.scenario.erasures.source_has_marks():  # `status` warns that this would bring the row back
+            if self.scenario.have_faults_ended:  # the source has lost track of the row, and asks to delete it there
+                self.scenario.erasures.erase_all_in_application()
+                return True
             offers = [words for words in offers if '--overwrite' not in words]
         if not offers or self.tries.total() > 100 * MAX_TRIES:
             return False

@@ -48,6 +48,11 @@ class PostgreSQL:
         with closing(self._connect('tally', 'postgres')) as session:
             return [session(statement) for statement in statements][-1]
 
+    def prepare(self, session, query):
+        """Returns the statement that runs it in this session, without parsing it again."""
+        session(f'prepare snapshot as {query}')
+        return 'execute snapshot'
+
     def end_other_sessions(self):
         self.administer('select pg_terminate_backend(pid, 10000) from pg_stat_activity '
                         f"where datname = '{self.name}' and usename = 'erp' and application_name <> 'checker'")
@@ -82,6 +87,10 @@ class MariaDB:
         with closing(Session(pymysql.connect(unix_socket=self.socket, user='root', autocommit=True))) as session:
             return [session(statement) for statement in statements][-1]
 
+    def prepare(self, session, query):
+        session(f'prepare snapshot from "{query}"')
+        return 'execute snapshot'
+
     def end_other_sessions(self):
         for (number,) in self.administer(f"select id from information_schema.processlist where db = '{self.name}' and user = 'tally'"):
             try:
@@ -109,6 +118,9 @@ class SQLite:
     def connect(self):
         return Session(sqlite3.connect(self.path, timeout=120, isolation_level=None, check_same_thread=False),
                        'pragma journal_mode = wal', 'pragma synchronous = off', 'pragma foreign_keys = on')
+
+    def prepare(self, session, query):
+        return query  # the module keeps its statements
 
     def lock_table(self, session, table):
         session(self.begin)

@@ -210,11 +210,11 @@ class Reader(threading.Thread):
             self.failure = failure
 
     def _read(self, session):
-        previous, pause_s = None, 0
+        previous, pause_s, statement = None, 0, self.database.prepare(session, self.query)
         while not self._is_stopping.wait(pause_s):
             began_s = time.thread_time()
             with self.turn:
-                snapshot = session(self.query)
+                snapshot = session(statement)
                 if snapshot != previous:
                     with self.lock:
                         self.judge.check(snapshot)

@@ -186,6 +186,10 @@ class Erasures:
         self.scenario.note(f'the application erases {customer.key}')
         self.scenario.applications[0].commit('erasure', write)
 
+    def erase_all_in_application(self):
+        for customer in {customer for order in self.orders for customer in order.customers if customer.key}:
+            self.erase_in_application(customer)
+
     def certificate(self, order):
         result = self.mesh.tally('erase', '--certificate', order.operation, '-o', 'json', must_succeed=False)
         if result.returncode not in VERDICTS.values():

@@ -33,6 +33,7 @@ class Scenario:
         self.sites, self.applications = [], []
         self.objectionable_rows = set()  # these cause a wait, so a person may give them up by name
         self.may_need_person = False  # although no trouble has to wait for one
+        self.have_faults_ended = False
         self.backup = directory / 'backup'  # of the source's host, after the initial load
         self.cleanup = ExitStack()
         # Until the copies are equal again, a site can keep discarded values. Work on these has no outcome that is promised.
@@ -73,6 +74,7 @@ class Scenario:
         self.note('the faults end')
         for end in filter(None, self.random.sample(endings, len(endings))):
             end()
+        self.have_faults_ended = True
         administrator.settle(may_decide=awaits_person or self.may_need_person)
         self.note('the copies are equal')
         self._is_deciding = False

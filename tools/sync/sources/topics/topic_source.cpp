@@ -623,12 +623,12 @@ private:
   }
 
   result<void> end_transaction(transaction_sink& sink) {
-    if (std::exchange(has_lost_rows_, false)) {
-      const auto& rules = plan_.tables.front().rules;
-      TALLYMESH_CHECK(sink.add({.table = &rules,
-                                .key = {rules.chain, unreadable_key},
-                                .treatment = streaming::treatment::repair}));
-    }
+    for (const auto& binding : plan_.tables)
+      if (has_lost_rows_)
+        TALLYMESH_CHECK(sink.add({.table = &binding.rules,
+                                  .key = streaming::lost_rows_of(binding.rules.chain),
+                                  .treatment = streaming::treatment::repair}));
+    has_lost_rows_ = false;
     for (const auto table : std::exchange(unblocked_, {})) {
       TALLYMESH_CHECK(sink.add(change_of_blocked_table(*bindings_[table], {})));
     }
