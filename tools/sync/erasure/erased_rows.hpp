@@ -12,7 +12,7 @@ namespace tallymesh::tally::sync {
 enum class erasure_stage {
   open,     ///< the row can be under `local_key`
   present,  ///< it is there, with values
-  deleted,  ///< by the application, which can still insert it again
+  deleted,  ///< or left blank, by the application, which can still bring it back
   replaced, ///< another row has taken its key
   lost,     ///< it is not there, but the table may have it under a key that nobody has seen
   erased,   ///< no store has a value any more

@@ -158,14 +158,14 @@ result<row_trail> stream_sender::follow(erased_row& row, whereabouts where) {
   return trail;
 }
 
-/// Behind Kafka, only an event shows that the application has erased a row, and the chain does
-/// not. So that is stored before the position passes the event.
+/// Only its change proves that the application has erased a row, because a missing one can have
+/// got another key. The chain does not show that change, so it is stored before the position
+/// passes it.
 result<void> stream_sender::note_erased_values() {
-  for (const auto& [order, has_values] : machine_->watched().take_news())
-    if (plan_.log.is_kafka)
-      TALLYMESH_CHECK(
-          erased_rows(plan_, local_, chain_)
-              .set_stage({order}, has_values ? erasure_stage::open : erasure_stage::deleted));
+  for (const auto& [order, has_values] : machine_->watched().take_news()) {
+    const auto stage = has_values ? erasure_stage::open : erasure_stage::deleted;
+    TALLYMESH_CHECK(erased_rows(plan_, local_, chain_).set_stage({order}, stage));
+  }
   return {};
 }
 

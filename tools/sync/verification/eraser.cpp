@@ -163,9 +163,11 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   if (trail.state == finding::given_up)
     return stays(row, kept, "a person has kept a row that may be the erased one");
   if (plan_.log.is_kafka && trail.has_values) seen.values = value_map{{"", true}};
-  if (where == whereabouts::elsewhere || row.stage == replaced || row.stage == deleted)
-    seen.values.reset();
   const bool is_logged = binding.is_logged(row.local_key);
+  // Only the outbox shows that a row under the key of the deleted one is new.
+  if (where == whereabouts::elsewhere || row.stage == replaced
+      || (row.stage == deleted && (!is_logged || plan_.log.is_kafka)))
+    seen.values.reset();
   const bool may_write = (binding.settings.erases || (binding.receives && !is_logged))
                          && trail.state == finding::followed;
   const bool has_values = seen.values && !seen.values->empty();
@@ -343,6 +345,9 @@ result<void> eraser::confirm(copy_registration& copy) {
         done = {done.height, done.position, erasure_outcome::kept, order->problem};
     unconfirmed.erase(at);
   }
+  // A row that is kept stays in the application's table, but need not stay in our files.
+  if (std::ranges::count(results, erasure_outcome::kept, &erasure_result::outcome) > 0)
+    TALLYMESH_CHECK(purge_old_pages());
   TALLYMESH_CHECK(copy.confirm(chain_, results));
   // The orders of a block that is newer than `awaited` are all still open.
   std::vector<std::uint64_t> finished;

@@ -69,12 +69,14 @@ class Administrator:
 
     def _follow(self, site, screen):
         entries = re.findall(r'^(?:entry|transaction) (\d+)', screen, re.M)
+        has_erased_row = ': erased:' in screen
+        # An erased row gets a new number each time that it is refused again, so its key stands for it.
+        subject = next(iter(re.findall(r'^ +id +- +(\d+)', screen, re.M) if has_erased_row else entries), None)
 
         def tries(words):
-            return self.tries[site.name, words, entries[0] if entries else None]
+            return self.tries[site.name, words, subject]
 
         offers = [words for words in advice_in(screen) if tries(words) < MAX_TRIES and (entries or 'NUMBER' not in words)]
-        has_erased_row = ': erased:' in screen
         if has_erased_row and self.scenario.erasures.source_has_marks():  # `status` warns that this would bring the row back
             if self.scenario.have_faults_ended:  # the source has lost track of the row, and asks to delete it there
                 self.scenario.erasures.erase_all_in_application()
@@ -84,7 +86,7 @@ class Administrator:
             return False
         fewest = min(map(tries, offers))
         words = self.scenario.choices.choice([words for words in offers if tries(words) == fewest])
-        self.tries[site.name, words, entries[0] if entries else None] += 1
+        self.tries[site.name, words, subject] += 1
         words = [self.scenario.choices.choice(entries) if word == 'NUMBER' else word for word in words]
         self._tell_history(site, words)
         if has_erased_row and (words[0] == 'discard' or '--overwrite' in words):
