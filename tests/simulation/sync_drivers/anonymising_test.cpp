@@ -187,6 +187,52 @@ BOOST_FIXTURE_TEST_CASE(constant_writes_do_not_delay_the_report_of_an_anonymised
   BOOST_TEST(on_chain("visits") == "1");
 }
 
+BOOST_FIXTURE_TEST_CASE(a_database_that_lags_reports_no_local_change, two_databases) {
+  theirs.commit("update people set city = 'new' where id = 1");
+  theirs.send();
+
+  anonymise();
+  settle();
+
+  BOOST_TEST(first_row(ours) == "1 *** new 0 0");
+  BOOST_TEST(ours.query("select action from tally_undo")
+             == std::vector<std::string>{"anonymise"});
+}
+
+BOOST_FIXTURE_TEST_CASE(a_replaced_row_takes_its_local_columns_to_a_new_key, two_databases) {
+  ours.crash();
+  ours.commit(
+      "alter table people add remark text; update people set remark = 'mine' where id = 2");
+  settle();
+  auto member = chain.connect("guest-member");
+  const auto row = [](int id) {
+    return boost::json::object{
+        {"id", id}, {"name", "other"}, {"city", "old"}, {"visits", 0}, {"grade", 0}};
+  };
+  const auto move = [&](int from, int to) {
+    theirs.commit("update people set id = " + std::to_string(to)
+                  + " where id = " + std::to_string(from));
+    theirs.send();
+    theirs.send();
+  };
+  const auto replace = [&](int id) {
+    using client::operation;
+    const auto both =
+        operation::transaction({operation::remove({"shop", "people"}, {std::to_string(id)}),
+                                operation::store({"shop", "people"}, row(id))});
+    BOOST_TEST_REQUIRE(member.submit(both).value().ok);
+  };
+
+  replace(2);
+  move(2, 3);
+  replace(3);
+  move(3, 4);
+  settle();
+
+  BOOST_TEST(ours.query("select id from people where remark = 'mine'")
+             == std::vector<std::string>{"4"});
+}
+
 BOOST_FIXTURE_TEST_CASE(a_refused_change_of_another_field_stays, two_databases) {
   ours.commit("update people set grade = 10 where id = 1");
   settle();

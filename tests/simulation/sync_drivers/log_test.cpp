@@ -55,6 +55,23 @@ public:
       BOOST_TEST(tag_at(id) == std::to_string(row.first_id));
   }
 
+  /// All of it waits behind a refused value, which is then corrected.
+  void play_replace_between_new_keys() {
+    load();
+    commit([&] {
+      update(1, 20);
+      writes_.back().after->grade = rows_[20].grade = 10;
+    });
+    commit([&] {
+      remove(20);
+      insert(20);
+      writes_.back().after->grade = rows_[20].grade = 10;
+    });
+    commit([&] { update(20, 21); });
+    settle();
+    BOOST_TEST(tag_at(21) == "1");
+  }
+
   void play() {
     load();
     is_settling_ = false;
@@ -429,6 +446,12 @@ BOOST_AUTO_TEST_CASE(rows_keep_their_identity_when_a_repair_is_interrupted) {
       BOOST_TEST_CONTEXT(seed << ' ' << second_shift) {
         run(seed, reached).play_interrupted_shift(second_shift);
       }
+}
+
+BOOST_AUTO_TEST_CASE(a_held_row_keeps_its_identity_when_it_is_replaced) {
+  situations reached;
+  for (const auto seed : {1u, 2u}) // topics and a log
+    BOOST_TEST_CONTEXT(seed) { run(seed, reached).play_replace_between_new_keys(); }
 }
 
 } // namespace tallymesh::sync_drivers::logs
