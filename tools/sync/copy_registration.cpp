@@ -225,8 +225,7 @@ result<void> copy_registration::read_orders(chain_view& chain) {
   std::map<place, open_erasure> found;
   const auto add = [&](const client::row& order) {
     const place at(number_at(order.fields, "height"), number_at(order.fields, "position"));
-    const auto since = since_.find(order.text("table"));
-    if (since != since_.end() && since->second <= at.first && at.first <= head)
+    if (answers_for(order.text("table"), at.first) && at.first <= head)
       found.try_emplace(at, open_erasure{at.first, at.second})
           .first->second.orders.push_back(order.fields);
     return true;

@@ -51,6 +51,11 @@ public:
                                                        const std::string& instance);
 
   const std::string& name() const { return name_; }
+  /// Whether an order at this height waits for it until it confirms.
+  bool answers_for(const std::string& table, std::uint64_t height) const {
+    const auto since = since_.find(table);
+    return since != since_.end() && since->second <= height;
+  }
 
   /// Those that it has not confirmed, oldest first. Only the first call reads old orders.
   /// Errors: expired, if the copy has left the register; it must start again.

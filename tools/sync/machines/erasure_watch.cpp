@@ -46,7 +46,11 @@ void erasure_watch::screen(std::span<logged_change> changes) {
   std::set<row_key> deleted;
   for (auto& change : rows_.empty() ? changes.first(0) : changes) {
     // L6: it is read again, so its keys are older than ours. Its repair looks for erased rows.
-    if (change.moved_since != 0) continue;
+    if (change.moved_since != 0) {
+      rows_.erase(change.key);
+      rows_.erase(change.old_key);
+      continue;
+    }
     if (change.begins_another) deleted.clear();
     const bool moves = !change.old_key.empty();
     // With a deferred key, the erased row can leave after the other one has come.
@@ -57,7 +61,7 @@ void erasure_watch::screen(std::span<logged_change> changes) {
       auto& row = each->second;
       const bool had_values = row.has_values;
       screen_change(change, row, is_replace);
-      if (row.has_values != had_values) news_[row.order] = row.has_values;
+      if (row.has_values || had_values) news_[row.order] = row.has_values;
     }
     if (first != end && change.is_delete()) deleted.insert(change.key);
     while (moves && rows_.contains(change.old_key))

@@ -29,7 +29,7 @@ public:
 
   /// The changes of one transaction of the log. Transactions come in their order.
   void screen(std::span<logged_change> changes);
-  /// By order, `has_values` of the rows in which that has changed since the last call.
+  /// By order, `has_values` of the rows that have had values since the last call.
   std::map<std::uint64_t, bool> take_news() { return std::exchange(news_, {}); }
 
 private:

@@ -35,6 +35,8 @@ void judge_row(held_row& row, const logged_change& change, const holder::context
   using enum entry_status;
   if (change.treatment == treatment::give_up)
     set_status(row, discarded);
+  else if (row.is_erased() && transaction.is_repair && row.status != waiting)
+    return; // the repair could not delete the chain's row under this key
   else if (row.is_erased())
     set_status(
         row, refused, erased_reason,
@@ -109,10 +111,12 @@ footprint holder::footprint_of(const logged_change& change, bool is_held) const 
 bool holder::is_apart(const context& transaction, const logged_change& change) const {
   if (change.treatment == treatment::skip) return false;
   if (change.is_erased() || change.treatment == treatment::give_up) return true;
+  if (change.is_insert && change.is_attached && transaction.deleted
+      && transaction.deleted->is_erased())
+    return true;
   if (const auto* replaced = replaced_by(change, find_row(change.key), transaction))
     return replaced->is_erased();
-  if (change.is_insert)
-    return change.is_attached && transaction.deleted && transaction.deleted->is_erased();
+  if (change.is_insert) return false;
   const auto* row = find_row(change.former_key());
   return row != nullptr && row->is_erased();
 }
@@ -244,12 +248,16 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   const bool was_discarded = former.is_erased() && former.status == entry_status::discarded;
   const bool is_to_discard = former.is_erased() && former.decision == decision::discard;
   row_version version{.is_inserted = change.request.expect.is_null()};
-  if (replaced)
-    version = std::move(*replaced);
-  else if (!change.is_insert)
-    version = take_row(transaction, change, former);
-  else if (change.is_attached && deleted && !transaction.is_repair)
+  const bool changes_partition =
+      change.is_insert && change.is_attached && deleted && !transaction.is_repair;
+  if (changes_partition && (!replaced || deleted->is_erased())) {
     version = *deleted;
+    rows_[transaction.deleted_key].deleted.reset();
+  } else if (replaced) {
+    version = std::move(*replaced);
+  } else if (!change.is_insert) {
+    version = take_row(transaction, change, former);
+  }
   if (!version.is_erased()) version.erased = change.erased;
   if (!version.moved_since && !change.is_delete() && !version.origin.empty()
       && version.origin != change.key)
@@ -261,7 +269,7 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
   // repair deletes it, and the brake does not count that. Not so if an equal row may have
   // stayed (R6.5).
   const bool may_be_on_chain =
-      version.number != 0 && !version.is_erased()
+      version.number != 0 && (!version.is_erased() || version.erased.can_be_any())
       && (version.number < transaction.first || change.old_image.empty());
   if ((change.is_delete() || &former != &row) && may_be_on_chain
       && !std::exchange(former.has_left, true))
@@ -275,6 +283,7 @@ void holder::fold(context& transaction, const logged_change& change, std::uint64
                      .erased = version.erased,
                      .moved_since = version.moved_since};
     transaction.deleted = std::move(version);
+    transaction.deleted_key = change.key;
     return;
   }
   auto columns = version.is_erased() ? value_map() : change.columns;

@@ -80,6 +80,7 @@ public:
     std::uint64_t sent = 0;               ///< the chain has its changes with lower numbers
     std::uint64_t first = 0, group = 0;   ///< numbers; 0 until something is held
     std::optional<row_version> deleted{}; ///< by the change before
+    row_key deleted_key{};
   };
 
   /// `known`: the stored ones among the keys of `add_keys_of`. A repair replaces its rows, so

@@ -40,7 +40,7 @@ struct erased_origin {
   row_key key{};            ///< on the chain; `all_rows_of` the table if it can be any
   std::uint64_t height = 0; ///< no later order can mean it; 0 until it is stored
 
-  bool operator==(const erased_origin&) const = default;
+  bool can_be_any() const { return !key.empty() && key == all_rows_of(key.table); }
 };
 
 struct logged_change {

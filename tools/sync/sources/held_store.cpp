@@ -406,7 +406,8 @@ result<row_trail> held_store::follow(erased_row& row, whereabouts where) {
   TALLYMESH_TRY(const auto marked,
                 ours_.select("erased_held_rows",
                              {{"keys", sql.key_list(std::set{row.key, chain_key, any_row})}}));
-  row_trail trail;
+  TALLYMESH_TRY(const auto read_again, look_up({streaming::lost_rows_of(row.key.table)}));
+  row_trail trail{read_again.empty() ? finding::followed : finding::lost};
   std::optional<row_key> found;
   for (const auto& stored : marked) {
     const auto key = row_key::from_text(stored["row_key"]);

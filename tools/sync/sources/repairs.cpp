@@ -198,7 +198,8 @@ private:
                                remedy action) {
     const auto erased = row.is_erased() ? row.version()->erased : streaming::erased_origin();
     if (action == remedy::give_up) return give_up(key, now != nullptr, erased);
-    if (action == remedy::withhold && row.has_left) { // it has taken the key of a deleted row
+    // It has taken the key of a deleted row. But one that can be any may also be that row.
+    if (action == remedy::withhold && row.has_left && !erased.can_be_any()) {
       TALLYMESH_TRY(const auto last, last_change_of(job_.chain.node, declared_, key));
       if (is_present(last)) TALLYMESH_CHECK(emit(removal_of(key, row)));
     }

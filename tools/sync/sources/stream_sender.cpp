@@ -127,6 +127,8 @@ result<void> stream_sender::watch_erasures() {
     TALLYMESH_TRY(const auto held, held_.follow(row, on_chain));
     const auto where = held.where.value_or(on_chain);
     if (where == whereabouts::elsewhere || where == whereabouts::deleted) continue;
+    if (held.where == whereabouts::deleted_since) // see `note_erased_values`
+      TALLYMESH_CHECK(orders.set_stage({row.number}, erasure_stage::deleted));
     watch.add(row.local_key,
               {row.number, row.key, present_names(*binding->declared, row.scope.fields),
                [row, binding](const value_map& values) {

@@ -52,7 +52,7 @@ delete from {tally_held} where {condition}
 select group_id from {tally_held} where {holds_its_group}
 -- name: holds_its_group
 -- An erased row does not: the repair of its group leaves it behind (L7).
-status in ('refused', 'paused') and erased_key is null
+status in ('refused', 'paused') and coalesce(reason, '') <> 'erased'
 
 -- name: due_groups
 -- The comparison of a whole table finds the causes again.
@@ -105,10 +105,8 @@ update {tally_held} set status = 'waiting' where status = 'refused'
 select * from {tally_held} where erased_key in {keys} and stage <> 'added' order by erased_at, number
 
 -- name: mark_row_in_doubt
--- If it has kept its key, the chain keeps its row until a person decides.
 update {tally_held}
-set erased_key = {erased_key}, erased_at = {height}, is_inserted = 1, has_left = case when origin_key = row_key then 0 else has_left end,
-  origin_key = null, row_digest = null, row_values = null, duplicates = null
+set erased_key = {erased_key}, erased_at = {height}, is_inserted = 1, origin_key = null, row_digest = null, row_values = null, duplicates = null
 where row_key = {key} and stage <> 'added'
 
 -- name: release_erased_row
@@ -175,13 +173,15 @@ select count(*) from {tally_held} where stage = 'kept' and written is not null
 
 -- name: decide_held_rows
 -- R4.9: a person who sends a row that may be erased can bring its values back, so its order is no longer confirmed.
-update {tally_erasures} set stage = 'kept', problem = 'a person has sent a row that may be the erased one'
-where {decision} = 'overwrite' and stage <> 'erased'
-  and (local_key in (select row_key from {tally_held} where erased_key is not null and ({condition}))
-    or row_key in (select erased_key from {tally_held} where {condition})
-    or stage <> 'present' and chain_table || ':*' in (select erased_key from {tally_held} where {condition}));
+update {tally_erasures} as erasure set stage = 'kept', problem = 'a person has sent a row that may be the erased one'
+where {decision} = 'overwrite' and stage <> 'erased' and exists (
+  select 1 from {tally_held} where reason = 'erased' and ({condition})
+    and (row_key = erasure.local_key or erased_at >= erasure.height and erased_key in (erasure.row_key, erasure.chain_table || ':*')));
 update {tally_held}
 set decision = case when status = 'paused' and {decision} <> 'discard' then 'confirm' else {decision} end, status = 'waiting',
-  is_inserted = case when {decision} = 'overwrite' and written is not null then 1 else is_inserted end,
-  erased_key = case when {decision} = 'overwrite' then null else erased_key end
+  is_inserted = case when {decision} = 'overwrite' and written is not null and {may_be_sent} then 1 else is_inserted end,
+  erased_key = case when {decision} = 'overwrite' and {may_be_sent} then null else erased_key end
 where {condition};
+-- name: may_be_sent
+-- An erased row only if that is what the person was shown.
+(erased_key is null or reason = 'erased')

@@ -171,13 +171,17 @@ result<bool> eraser::examine_table(erased_row& row, const table_binding& binding
   const bool may_write = (binding.settings.erases || (binding.receives && !is_logged))
                          && trail.state == finding::followed;
   const bool has_values = seen.values && !seen.values->empty();
-  if (trail.state == finding::lost && !seen.values)
-    return stays(row, lost, "it can be one of the rows that are refused as erased");
-  if (trail.state == finding::lost || (trail.state == finding::in_doubt && has_values))
+  if (trail.state == finding::lost)
+    return stays(row, row.stage == deleted ? deleted : lost,
+                 "it can be one of the rows that wait; first resolve what is refused");
+  if (trail.state == finding::in_doubt && has_values)
     return stays(row, present,
                  "the row with this key can be a new one; first resolve what is refused");
   if (has_values && !may_write)
-    return stays(row, present, request_to_application(row, binding));
+    return stays(
+        row, present,
+        request_to_application(row, binding)
+            + (plan_.log.is_kafka ? "; if that is done, run `tally sync verify`" : ""));
   if (is_logged
       && (!earlier || earlier.mapped().key != seen.key
           || earlier.mapped().values != seen.values)) {
@@ -352,7 +356,9 @@ result<void> eraser::confirm(copy_registration& copy) {
   // The orders of a block that is newer than `awaited` are all still open.
   std::vector<std::uint64_t> finished;
   for (const auto& row : rows)
-    if ((!row.is_open() || (row.position && row.height <= settled_height))
+    if ((!row.is_open()
+         || (row.position && row.height <= settled_height
+             && copy.answers_for(row.key.table, row.height)))
         && !(row.position && unconfirmed.contains({row.height, *row.position})))
       finished.push_back(row.number);
   return in_parts(finished, [&](const auto& part) {

@@ -21,6 +21,7 @@ public:
     TALLYMESH_TRY(head_, head_height(chain_.node, true));
     out_.height = head_;
     if (binding_.rules.is_keyless) return count_rows();
+    TALLYMESH_TRY(const auto erasures, read_open_erasures());
     TALLYMESH_CHECK(read_local());
     // L9: the rows that are sent can be ahead of those that are applied.
     if (options_.log != nullptr) TALLYMESH_CHECK(read_chain(head_, true));
@@ -33,7 +34,7 @@ public:
           {difference::kind::only_local, key, key_text(*binding_.declared, key)});
     }
     if (options_.log != nullptr) TALLYMESH_CHECK(skip_unsent());
-    TALLYMESH_CHECK(skip_open_erasures());
+    TALLYMESH_CHECK(skip_open_erasures(erasures));
     std::ranges::stable_sort(out_.differences, {}, &difference::key);
     std::erase_if(skipped_,
                   [&](const row_key& key) { return key.table != binding_.settings.chain; });
@@ -97,21 +98,27 @@ private:
     return {};
   }
 
-  /// R4.8: `status` lists these rows by themselves, and no repair may send them.
-  result<void> skip_open_erasures() {
-    if (!binding_.settings.sends()) return {};
-    TALLYMESH_TRY(const auto rows, erased_rows(plan_, local_, chain_).open_in(binding_));
-    std::set<row_key> keys;
+  result<std::vector<erased_row>> read_open_erasures() {
+    if (!binding_.settings.sends()) return std::vector<erased_row>();
+    return erased_rows(plan_, local_, chain_).open_in(binding_);
+  }
+
+  /// R4.8: `status` lists these rows by themselves, and no repair may send them. An order among
+  /// `earlier` can have ended since we read its row.
+  result<void> skip_open_erasures(const std::vector<erased_row>& earlier) {
+    TALLYMESH_TRY(auto rows, read_open_erasures());
+    append(rows, earlier);
+    std::set<row_key> keys, with_values;
     for (const auto& row : rows)
-      if (row.stage == erasure_stage::present) keys.insert(row.local_key);
-    std::set<row_key> with_values;
+      if (row.stage != erasure_stage::lost && row.stage != erasure_stage::replaced)
+        keys.insert(row.local_key);
     std::erase_if(out_.differences, [&](const difference& found) {
       if (keys.contains(found.key)) with_values.insert(found.key);
       return keys.contains(found.key);
     });
-    for (const auto& row : rows)
-      if (out_.differences.empty() && row.height <= head_ && !row.key.hex.empty()
-          && !with_values.contains(row.local_key) && skipped_.empty())
+    for (const auto& row : earlier)
+      if (out_.differences.empty() && skipped_.empty() && row.height <= head_
+          && !row.key.hex.empty() && !with_values.contains(row.local_key))
         out_.erased.push_back(row.number);
     skipped_.merge(with_values); // so the comparison is repeated if a person keeps them
     return {};
