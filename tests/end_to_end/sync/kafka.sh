@@ -713,6 +713,17 @@ an_erased_row_does_not_return() {
   items_are '2|row2'
 }
 
+scenario a_snapshot_brings_no_erased_row_back_under_another_key sqlite
+a_snapshot_brings_no_erased_row_back_under_another_key() {
+  share_topic 3 --erasers hq
+  expect 0 "$tally" erase shop.items 1 --reason asked
+  once 1
+  emit_snapshot 2 3 5 # the connector has missed the new key
+  once 1
+  out_satisfies '.entries | map(.reason) == ["erased"]'
+  items_are '2|row2' '3|row3'
+}
+
 scenario removed_rows_wait_for_a_person sqlite
 removed_rows_wait_for_a_person() {
   more_topics=erp.transaction:1 share_topic 12

@@ -23,7 +23,8 @@ inline const value unavailable_value = false;
 /// The key of a change after which any row of the table can differ.
 inline row_key all_rows_of(const std::string& table) { return {table, "*"}; }
 
-/// L6: the key that joins the changes which were read again, because the held rows were lost.
+/// R4.9: the key that joins changes among which an erased row can be, because Kafka or our
+/// state has lost its way there.
 inline row_key lost_rows_of(const std::string& table) { return {table, "~"}; }
 
 enum class treatment {

@@ -246,8 +246,8 @@ private:
     return theirs && comparable(binding_, binding_.project(*theirs)) == *ours;
   }
 
-  /// R4.9: the lost rows were all that knew where the erased ones are. So the changes that were
-  /// read again are judged like the differences after a gap.
+  /// R4.9: nothing knows any more where the erased rows are, and Kafka cannot be asked for the
+  /// whole table. So the rows of the group are judged like the differences after a gap.
   result<void> mark_rows_in_doubt() {
     TALLYMESH_CHECK(read_open_erasures());
     if (open_erasures_.empty()) return {};

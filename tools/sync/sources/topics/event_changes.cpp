@@ -93,6 +93,12 @@ logged_change change_of_blocked_table(const table_binding& binding, const value_
   return change;
 }
 
+logged_change change_of_lost_rows(const table_binding& binding) {
+  return {.table = &binding.rules,
+          .key = streaming::lost_rows_of(binding.rules.chain),
+          .treatment = streaming::treatment::repair};
+}
+
 std::optional<logged_change> store_of_held(const table_binding& binding, const row_key& key,
                                            const streaming::held_row& row) {
   const auto* version = row.version();

@@ -25,6 +25,8 @@ void drop_misplaced_values(const table_binding& binding, debezium::event& change
 /// held as one group. It is never sent. `columns` only tell what refers to the row (R7.2).
 streaming::logged_change change_of_blocked_table(const table_binding& binding,
                                                  const value_map& columns);
+/// R4.9: makes its transaction wait for a repair, which looks for erased rows in it.
+streaming::logged_change change_of_lost_rows(const table_binding& binding);
 
 /// As change_source::read_held wants it. Nothing if the row is gone.
 std::optional<streaming::logged_change>

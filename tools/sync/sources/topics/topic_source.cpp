@@ -96,6 +96,7 @@ public:
   result<sending::end_round> read(transaction_sink& sink) override {
     const auto earlier_records = records_read_;
     last_causes_.clear(); // a comparison may have ended them
+    may_hide_erased_row_.clear();
     if (std::exchange(ends_transaction_, false)) TALLYMESH_CHECK(end_transaction(sink));
     TALLYMESH_CHECK(read_events(sink));
     if (barrier_ && (is_in_transaction_ || !wants_repair_) && sink.is_drained())
@@ -219,6 +220,7 @@ private:
   /// K6
   result<void> suspect(std::size_t table, const std::string& cause) {
     if (std::exchange(last_causes_[table], cause) == cause) return {};
+    may_hide_erased_row_.erase(table);
     return held_store(plan_, local_).suspect(bindings_[table]->settings.local, cause);
   }
 
@@ -624,10 +626,7 @@ private:
 
   result<void> end_transaction(transaction_sink& sink) {
     for (const auto& binding : plan_.tables)
-      if (has_lost_rows_)
-        TALLYMESH_CHECK(sink.add({.table = &binding.rules,
-                                  .key = streaming::lost_rows_of(binding.rules.chain),
-                                  .treatment = streaming::treatment::repair}));
+      if (has_lost_rows_) TALLYMESH_CHECK(sink.add(change_of_lost_rows(binding)));
     has_lost_rows_ = false;
     for (const auto table : std::exchange(unblocked_, {})) {
       TALLYMESH_CHECK(sink.add(change_of_blocked_table(*bindings_[table], {})));
@@ -831,6 +830,20 @@ private:
                                     : yield_with_key(merged, std::move(*change), sink);
   }
 
+  /// R4.9: an erased row can have got another key in events that we have missed. An update or
+  /// a snapshot would then send it under that key, so the repair must look at these first.
+  result<bool> may_hide_erased_row(std::size_t table) {
+    if (!may_hide_erased_row_.contains(table)) {
+      const auto& binding = *bindings_[table];
+      TALLYMESH_TRY(const auto open, erased_rows(plan_, local_, chain_).open_in(binding));
+      TALLYMESH_TRY(const auto state, open.empty() ? sync_state() : local_.state());
+      const auto& verified = state.table(binding.settings.local).verified;
+      may_hide_erased_row_[table] = !verified.suspicion.empty() || !verified.comparing.empty()
+                                    || verified.differences > 0;
+    }
+    return may_hide_erased_row_.at(table);
+  }
+
   result<void> yield_with_key(const merged_event& merged, streaming::logged_change change,
                               transaction_sink& sink) {
     TALLYMESH_TRY(const bool is_exact,
@@ -840,6 +853,10 @@ private:
       TALLYMESH_CHECK(suspect(merged.table,
                               "two of its rows may have had one key for a moment, and the "
                               "events do not show which has stayed"));
+    TALLYMESH_TRY(const bool is_in_doubt, change.is_insert || change.is_delete()
+                                              ? false
+                                              : may_hide_erased_row(merged.table));
+    if (is_in_doubt) TALLYMESH_CHECK(sink.add(change_of_lost_rows(*bindings_[merged.table])));
     return yield(std::move(change), sink);
   }
 
@@ -947,6 +964,7 @@ private:
   std::vector<std::shared_ptr<const debezium::table_description>> schemas_, whole_schemas_;
   std::map<std::size_t, later_snapshot> snapshots_;
   std::map<std::size_t, std::string> last_causes_;
+  std::map<std::size_t, bool> may_hide_erased_row_; ///< during one `read`
   std::set<std::size_t> unblocked_; ///< K12: until their events have been read again
 
   std::optional<kafka::reader> reader_;
