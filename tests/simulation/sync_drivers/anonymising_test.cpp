@@ -52,12 +52,12 @@ struct two_databases {
     }
   }
 
-  void anonymise() {
+  void anonymise(const char* id = "1") {
     const auto receipt = chain.connect("guest-member")
                              .submit({"shop",
                                       "erase",
                                       {{"table", "people"},
-                                       {"key", boost::json::array{"1"}},
+                                       {"key", boost::json::array{id}},
                                        {"fields", boost::json::array{"name"}},
                                        {"reason", "asked"}}})
                              .value();
@@ -231,6 +231,22 @@ BOOST_FIXTURE_TEST_CASE(a_replaced_row_takes_its_local_columns_to_a_new_key, two
 
   BOOST_TEST(ours.query("select id from people where remark = 'mine'")
              == std::vector<std::string>{"4"});
+}
+
+BOOST_FIXTURE_TEST_CASE(a_row_under_the_earlier_key_keeps_its_values_while_the_applier_lags,
+                        two_databases) {
+  for (const auto* move : {"id = 5 where id = 1", "id = 1 where id = 2"}) {
+    ours.commit(std::string("update people set ") + move);
+    ours.send();
+  }
+  anonymise("5");
+
+  ours.commit("update people set name = 'renamed' where id = 1");
+  ours.send();
+  settle();
+
+  BOOST_TEST(first_row(ours) == "1 renamed old 0 0");
+  BOOST_TEST(on_chain("name") == "renamed");
 }
 
 BOOST_FIXTURE_TEST_CASE(a_refused_change_of_another_field_stays, two_databases) {

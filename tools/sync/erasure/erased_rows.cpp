@@ -232,11 +232,12 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
   std::optional<api::row_change> newest, of_row, of_anyone;
   const auto look = [&](const api::row_change& change) {
     if (is_followed && change.height <= row.height) return false;
-    if (!of_anyone) of_anyone = change;
     const bool is_of_order =
         change.height == row.height && !change.new_key
         && (change.anonymises || (change.erased && change.action == "delete"));
     const bool is_own = change.author == chain_.self.account && !is_of_order;
+    if (!is_own && change.height > through) return true;
+    if (!of_anyone) of_anyone = change;
     if (is_own ? is_followed : !receives) return true;
     if (!newest) newest = change;
     if (change.identity == row.scope.identity) of_row = change;
@@ -246,7 +247,10 @@ result<whereabouts> erased_rows::locate(erased_row& row, const table_binding& bi
   for (std::optional next = row.local_key; next && seen.insert(*next).second;) {
     row.local_key = *std::exchange(next, std::nullopt);
     newest = of_row = of_anyone = std::nullopt;
-    TALLYMESH_CHECK(each_change(chain_.node, *binding.declared, row.local_key, through, look));
+    // The table has its own changes before it applies their blocks. The outbox shows only those
+    // after the order.
+    TALLYMESH_CHECK(each_change(chain_.node, *binding.declared, row.local_key,
+                                std::max(through, row.height), look));
     // A change of others rewrites all shared columns, but its own leaves them as they are.
     if (of_row && of_row->new_key && of_row->height >= row.height
         && !(of_row->erased && row.is_whole()) && of_row->author == chain_.self.account)
