@@ -394,8 +394,12 @@ an_erased_row_does_not_replace_one_whose_delete_waits() {
   expect 0 "$tally" erase app.items 1 --reason asked
   db 'delete from items where id = 2; update items set id = 2'
   once 1
-  out_satisfies '.entries | map(.reason) == ["erased"]'
+  out_satisfies '.paused == 1 and .erased_rows == [{"row": "app.items 2", "problem": "delete it from items"}]'
   app_gives 'select id, name from items' '2|b'
+  on 0 retry --deletes --yes
+  once 1
+  out_satisfies '.paused == 0 and (.entries | map(.reason) == ["erased"])'
+  app_gives 'select count(*) from items' 0
 }
 
 scenario changes_that_bypass_the_log_are_found postgresql

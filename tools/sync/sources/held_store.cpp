@@ -387,6 +387,14 @@ result<void> held_store::purge(const erased_row& order, chain_view& chain) {
   return {};
 }
 
+result<bool> held_store::has_lost_track_of(const erased_row& order) {
+  const std::array key{streaming::lost_rows_of(order.key.table)};
+  TALLYMESH_TRY(const auto rows,
+                ours_.select("held_rows_with_keys",
+                             {{"keys", ours_.sql().key_list(key)}, {"condition", "true"}}));
+  return !rows.empty() && rows.front().number("height") >= order.height;
+}
+
 result<void> held_store::mark_in_doubt(const row_key& key, std::uint64_t height) {
   const auto& sql = ours_.sql();
   return ours_.execute("mark_row_in_doubt",
@@ -406,8 +414,8 @@ result<row_trail> held_store::follow(erased_row& row, whereabouts where) {
   TALLYMESH_TRY(const auto marked,
                 ours_.select("erased_held_rows",
                              {{"keys", sql.key_list(std::set{row.key, chain_key, any_row})}}));
-  TALLYMESH_TRY(const auto read_again, look_up({streaming::lost_rows_of(row.key.table)}));
-  row_trail trail{read_again.empty() ? finding::followed : finding::lost};
+  TALLYMESH_TRY(const bool is_lost, has_lost_track_of(row));
+  row_trail trail{is_lost ? finding::lost : finding::followed};
   std::optional<row_key> found;
   for (const auto& stored : marked) {
     const auto key = row_key::from_text(stored["row_key"]);

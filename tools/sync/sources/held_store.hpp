@@ -69,6 +69,8 @@ public:
   /// L7: removes the values of a row that the chain has erased or anonymised. Nothing may be
   /// staged.
   result<void> purge(const erased_row& order, chain_view& chain);
+  /// R4.9: whether held changes of its table have come without the way of its row.
+  result<bool> has_lost_track_of(const erased_row& order);
   /// R4.9: it can be the row of any order up to this height, so it loses its values here.
   result<void> mark_in_doubt(const row_key& key, std::uint64_t height);
   /// Through the held changes, from where erased_rows::locate has found it. It can change

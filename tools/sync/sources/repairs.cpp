@@ -250,6 +250,10 @@ private:
   /// whole table. So the rows of the group are judged like the differences after a gap.
   result<void> mark_rows_in_doubt() {
     TALLYMESH_CHECK(read_open_erasures());
+    for (auto& order : std::exchange(open_erasures_, {})) { // a later one has found its row
+      TALLYMESH_TRY(const bool is_lost, job_.held.has_lost_track_of(order));
+      if (is_lost) open_erasures_.push_back(std::move(order));
+    }
     if (open_erasures_.empty()) return {};
     return each_held_page({}, [&](held_rows page) -> result<void> {
       TALLYMESH_TRY(const auto local, read_local(page));

@@ -844,6 +844,20 @@ private:
     return may_hide_erased_row_.at(table);
   }
 
+  result<bool> may_be_erased_row(const merged_event& merged,
+                                 const streaming::logged_change& change) {
+    const auto kind = merged.content.type;
+    if (change.is_delete() || (kind == event_kind::create && change.old_key.empty())
+        || kind == event_kind::truncate)
+      return false;
+    TALLYMESH_TRY(const bool may_hide, may_hide_erased_row(merged.table));
+    if (!may_hide || kind == event_kind::read) return may_hide;
+    TALLYMESH_TRY(
+        const auto last,
+        last_change_of(chain_.node, *bindings_[merged.table]->declared, change.former_key()));
+    return last.state != chain_row::presence::present;
+  }
+
   result<void> yield_with_key(const merged_event& merged, streaming::logged_change change,
                               transaction_sink& sink) {
     TALLYMESH_TRY(const bool is_exact,
@@ -853,9 +867,7 @@ private:
       TALLYMESH_CHECK(suspect(merged.table,
                               "two of its rows may have had one key for a moment, and the "
                               "events do not show which has stayed"));
-    TALLYMESH_TRY(const bool is_in_doubt, change.is_insert || change.is_delete()
-                                              ? false
-                                              : may_hide_erased_row(merged.table));
+    TALLYMESH_TRY(const bool is_in_doubt, may_be_erased_row(merged, change));
     if (is_in_doubt) TALLYMESH_CHECK(sink.add(change_of_lost_rows(*bindings_[merged.table])));
     return yield(std::move(change), sink);
   }
