@@ -211,6 +211,8 @@ struct key_change {
   std::string operation;
   bool is_delete = false, is_erased = false;
   row_key other{}; ///< of a rekey
+  bool is_of_later_row =
+      false; ///< a store under its own key, of a row that is newer than `since`
 
   bool operator==(const key_change&) const = default;
 };
@@ -226,10 +228,10 @@ result<std::vector<key_change>> key_changes_since(client::connection& node,
         if (change.height <= since) return false;
         const bool is_delete = change.action != "store";
         const auto& other = is_delete ? change.new_key : change.old_key;
-        changes.push_back(
-            {change.author + " " + change.operation, is_delete,
-             !other && change.erased.value_or(false),
-             other ? key_of(binding, other->json).value_or(row_key()) : row_key()});
+        changes.push_back({change.author + " " + change.operation, is_delete,
+                           !other && change.erased.value_or(false),
+                           other ? key_of(binding, other->json).value_or(row_key()) : row_key(),
+                           !other && !is_delete && number_in(change.identity) > since});
         return true;
       }));
   std::ranges::reverse(changes);
@@ -243,6 +245,10 @@ result<std::vector<key_change>> key_changes_since(client::connection& node,
 result<row_key> present_key_of(client::connection& node, const table_binding& binding,
                                row_key key, std::uint64_t since, std::uint64_t through) {
   TALLYMESH_TRY(auto changes, key_changes_since(node, binding, key, since, through));
+  // If a row arrives before one has left, the key had none.
+  if (!changes.empty() && !changes[0].is_delete
+      && (!changes[0].other.empty() || changes[0].is_of_later_row))
+    return row_key();
   for (std::size_t place = 0; place < changes.size(); ++place) {
     const auto departure = changes[place];
     if (!departure.is_delete) continue;

@@ -439,6 +439,11 @@ BOOST_AUTO_TEST_CASE(the_log_goes_on_if_a_group_is_refused_while_its_repair_is_p
   run(292, reached).play();
 }
 
+BOOST_AUTO_TEST_CASE(a_new_row_does_not_become_the_one_that_a_repair_has_moved_to_its_key) {
+  situations reached;
+  run(1699, reached).play();
+}
+
 BOOST_AUTO_TEST_CASE(rows_keep_their_identity_when_a_repair_is_interrupted) {
   situations reached;
   for (const auto seed : {1u, 2u}) // topics and a log
