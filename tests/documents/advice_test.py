@@ -31,6 +31,7 @@ SYNC_TEXTS = {
     ("planning/publications.cpp", "remove"): "the_triggers_are_removed_before_the_log_is_read",
     ("planning/table_plans.cpp", "accept"): "accept_agrees_to_a_range_of_keys",
     ("targets/topics/publisher.cpp", "discard"): "lost_blocks_wait_for_a_person",
+    ("verification/eraser.cpp", "verify"): "a_comparison_ends_an_erasure_whose_delete_has_no_event",
     ("sources/topics/positions.cpp", "remove"): "the_advice_ends_failed_preconditions_of_topics",
     ("sources/topics/topic_source.cpp", "promote"): "another_cluster_needs_a_promotion",
 }

@@ -713,6 +713,20 @@ an_erased_row_does_not_return() {
   items_are '2|row2'
 }
 
+scenario a_comparison_ends_an_erasure_whose_delete_has_no_event sqlite
+a_comparison_ends_an_erasure_whose_delete_has_no_event() {
+  db "create table items (id int primary key, name text, note text); insert into items values (1, 'row1', 'n'), (2, 'row2', 'n')"
+  share_topic 2 --erasers hq --db "$(sqlite_target)"
+  expect 0 "$tally" erase shop.items 1 --reason asked
+  once 1
+  on 0 verify
+  once 1
+  status_says 'if that is done, run'
+  db 'delete from items where id = 1'
+  on 0 verify
+  once
+}
+
 scenario a_snapshot_brings_no_erased_row_back_under_another_key sqlite
 a_snapshot_brings_no_erased_row_back_under_another_key() {
   share_topic 3 --erasers hq

@@ -477,6 +477,22 @@ a_row_that_may_have_got_a_new_key_unseen_is_not_confirmed() {
   soon certificate_says complete_except '{"hq/sync": "excepted"}'
 }
 
+scenario a_row_that_a_partner_has_given_another_key_is_not_confirmed sqlite
+a_row_that_a_partner_has_given_another_key_is_not_confirmed() {
+  create_orders
+  init 0 --receive orders=trade.orders
+  put orders "$(new_order first 1 SECRET)"
+  once
+  db "update orders set id = 'moved'"
+  expect 0 "$tally" erase trade.orders first --reason asked -o json && erasure=$(out_value .id)
+  once 1
+  certificate_says waiting '{"hq/sync": "waiting"}' || fail 'the certificate does not wait'
+  db 'delete from orders'
+  on 0 verify
+  once
+  soon erp_has_erased
+}
+
 scenario an_erasure_does_not_pause
 an_erasure_does_not_pause() {
   share_twenty_items
