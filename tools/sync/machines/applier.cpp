@@ -619,7 +619,7 @@ void applier::plan(task& row, const local_row& local) {
     row.differs =
         row.differs
         || (is_erasure && local.state == local_row::presence::absent && !has_unsent
-            && !change.identity.empty() && row.transactions.empty() && row.stored.empty());
+            && change.erases_live_row && row.transactions.empty() && row.stored.empty());
     if (local.state != local_row::presence::present) return;
     row.write = {change.key, !is_erasure ? remove : row.held ? clear : erase};
     row.write->cascades = change.confirmed == consent::cascade;

@@ -86,6 +86,7 @@ struct row_change {
   value_map before{};    ///< the values that `fields` had on the chain, if they are known
   bool is_own = false;   ///< this database has sent it, so the local row has it already
   bool is_new = false;   ///< it has created the row
+  bool erases_live_row = false;     ///< the chain has had its row until this change
   bool has_local_columns = false;   ///< its table has columns that the chain cannot restore
   link_ids identities{}, parents{}; ///< of its row; the second only with `values`
 

@@ -95,6 +95,8 @@ class Administrator:
         self.scenario.note(f'tally sync {" ".join(words)}: exit {result.returncode}, {result.stdout.strip().splitlines()[-1:]}')
         if result.returncode == 64:
             raise Violation(Violation.EQUAL, f'`status` advises a command line that is invalid: {result.stdout}')
+        if 'an erasure is open' in result.stdout:  # the process looks at its orders only every few seconds
+            self.scenario.wait_until(lambda: 'erased rows whose' not in site.status().stdout, 10)
         if words == ['verify', site.file]:  # it lists the differences, and has advice of its own
             self._follow(site, result.stdout)
         else:  # a comparison that has found nothing may now find something

@@ -374,7 +374,7 @@ def old_state_file(scenario):
     for path in scenario.backup.glob('*.state*') if scenario.random.random() < 0.7 else []:
         shutil.copy(path, site.host.directory)
     site.start()
-    scenario.may_need_person = scenario.plan.source == 'kafka'  # it has no snapshot for a repair, so it asks for `verify`
+    scenario.may_need_person |= scenario.plan.source == 'kafka'  # it has no snapshot for a repair, so it asks for `verify`
     scenario.check_progress(has_lost_boundaries=True)
 
 

@@ -44,6 +44,7 @@ std::optional<row_change> local_change_in(const table_binding& binding,
   if (event.removes_row() || (is_delete && event.erased)) {
     change.action = is_delete && event.erased ? change_action::remove : change_action::erase;
     change.fields = binding.shared_fields();
+    change.erases_live_row = event.removes_row() && !event.scope.identity.empty();
     return change;
   }
   if (!is_delete && after.is_null()) return std::nullopt; // it was erased later
