@@ -211,8 +211,8 @@ struct key_change {
   std::string operation;
   bool is_delete = false, is_erased = false;
   row_key other{}; ///< of a rekey
-  bool is_of_later_row =
-      false; ///< a store under its own key, of a row that is newer than `since`
+  /// A store that keeps its key, of a row that was created after `since`.
+  bool is_of_later_row = false;
 
   bool operator==(const key_change&) const = default;
 };

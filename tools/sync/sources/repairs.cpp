@@ -198,7 +198,9 @@ private:
                                remedy action) {
     const auto erased = row.is_erased() ? row.version()->erased : streaming::erased_origin();
     if (action == remedy::give_up) return give_up(key, now != nullptr, erased);
-    // It has taken the key of a deleted row. But one that can be any may also be that row.
+    // An erased row can move to the key of a row that the application has deleted. The erased
+    // row is not sent, but the chain must still lose the deleted one. A row that is only in
+    // doubt may be the chain's row itself, so that one stays until a person decides.
     if (action == remedy::withhold && row.has_left && !erased.can_be_any()) {
       TALLYMESH_TRY(const auto last, last_change_of(job_.chain.node, declared_, key));
       if (is_present(last)) TALLYMESH_CHECK(emit(removal_of(key, row)));
@@ -250,7 +252,8 @@ private:
   /// whole table. So the rows of the group are judged like the differences after a gap.
   result<void> mark_rows_in_doubt() {
     TALLYMESH_CHECK(read_open_erasures());
-    for (auto& order : std::exchange(open_erasures_, {})) { // a later one has found its row
+    // An order that came after these changes were held has followed its row through them.
+    for (auto& order : std::exchange(open_erasures_, {})) {
       TALLYMESH_TRY(const bool is_lost, job_.held.has_lost_track_of(order));
       if (is_lost) open_erasures_.push_back(std::move(order));
     }

@@ -94,7 +94,9 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
           || (is_mirror ? state.height : state.local_height.value_or(0)) < row.height))
     return false;
   if (row.key.hex.empty()) {
-    // Otherwise the table can have the row only from the time of other rights, as a difference.
+    // The order hides its key from an account that may not read the row. The table can still
+    // have that row if it has sent it, or has kept it from a time with other rights. A
+    // comparison shows such a row, unless a person has accepted it.
     const bool may_have_row = (binding->settings.sends() && !binding->rules.may_read)
                               || !state.table(row.local_table).verified.accepted.empty();
     if (may_have_row && !is_mirror)

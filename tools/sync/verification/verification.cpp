@@ -92,7 +92,8 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
                                         &difference::type)
                          > 0)
       TALLYMESH_CHECK(give_up_erasures(local, name, erasure_stage::lost));
-    // Otherwise only events show that, and a lost state has missed them.
+    // Behind Kafka, an order ends with the event of the application's delete. If that event was
+    // missed, this comparison is the only other proof.
     if (planned.log.is_kafka)
       TALLYMESH_CHECK(erased_rows(planned, local, chain)
                           .set_stage(compared.erased, erasure_stage::deleted));
