@@ -719,7 +719,8 @@ a_comparison_ends_an_erasure_whose_delete_has_no_event() {
   share_topic 2 --erasers hq --db "$(sqlite_target)"
   expect 0 "$tally" erase shop.items 1 --reason asked
   once 1
-  on 0 verify
+  on 1 verify
+  err_has 'items still has 1 row that is erased'
   once 1
   status_says 'if that is done, run'
   db 'delete from items where id = 1'
@@ -736,6 +737,21 @@ a_snapshot_brings_no_erased_row_back_under_another_key() {
   once 1
   out_satisfies '.entries | map(.reason) == ["erased"]'
   items_are '2|row2' '3|row3'
+}
+
+scenario an_update_brings_no_erased_row_back_under_the_key_of_another sqlite
+an_update_brings_no_erased_row_back_under_the_key_of_another() {
+  share_topic 3 --erasers hq --personal items.name
+  expect 0 "$tally" erase shop.items 1 --reason asked
+  once 1
+  # Kafka loses the events in which the erased row takes the key 3.
+  emit d 3 && emit d 1 && emit c 3 "$(named row1)"
+  for _ in {1..7}; do printf '\t{"schema":{},"payload":{"op":"m","source":{},"text":"%900000s"}}\n' ''; done | produce erp.main.items 1
+  emit u 3 "$(named row1 changed)"
+  emit u 2 "$(named row2 changed)"
+  once 1
+  out_satisfies '.entries | map(.reason) == ["erased"]'
+  chain_gives 'select id, name, note from shop.items order by id' '2|row2|changed' '3|row3|n'
 }
 
 scenario removed_rows_wait_for_a_person sqlite

@@ -393,4 +393,33 @@ BOOST_FIXTURE_TEST_CASE(a_placeholder_is_no_condition_and_never_leaves, two_data
   BOOST_TEST(ours.query("select id from people") == std::vector<std::string>{"2"});
 }
 
+BOOST_AUTO_TEST_CASE(a_copy_confirms_no_order_for_a_row_that_it_has_sent_but_may_not_read) {
+  mesh chain{R"(return { contract = "shop", version = 1, tables = {
+    people = { key = {"owner"}, fields = { owner = text{max=20}, name = text{max=20} },
+               read = {party_in("owner")}, store = {"anyone"}, erase = {"anyone"} } } })",
+             {"guest-ours", "guest-member"}};
+  settings file;
+  file.tables = {{"shop.people", "people", direction::capture}};
+  file.tables[0].columns = {"owner", "name"};
+  organisation ours{chain, "guest-ours", file, [] { return fault::none; }};
+  ours.commit("create table people (owner text primary key not null, name text not null);"
+              "insert into people values ('coop', 'SECRET')");
+  ours.send();
+  ours.send();
+  ours.decide({.all = true}, decision::overwrite).value(); // its condition needs the right
+  ours.send();
+  ours.send();
+
+  const boost::json::object order{
+      {"table", "people"}, {"key", boost::json::array{"coop"}}, {"reason", "asked"}};
+  BOOST_TEST_REQUIRE(chain.connect("guest-member").submit({"shop", "erase", order}).value().ok);
+  for (int round = 0; round < 3; ++round) {
+    ours.send();
+    ours.maintain();
+  }
+
+  BOOST_TEST(ours.query("select stage from tally_erasures")
+             == std::vector<std::string>{"kept"});
+}
+
 } // namespace tallymesh::sync_drivers

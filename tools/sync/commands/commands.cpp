@@ -797,6 +797,12 @@ outcome verify(const settings& file, const verify_options& options, const invoca
     }
     auto& table = tables.emplace_back();
     TALLYMESH_TRY(table.compared, std::move(compared));
+    if (const auto rows = table.compared.being_erased; rows > 0) {
+      std::cerr << printable(binding.settings.local) << " still has "
+                << counted(rows, "row that is", "rows that are")
+                << " erased on the chain; see `tally sync status`\n";
+      has_doubts = true;
+    }
     if (mode != verify_mode::repair) continue;
     TALLYMESH_TRY(table.repaired,
                   plan_repair(table.compared, source, selected, planned, local, chain));

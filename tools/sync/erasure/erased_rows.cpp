@@ -57,6 +57,23 @@ value_map erased_row::erased_values(const table_binding& binding, const value_ma
   return values;
 }
 
+bool may_be_erased(const value_map& row, const last_change& on_chain,
+                   std::span<const erased_row> orders, const table_binding& binding) {
+  const auto& declared = *binding.declared;
+  const bool is_told_by_personal_fields =
+      on_chain.state == chain_row::presence::present && !declared.personal.empty();
+  chain_row theirs;
+  if (auto values = typed_row(declared, on_chain.row)) theirs.values = std::move(*values);
+  return std::ranges::any_of(orders, [&](const erased_row& order) {
+    auto values = order.erased_values(binding, row);
+    std::erase_if(values, [&](const auto& field) {
+      return on_chain.anonymised.contains(field.first)
+             || (is_told_by_personal_fields && !declared.find_field(field.first)->is_personal);
+    });
+    return !has_values(theirs, values);
+  });
+}
+
 bool erased_rows::can_concern_sender() const {
   return std::ranges::any_of(plan_.tables, [](const table_binding& binding) {
     return binding.settings.sends()

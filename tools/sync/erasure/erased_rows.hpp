@@ -45,6 +45,12 @@ struct erased_row {
 /// Whether the order erases the row with this identity. An unknown one counts as covered.
 result<bool> covers(chain_view& chain, const erased_row& order, const std::string& identity);
 
+/// R4.9: in a gap, a row whose erasure is open can have got any key. So each row is in doubt
+/// that the chain lacks, or has with other values in the erased fields. `on_chain`: the last
+/// change of the key that `row` would replace. Under its own key, the chain refuses the values.
+bool may_be_erased(const value_map& row, const last_change& on_chain,
+                   std::span<const erased_row> orders, const table_binding& binding);
+
 /// What the chain and the inbox say about the row. Unsent changes come after that.
 enum class whereabouts {
   here,          ///< a local row under `local_key` is the erased one

@@ -267,7 +267,7 @@ private:
             || page.at(key).decision != decision::none)
           continue;
         const auto& chain_key = version->origin.empty() ? key : version->origin;
-        TALLYMESH_TRY(const bool is_in_doubt, may_be_erased({chain_key, *values}, true));
+        TALLYMESH_TRY(const bool is_in_doubt, may_be_erased_row({chain_key, *values}, true));
         if (is_in_doubt) TALLYMESH_CHECK(job_.held.mark_in_doubt(key, job_.height));
       }
       return {};
@@ -512,30 +512,17 @@ private:
     const auto action = repairing::remedy_from_local(
         {.is_local = true, .on_chain = theirs ? presence::present : absence_of(row.key)});
     if (action == remedy::none) return {};
-    TALLYMESH_TRY(const bool is_in_doubt, may_be_erased(row, theirs.has_value()));
+    TALLYMESH_TRY(const bool is_in_doubt, may_be_erased_row(row, theirs.has_value()));
     const auto erased_key = is_in_doubt ? streaming::all_rows_of(table_) : row.key;
     return store_row(std::move(row), is_in_doubt ? remedy::withhold : action, erased_key);
   }
 
-  /// R4.9: in a gap, a row whose erasure is open can have got any key. So each row is in doubt
-  /// that the chain lacks, or has with other values in the erased fields. Under its own key,
-  /// the chain refuses these.
-  result<bool> may_be_erased(const row_image& row, bool may_be_on_chain) {
+  result<bool> may_be_erased_row(const row_image& row, bool may_be_on_chain) {
     if (open_erasures_.empty() || row.key.empty()) return false;
     TALLYMESH_TRY(const auto last, may_be_on_chain
                                        ? last_change_of(job_.chain.node, declared_, row.key)
                                        : last_change());
-    chain_row theirs;
-    if (auto values = typed_row(declared_, last.row)) theirs.values = std::move(*values);
-    return std::ranges::any_of(open_erasures_, [&](const erased_row& order) {
-      auto values = order.erased_values(binding_, row.values);
-      std::erase_if(values, [&](const auto& field) {
-        return last.anonymised.contains(field.first)
-               || (is_present(last) && !declared_.personal.empty()
-                   && !declared_.find_field(field.first)->is_personal);
-      });
-      return !has_values(theirs, values);
-    });
+    return may_be_erased(row.values, last, open_erasures_, binding_);
   }
 
   result<void> compare() {

@@ -25,6 +25,20 @@ std::string request_to_application(const erased_row& row, const table_binding& b
              : "set " + joined(columns) + " in " + binding.settings.local + " to NULL or ''";
 }
 
+/// Orders hide the key of a row from an account that may not read it.
+bool may_store_unreadable_rows(const table_binding& binding) {
+  const auto& declared = *binding.declared;
+  const auto actor = binding.account.actor();
+  if (may_read(declared, actor)) return false;
+  return std::ranges::any_of(declared.storers, [&](const contracts::grantee& storer) {
+    const auto is_unreadable = [&](const std::string& owner) {
+      return !may_read(declared, actor, {{storer.name, owner}});
+    };
+    return contracts::covers(storer, actor, {})
+           || std::ranges::any_of(own_values(storer, actor), is_unreadable);
+  });
+}
+
 } // namespace
 
 result<bool> eraser::advance(std::chrono::milliseconds time) {
@@ -97,8 +111,10 @@ result<bool> eraser::examine(erased_row& row, const sync_state& state) {
     // The order hides its key from an account that may not read the row. The table can still
     // have that row if it has sent it, or has kept it from a time with other rights. A
     // comparison shows such a row, unless a person has accepted it.
-    const bool may_have_row = (binding->settings.sends() && !binding->rules.may_read)
-                              || !state.table(row.local_table).verified.accepted.empty();
+    const bool may_have_row =
+        (binding->settings.sends()
+         && (!binding->rules.may_read || may_store_unreadable_rows(*binding)))
+        || !state.table(row.local_table).verified.accepted.empty();
     if (may_have_row && !is_mirror)
       return stays(row, kept, "its account may not see which row is meant");
     return is_mirror ? true : examine_absence(row, *binding);

@@ -77,6 +77,8 @@ class Administrator:
             return self.tries[site.name, words, subject]
 
         offers = [words for words in advice_in(screen) if tries(words) < MAX_TRIES and (entries or 'NUMBER' not in words)]
+        if 'if that is done, run `tally sync verify`' in screen and self.scenario.have_faults_ended:  # so the application has erased
+            offers += [words for words in [('verify', site.file)] if tries(words) < MAX_TRIES]
         if has_erased_row and self.scenario.erasures.source_has_marks():  # `status` warns that this would bring the row back
             if self.scenario.have_faults_ended:  # the source has lost track of the row, and asks to delete it there
                 self.scenario.erasures.erase_all_in_application()

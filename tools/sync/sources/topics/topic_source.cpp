@@ -96,7 +96,7 @@ public:
   result<sending::end_round> read(transaction_sink& sink) override {
     const auto earlier_records = records_read_;
     last_causes_.clear(); // a comparison may have ended them
-    may_hide_erased_row_.clear();
+    untraced_erasures_.clear();
     if (std::exchange(ends_transaction_, false)) TALLYMESH_CHECK(end_transaction(sink));
     TALLYMESH_CHECK(read_events(sink));
     if (barrier_ && (is_in_transaction_ || !wants_repair_) && sink.is_drained())
@@ -220,7 +220,7 @@ private:
   /// K6
   result<void> suspect(std::size_t table, const std::string& cause) {
     if (std::exchange(last_causes_[table], cause) == cause) return {};
-    may_hide_erased_row_.erase(table);
+    untraced_erasures_.erase(table);
     return held_store(plan_, local_).suspect(bindings_[table]->settings.local, cause);
   }
 
@@ -832,16 +832,18 @@ private:
 
   /// R4.9: an erased row can have got another key in events that we have missed. An update or
   /// a snapshot would then send it under that key, so the repair must look at these first.
-  result<bool> may_hide_erased_row(std::size_t table) {
-    if (!may_hide_erased_row_.contains(table)) {
+  /// Returns the orders of such rows.
+  result<std::span<const erased_row>> untraced_erasures(std::size_t table) {
+    if (!untraced_erasures_.contains(table)) {
       const auto& binding = *bindings_[table];
-      TALLYMESH_TRY(const auto open, erased_rows(plan_, local_, chain_).open_in(binding));
+      TALLYMESH_TRY(auto open, erased_rows(plan_, local_, chain_).open_in(binding));
       TALLYMESH_TRY(const auto state, open.empty() ? sync_state() : local_.state());
       const auto& verified = state.table(binding.settings.local).verified;
-      may_hide_erased_row_[table] = !verified.suspicion.empty() || !verified.comparing.empty()
-                                    || verified.differences > 0;
+      if (verified.suspicion.empty() && verified.comparing.empty() && verified.differences == 0)
+        open.clear();
+      untraced_erasures_[table] = std::move(open);
     }
-    return may_hide_erased_row_.at(table);
+    return std::span<const erased_row>(untraced_erasures_.at(table));
   }
 
   result<bool> may_be_erased_row(const merged_event& merged,
@@ -850,12 +852,14 @@ private:
     if (change.is_delete() || (kind == event_kind::create && change.old_key.empty())
         || kind == event_kind::truncate)
       return false;
-    TALLYMESH_TRY(const bool may_hide, may_hide_erased_row(merged.table));
-    if (!may_hide || kind == event_kind::read) return may_hide;
-    TALLYMESH_TRY(
-        const auto last,
-        last_change_of(chain_.node, *bindings_[merged.table]->declared, change.former_key()));
-    return last.state != chain_row::presence::present;
+    TALLYMESH_TRY(const auto orders, untraced_erasures(merged.table));
+    if (orders.empty() || kind == event_kind::read) return !orders.empty();
+    const auto& binding = *bindings_[merged.table];
+    TALLYMESH_TRY(const auto last,
+                  last_change_of(chain_.node, *binding.declared, change.former_key()));
+    return last.state != chain_row::presence::present
+           || may_be_erased(kafka::image_of(binding, change.columns).values, last, orders,
+                            binding);
   }
 
   result<void> yield_with_key(const merged_event& merged, streaming::logged_change change,
@@ -976,7 +980,7 @@ private:
   std::vector<std::shared_ptr<const debezium::table_description>> schemas_, whole_schemas_;
   std::map<std::size_t, later_snapshot> snapshots_;
   std::map<std::size_t, std::string> last_causes_;
-  std::map<std::size_t, bool> may_hide_erased_row_; ///< during one `read`
+  std::map<std::size_t, std::vector<erased_row>> untraced_erasures_; ///< during one `read`
   std::set<std::size_t> unblocked_; ///< K12: until their events have been read again
 
   std::optional<kafka::reader> reader_;

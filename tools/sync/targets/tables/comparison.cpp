@@ -120,6 +120,7 @@ private:
       if (out_.differences.empty() && skipped_.empty() && row.height <= head_
           && !row.key.hex.empty() && !with_values.contains(row.local_key))
         out_.erased.push_back(row.number);
+    out_.being_erased = with_values.size();
     skipped_.merge(with_values); // so the comparison is repeated if a person keeps them
     return {};
   }

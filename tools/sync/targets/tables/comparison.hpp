@@ -31,6 +31,7 @@ struct comparison {
   std::optional<row_counts> only_local{}; ///< of a table without a key
   /// R4.9: open orders whose rows it has found without values, while no other row differs.
   std::vector<std::uint64_t> erased{};
+  std::uint64_t being_erased = 0; ///< R4.8: those among `skipped` whose erasure is open
 };
 
 struct comparison_options {
