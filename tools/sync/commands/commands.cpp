@@ -797,7 +797,7 @@ outcome verify(const settings& file, const verify_options& options, const invoca
     }
     auto& table = tables.emplace_back();
     TALLYMESH_TRY(table.compared, std::move(compared));
-    if (const auto rows = table.compared.being_erased; rows > 0) {
+    if (const auto rows = table.compared.to_erase; rows > 0) {
       std::cerr << printable(binding.settings.local) << " still has "
                 << counted(rows, "row that is", "rows that are")
                 << " erased on the chain; see `tally sync status`\n";

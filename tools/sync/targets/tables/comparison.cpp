@@ -120,7 +120,11 @@ private:
       if (out_.differences.empty() && skipped_.empty() && row.height <= head_
           && !row.key.hex.empty() && !with_values.contains(row.local_key))
         out_.erased.push_back(row.number);
-    out_.being_erased = with_values.size();
+    std::set<row_key> stuck;
+    for (const auto& row : rows)
+      if (!row.problem.empty() && with_values.contains(row.local_key))
+        stuck.insert(row.local_key);
+    out_.to_erase = stuck.size();
     skipped_.merge(with_values); // so the comparison is repeated if a person keeps them
     return {};
   }

@@ -31,7 +31,7 @@ struct comparison {
   std::optional<row_counts> only_local{}; ///< of a table without a key
   /// R4.9: open orders whose rows it has found without values, while no other row differs.
   std::vector<std::uint64_t> erased{};
-  std::uint64_t being_erased = 0; ///< R4.8: those among `skipped` whose erasure is open
+  std::uint64_t to_erase = 0; ///< R4.8: those among `skipped` that a person must erase
 };
 
 struct comparison_options {
