@@ -109,11 +109,16 @@ a_partner_gets_logged_changes_without_triggers() {
 
 scenario a_partner_sees_that_the_writer_has_paused postgresql
 a_partner_sees_that_the_writer_has_paused() {
-  db "$log_items"
+  local tables="$log_items; create table parts (id int primary key)"
+  db "$tables"
   share_log
-  join_log "$log_items"
+  join_log "$tables"
   out_satisfies '.idle_writers["erp@hq"] | test("stopped")'
   start
+  soon partner_says '.idle_writers == {}'
+  hide_rows parts
+  soon partner_says '.idle_writers["erp@hq"] | test("paused")'
+  show_rows parts
   soon partner_says '.idle_writers == {}'
   db "insert into items values (1, 'a', 'NaN', 0)"
   soon partner_says '.idle_writers["erp@hq"] | test("paused")'

@@ -280,7 +280,7 @@ private:
 
   /// A database that is down for a moment has not paused.
   void report_to_partners(process_state state) {
-    if (state == process_state::failing && plan_.can_send) return;
+    if (state == process_state::failing && plan_.can_send && plan_.problems.empty()) return;
     if (!reporter_) { // the start has failed
       const auto stored = local_.state();
       if (!stored || !stored->is_set_up()) return;
