@@ -264,5 +264,4 @@ class Erasures:
         if lost := [mark for mark in others if mark not in history]:
             raise Violation(Violation.UNTOUCHED, f'the history on the chain lacks {lost[0]}, which no order covers')
         for site in scenario.sites:
-            if (compared := site.sync('verify', site.file, must_succeed=False)).returncode:
-                raise Violation(Violation.STATUS, f'`status` exits with 0 at {site.name}, but `verify` says:\n{compared.stdout}')
+            scenario.check_comparison(site)

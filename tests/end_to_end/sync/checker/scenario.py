@@ -72,7 +72,8 @@ class Scenario:
                     self.note(f'trouble again: {trouble.name}')
                     trouble.begin(self)
         self.note('the faults end')
-        for end in filter(None, self.random.sample(endings, len(endings))):
+        remainders = [end() for end in filter(None, self.random.sample(endings, len(endings)))]
+        for end in filter(callable, remainders):
             end()
         self.have_faults_ended = True
         administrator.settle(may_decide=awaits_person or self.may_need_person)
@@ -163,8 +164,19 @@ class Scenario:
     def _check_source_tables(self):
         if PROFILES in self.source_tables and self.mesh.stores(PRIVATE_MARK):
             raise Violation(Violation.PRIVATE, 'a value of profiles.secret has reached the chain')
-        if self.source_tables and (compared := self.source.sync('verify', self.source.file, must_succeed=False)).returncode:
-            raise Violation(Violation.STATUS, f'`status` exits with 0, but `verify` says:\n{compared.stdout}')
+        if self.source_tables:
+            self.check_comparison(self.source)
+
+    def check_comparison(self, site):
+        """A repair that is under way is lag, like a pending change. But the first comparison that takes place must find nothing."""
+        def compare():
+            compared = site.sync('verify', site.file, must_succeed=False)
+            return 'has not repaired it yet' not in compared.stdout and compared
+
+        if not (compared := self.wait_until(compare)):
+            raise Violation(Violation.EQUAL, f'a table at {site.name} is not repaired')
+        if compared.returncode:
+            raise Violation(Violation.STATUS, f'`status` exits with 0 at {site.name}, but `verify` says:\n{compared.stdout}')
 
     def add_site(self, name, product, **role):
         site = Site(name, self.mesh, PRODUCTS[product](self.options.servers, self.directory, name), **role)

@@ -1,7 +1,7 @@
 """What goes wrong. Each trouble is a function of the scenario, and happens at most once in a seed.
 
 A trouble leaves all processes running. If its fault lasts, it returns the function that ends it. So later troubles
-meet the transactions that earlier ones have left waiting.
+meet the transactions that earlier ones have left waiting. That function can return another one, which runs after all others.
 """
 import re
 import shutil
@@ -10,6 +10,7 @@ import sqlite3
 import time
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 from typing import Callable
 
 from administrator import Administrator
@@ -345,7 +346,7 @@ def reboot(scenario):
     """The node and a process crash, and only the node returns. `status` must notice."""
     site = scenario.random.choice(scenario.sites)
     # A process that is killed before its first report leaves no trace.
-    if not scenario.wait_until(lambda: re.match(r'\w+: (running|paused)', site.status().stdout)):
+    if not scenario.wait_until(lambda: re.match(r'\w+: (running|paused|failing)', site.status().stdout)):
         raise Violation(Violation.STATUS, f'`status` does not say that the process of {site.name} runs')
     scenario.note(f'{site.name} is killed')
     site.kill()
@@ -517,6 +518,13 @@ def keeps_its_state(scenario):
     return scenario.plan.source != 'log' or not {'old_state_file', 'standby'} & {each.name for each in scenario.plan.troubles}
 
 
+def accept(scenario, *options):
+    """It asks to end the problems of other tables first. Then this returns what remains to be done."""
+    result = scenario.source.sync('accept', scenario.source.file, *options, '--yes', must_succeed=False)
+    scenario.note(f'tally sync accept: exit {result.returncode}')
+    return partial(accept, scenario, *options) if 'nothing was written' in result.stdout else None
+
+
 def change_definition(scenario, *statements):
     """While the process runs, or while it is stopped."""
     with stopped(scenario, scenario.source) if scenario.random.random() < 0.5 else nullcontext():
@@ -540,7 +548,7 @@ def swapped_columns(scenario):
     application = scenario.applications[0]
     commit_with_account(application, 'with a profile', lambda statements: statements.session(add_profile(scenario)))
     scenario.may_need_person = True
-    return lambda: scenario.source.sync('accept', scenario.source.file, '--except', 'profiles.note', '--yes', must_succeed=False)
+    return lambda: accept(scenario, '--except', 'profiles.note')
 
 
 @trouble(applies=lambda plan: plan.source in ('postgresql', 'log', 'mariadb'), source_tables=[SETTINGS])
@@ -553,7 +561,7 @@ def changed_columns(scenario):
                       'insert into settings values (2, 2)', f'alter table settings {retype}')
     commit_with_account(scenario.applications[0], 'with a setting', lambda statements: statements.session('insert into settings values (3, 3)'))
     scenario.may_need_person = True
-    return lambda: scenario.source.sync('accept', scenario.source.file, '--yes', must_succeed=False)
+    return lambda: accept(scenario)
 
 
 @trouble(applies=lambda plan: plan.source_product == 'postgresql', source_tables=[CALLS])
