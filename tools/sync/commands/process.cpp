@@ -278,7 +278,8 @@ private:
     return make_error(errc::expired, "no mirror has a row of the lost blocks");
   }
 
-  /// A database that is down for a moment has not paused.
+  /// A database that is down for a moment has not paused. But a blocked table lasts, so the
+  /// reports go on while the plan has a problem.
   void report_to_partners(process_state state) {
     if (state == process_state::failing && plan_.can_send && plan_.problems.empty()) return;
     if (!reporter_) { // the start has failed

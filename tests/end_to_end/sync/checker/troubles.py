@@ -519,7 +519,7 @@ def keeps_its_state(scenario):
 
 
 def accept(scenario, *options):
-    """It asks to end the problems of other tables first. Then this returns what remains to be done."""
+    """`accept` writes nothing while another table has a problem (RULES.md, "Known defects"). Then this returns a second try."""
     result = scenario.source.sync('accept', scenario.source.file, *options, '--yes', must_succeed=False)
     scenario.note(f'tally sync accept: exit {result.returncode}')
     return partial(accept, scenario, *options) if 'nothing was written' in result.stdout else None

@@ -832,7 +832,7 @@ private:
 
   /// R4.9: an erased row can have got another key in events that we have missed. An update or
   /// a snapshot would then send it under that key, so the repair must look at these first.
-  /// Returns the orders of such rows.
+  /// Returns the table's open orders if it is unverified, and otherwise none.
   result<std::span<const erased_row>> untraced_erasures(std::size_t table) {
     if (!untraced_erasures_.contains(table)) {
       const auto& binding = *bindings_[table];
