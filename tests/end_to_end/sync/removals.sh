@@ -513,15 +513,15 @@ share_twenty_items() {
   limit_deletes 5
 }
 
-metrics_have() { curl -sf -H "Authorization: Bearer $(token_of hq)" "$(url_of hq)/metrics" > metrics && grep -q "^tallymesh_$1{.*} 1$" metrics; }
+gauge_is_set() { curl -sf -H "Authorization: Bearer $(token_of hq)" "$(url_of hq)/metrics" > metrics && grep -q "^tallymesh_$1{.*} 1$" metrics; }
 
 scenario paused_deletes_have_a_metric_of_their_own sqlite
 paused_deletes_have_a_metric_of_their_own() {
   share_twenty_items
   delete items {1..8} --atomic
   start
-  soon metrics_have sync_paused
-  metrics_have sync_up || fail 'the process counts as down'
+  soon gauge_is_set sync_paused
+  gauge_is_set sync_up || fail 'the process counts as down'
   stop
 }
 
