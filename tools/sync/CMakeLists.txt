@@ -48,7 +48,7 @@ target_link_libraries(tallymesh_sync_planning PUBLIC tallymesh_tables tallymesh_
 
 # Debezium's format, and Kafka.
 add_library(tallymesh_sync_debezium STATIC debezium/columns.cpp debezium/decoder.cpp debezium/encoder.cpp
-  debezium/large_values.cpp debezium/merger.cpp debezium/progress.cpp debezium/repeats.cpp)
+  debezium/large_values.cpp debezium/merger.cpp debezium/progress.cpp debezium/recent_effects.cpp debezium/repeats.cpp)
 tallymesh_target(tallymesh_sync_debezium)
 target_link_libraries(tallymesh_sync_debezium PUBLIC tallymesh_sync_planning spdlog::spdlog)
 add_library(tallymesh_sync_kafka STATIC kafka/client.cpp kafka/topic_catalog.cpp kafka/topic_samples.cpp)

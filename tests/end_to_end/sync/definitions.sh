@@ -380,6 +380,21 @@ a_changed_type_is_found_in_a_table_that_only_receives() {
 hide_rows() { db "alter table $1 enable row level security, force row level security; create policy all_rows on $1 using (true)"; }
 show_rows() { db "alter table $1 disable row level security"; }
 
+scenario a_table_is_accepted_while_another_one_has_a_problem postgresql
+a_table_is_accepted_while_another_one_has_a_problem() {
+  share_customers --capture triggers
+  hide_rows orders
+  swap_phones
+  on 2 run --once
+  on 1 accept --except customers.phone --yes
+  out_has 'row-level security' 'wrote sync.toml'
+  add_customer 2
+  on 2 run --once
+  chain_gives 'select count(*) from app.customers' 2
+  show_rows orders
+  nothing_private_has_left
+}
+
 # only_touching_transactions_wait BREAK MEND OPTION...: both commands get the table items.
 only_touching_transactions_wait() {
   db 'create table items (id int primary key); create table parts (id int primary key, item int references items, stock int)'

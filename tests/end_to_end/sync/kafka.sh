@@ -177,10 +177,34 @@ repeats_are_proven_by_records_in_kafka() {
   items_are '1|1299' '3|restored'
 }
 
+scenario a_restore_concerns_also_a_table_without_new_events sqlite
+a_restore_concerns_also_a_table_without_new_events() {
+  start_mock erp.main.items:1 erp.main.orders:1
+  partitions=1
+  emit_snapshot 1
+  table=orders emit_snapshot 1
+  adopt_topics 0
+  change_contract propose shop.lua
+  table=orders emit c 2 "$(named lost)"
+  emit c 2 "$(named kept)"
+  once
+  binlog_position=$((binlog_position - 20))
+  commit_ms=9000 emit c 3 "$(named restored)"
+  once 1
+  out_satisfies '.unverified | keys == ["items", "orders"]'
+}
+
+scenario repeats_without_gtids_bring_no_erased_row_back sqlite
+repeats_without_gtids_bring_no_erased_row_back() { erase_and_fail_over '' ''; }
+
 scenario repeats_after_a_fail_over_bring_no_erased_row_back sqlite
-repeats_after_a_fail_over_bring_no_erased_row_back() {
+repeats_after_a_fail_over_bring_no_erased_row_back() { erase_and_fail_over a:1 a:2; }
+
+# erase_and_fail_over GTID GTID
+erase_and_fail_over() {
+  local gtids=("$@")
   share_topic 1 --erasers hq
-  changes() { gtid=a:1 commit_ms=100 emit c 2 "$(named erased)" && gtid=a:2 commit_ms=100 emit c 4 "$(named kept)"; }
+  changes() { gtid=${gtids[0]} commit_ms=100 emit c 2 "$(named erased)" && gtid=${gtids[1]} commit_ms=100 emit c 4 "$(named kept)"; }
   changes
   once
   expect 0 "$tally" erase shop.items 2 --reason asked
@@ -424,6 +448,37 @@ a_lost_state_does_not_hide_a_placeholder() {
   emit u 1 "$(named renamed '(same)')"
   once 2
   chain_gives 'select name, length(note) from shop.items' 'large|3000'
+}
+
+scenario an_old_state_does_not_hide_a_placeholder sqlite
+an_old_state_does_not_hide_a_placeholder() {
+  connector=postgresql item_columns="$id_column,$(text_column name 8),$(text_column note 4000)"
+  share_topic 1
+  mkdir backup && cp sync.state* backup
+  emit u 1 "$(named large "$(long_text)")"
+  once
+  rm sync.state* && cp backup/* .
+  emit u 1 "$(named renamed '(same)')"
+  once 2
+  chain_gives 'select name, length(note) from shop.items' 'large|3000'
+}
+
+scenario in_a_very_wide_row_a_short_value_can_become_a_placeholder sqlite
+in_a_very_wide_row_a_short_value_can_become_a_placeholder() {
+  local number others=
+  connector=postgresql item_columns="$id_column,$(text_column name 8),$(text_column note 4000)"
+  for number in {1..12}; do
+    item_columns+=",$(text_column "line$number" 200)" others+=",\"line$number\":\"$(printf '%0200d' "$number")\""
+  done
+  start_mock erp.main.items:1
+  partitions=1
+  snapshot=last emit r 1 "$(named wide "$(printf '%0250d' 7)")$others"
+  adopt_topics 0 --except "$(printf 'items.line%d\n' {1..12} | paste -sd ,)"
+  change_contract propose shop.lua
+  once
+  emit u 1 "$(named renamed '(same)')$others"
+  once 2
+  chain_gives 'select name, length(note) from shop.items' 'wide|250'
 }
 
 scenario without_a_snapshot_a_null_can_be_a_very_long_number sqlite

@@ -573,6 +573,78 @@ BOOST_FIXTURE_TEST_CASE(a_transaction_goes_on_only_while_the_digests_cover_it, o
   BOOST_TEST((insert(501, 2001, 7000) == novelty::doubtful));
 }
 
+struct without_gtids : one_partition {
+  std::uint64_t place = 0;
+
+  /// At the next place. The row has one value; `before` is 0 if there was none.
+  novelty write(std::uint64_t second, std::int64_t key, std::int64_t before, std::int64_t after,
+                std::string transaction = {}) {
+    auto content = change(before == 0 ? kind::create : kind::update, key, place += 10);
+    content.table = std::make_shared<table_description>(
+        table_description{database_family::mysql, {}, {}, {}});
+    content.after = {{"value", after}};
+    if (before != 0) content.before_digest = short_digest(value_map{{"value", before}});
+    content.position.time_ms = 1000 * second;
+    content.can_share_position = true;
+    content.position.order = transaction.empty() ? 0 : place;
+    content.transaction = std::move(transaction);
+    return add(1, content);
+  }
+};
+
+BOOST_FIXTURE_TEST_CASE(without_gtids_a_repeat_from_another_server_is_not_new, without_gtids) {
+  BOOST_TEST((write(1, 1, 0, 5) == novelty::fresh));
+  BOOST_TEST((write(2, 2, 0, 5) == novelty::fresh));
+  BOOST_TEST((write(1, 3, 0, 5) == novelty::fresh)); // a slow statement
+  BOOST_TEST((write(1, 1, 0, 5) == novelty::doubtful));
+  BOOST_TEST((write(2, 2, 0, 5) == novelty::doubtful));
+  BOOST_TEST((write(3, 1, 5, 6) == novelty::fresh));
+  BOOST_TEST((write(3, 1, 6, 7) == novelty::fresh));
+  BOOST_TEST((write(3, 1, 5, 6) == novelty::doubtful));
+  BOOST_TEST((write(4, 4, 0, 5) == novelty::fresh));
+  restart_reader();
+  BOOST_TEST((write(4, 4, 0, 5) == novelty::doubtful));
+}
+
+BOOST_FIXTURE_TEST_CASE(without_gtids_a_slow_statement_hides_no_repeat, without_gtids) {
+  write(100, 0, 0, 5);
+  for (std::int64_t key = 1; key <= 20; ++key)
+    write(90, key, 0, 5);
+  restart_reader();
+  for (auto offset = kafka.size() - 10; offset < kafka.size(); ++offset)
+    filter.recall(read, kafka[offset].envelope, kafka[offset].content);
+  BOOST_TEST((write(100, 0, 0, 5) == novelty::doubtful));
+}
+
+BOOST_FIXTURE_TEST_CASE(without_gtids_each_change_at_one_place_is_judged, without_gtids) {
+  for (const auto expected : {novelty::fresh, novelty::doubtful}) { // a compressed transaction
+    write(1, 1, 5, 6);
+    place -= 10;
+    write(1, 1, 6, 5);
+    place -= 10;
+    BOOST_TEST((write(1, 2, 0, 5) == expected));
+  }
+}
+
+BOOST_FIXTURE_TEST_CASE(without_gtids_ordinary_work_raises_no_doubt, without_gtids) {
+  for (int round = 0; round < 3; ++round) {
+    BOOST_TEST((write(1, 1, 5, 6) == novelty::fresh));
+    BOOST_TEST((write(1, 1, 6, 5) == novelty::fresh));
+  }
+  for (std::int64_t key = 2; key < 2000; ++key) { // every other one commits a second late
+    BOOST_TEST_REQUIRE((write(3 + key / 25 - key % 2, key, 0, 5) == novelty::fresh));
+    if (key % 333 != 0) continue;
+    restart_reader();
+    for (auto offset = kafka.size() - 60; offset < kafka.size(); ++offset)
+      filter.recall(read, kafka[offset].envelope, kafka[offset].content);
+  }
+  for (int row = 0; row < 3000; ++row) // equal rows, and more than it remembers
+    BOOST_TEST_REQUIRE((write(100, 0, 0, 5, "load") == novelty::fresh));
+  restart_reader();
+  filter.recall(read, kafka.back().envelope, kafka.back().content);
+  BOOST_TEST((write(100, 0, 0, 5, "load") == novelty::fresh));
+}
+
 /// Of a snapshot of a table without a key.
 event keyless_row(std::uint64_t made_ns) {
   return {.type = kind::read, .snapshot = event::snapshot_part::full, .made_ns = made_ns};

@@ -1064,12 +1064,27 @@ struct accept_options {
   bool is_confirmed = false;
 };
 
+/// R2.9: a table that is blocked anyway must not keep the others from being accepted. So a
+/// problem is an obstacle only if the `present` file lacks it, or it concerns the whole
+/// database.
+bool has_new_problem(examined& both, const settings& present) {
+  if (both.planned.problems.empty()) return false;
+  const auto earlier = survey_and_plan(present, both.local, both.chain);
+  const auto is_old = [&](const problem& found) {
+    return !found.table.empty()
+           && std::ranges::any_of(earlier->problems, [&](const problem& old) {
+                return old.table == found.table && old.type == found.type;
+              });
+  };
+  return !earlier || !std::ranges::all_of(both.planned.problems, is_old);
+}
+
 outcome accept(settings file, const accept_options& options, const invocation& args) {
   TALLYMESH_CHECK(check_renames(file, options.choices));
   TALLYMESH_TRY(auto both, examined::connect(file));
   TALLYMESH_CHECK(head_height(both.chain.node, true));
   TALLYMESH_CHECK(both.chain.refresh());
-  const auto before = to_toml(file), old_text = file.text;
+  const auto before = file;
   std::set<std::string> names(file.joined.begin(), file.joined.end());
   names.insert(file.adopted.begin(), file.adopted.end());
   for (const auto& table : file.tables)
@@ -1102,9 +1117,9 @@ outcome accept(settings file, const accept_options& options, const invocation& a
   TALLYMESH_TRY(const auto state, both.local.state());
   findings found;
   const auto write = [&]() -> result<void> {
-    if (to_toml(file) == before) return {};
+    if (to_toml(file) == to_toml(before)) return {};
     TALLYMESH_CHECK(
-        configs::replace_file(file.path + ".old", old_text)); // it can have comments
+        configs::replace_file(file.path + ".old", before.text)); // it can have comments
     TALLYMESH_CHECK(write_file(file));
     found.written = {file.path};
     TALLYMESH_TRY(const auto note, register_copy(file, both.chain, state.instance));
@@ -1126,8 +1141,10 @@ outcome accept(settings file, const accept_options& options, const invocation& a
   // The columns count as accepted only once the file keeps the private ones local.
   both.assumed = update.accepted;
   TALLYMESH_CHECK(watch_firing_triggers(file, both, options.allowed, found));
-  TALLYMESH_CHECK(found.decisions.empty() ? write() : result<void>());
-  TALLYMESH_CHECK(found.decisions.empty() ? record(update.accepted) : result<void>());
+  if (!has_new_problem(both, before)) {
+    TALLYMESH_CHECK(write());
+    TALLYMESH_CHECK(record(update.accepted));
+  }
   TALLYMESH_CHECK(both.make_plan(file));
   TALLYMESH_TRY(const auto narrow, check_columns(both, options.choices.creates, found));
   append(found.notes, narrow);

@@ -114,6 +114,9 @@ json::object status_json(const settings& file, const status& now,
   out["pending"] = now.pending();
   if (!evidence.sending_lag_ms) out["pending"] = out["oldest_pending_ms"] = nullptr;
   out["skipped"] = now.skipped;
+  if (now.compared_ms)
+    out["compared_at"] =
+        *now.compared_ms == 0 ? json::value() : json::value(time_text(*now.compared_ms));
   out["in_parts"] = now.split;
   out["held"] = now.count(inbox_status::waiting);
   out["paused_from_chain"] = now.count(inbox_status::paused);
@@ -201,6 +204,11 @@ void print_summary(const settings& file, const status& now, const health_evidenc
   if (now.skipped > 0)
     std::cout << "skipped:        " << counted(now.skipped, "event", "events")
               << " that the producer has repeated\n";
+  if (now.compared_ms)
+    std::cout << "compared:       "
+              << (*now.compared_ms == 0 ? "not yet, so"
+                                        : time_text(*now.compared_ms) + "; since then,")
+              << " a change that no event shows is unknown\n";
   if (now.split > 0)
     std::cout << "sent in parts:  " << grouped(now.split)
               << " changes of large transactions; partners apply each as a whole\n";

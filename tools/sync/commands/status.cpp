@@ -196,6 +196,10 @@ result<status> read_status(local_database& local, const plan* planned, bool with
   TALLYMESH_TRY(now.copies, with_finished ? local.ours().number("count_copies") : 0);
   if (local.has_topics()) now.notes = local.topics().notes();
   if (planned == nullptr) return now;
+  for (const auto& binding : planned->tables)
+    if (local.has_topics())
+      now.compared_ms = std::min(now.compared_ms.value_or(UINT64_MAX),
+                                 state.table(binding.settings.local).verified.compared_ms);
   add_remedies(local.sql(), *planned, now);
   TALLYMESH_TRY(now.retained_log_bytes, retained_log_bytes(*planned, local));
   return now;

@@ -35,6 +35,9 @@ struct status {
   std::map<inbox_status, std::uint64_t> inbox;
   std::uint64_t oldest_pending_ms = 0, split = 0, copies = 0;
   std::uint64_t skipped = 0; ///< see source::backlog
+  /// Behind Kafka, only a comparison shows what the events lack. This is the oldest of the
+  /// tables' last ones; 0 if one has had none.
+  std::optional<std::uint64_t> compared_ms;
   /// Among the referenced rows of the inbox; see count_referenced_rows in inbox.sql.
   struct {
     std::uint64_t erased = 0, emptied = 0, beyond_retry = 0;

@@ -41,6 +41,8 @@ struct source_position {
   std::uint64_t log = 0;     ///< a digest of its name; positions in two logs have no order
   global_id gtid{};
 
+  /// MySQL's connector has only the second of a commit if it has not read the GTID.
+  std::uint64_t second() const { return time_ms / 1000; }
   bool operator==(const source_position&) const = default;
 };
 
@@ -66,6 +68,8 @@ struct event {
   value_map old_key{};          ///< if the key has changed
   value_map before{};           ///< R6.5: only if the database can defer keys
   bool is_before_whole = false; ///< else the producer may have made up all but its key
+  /// K2: the digest of the old row, only from MySQL without a GTID; otherwise 0.
+  std::uint64_t before_digest = 0;
   std::vector<std::string> key_order{};
   bool changes_key = false; ///< the delete of the old key, or the create of the new one
   /// Then: the payload of its key, and that of the other half if its header can be read.

@@ -6,15 +6,17 @@ namespace {
 
 using encoding = event_column::encoding;
 
-/// PostgreSQL moves the largest values out of a row that has more than 2,032 bytes.
-constexpr std::size_t large_row_bytes = 1800, large_value_bytes = 256;
+/// PostgreSQL moves the largest values out of a row, until it has at most 2,032 bytes. A
+/// pointer of 18 bytes stays for each, so it never moves a value that is shorter than that.
+constexpr std::size_t large_row_bytes = 1800, large_value_bytes = 256, pointer_bytes = 18;
 
 /// About those in the database; an element of an array can have 8 bytes for one digit.
 std::size_t stored_bytes(const event_column& column, const value_map& row) {
   const auto* content = find(row, column.described.name);
-  if (content == nullptr) return 0;
+  if (content == nullptr || *content == packed({})) return 0;
   if (*content == streaming::unavailable_value) return large_row_bytes;
-  return content->as<std::string>()->size() * (column.format == encoding::array ? 4 : 1);
+  return std::max<std::size_t>(
+      content->as<std::string>()->size() * (column.format == encoding::array ? 4 : 1), 8);
 }
 
 bool can_leave_values_out(const event& change) {
@@ -53,16 +55,20 @@ std::vector<std::string> suspects_in(const event& change,
 
 void note_large_columns(const event& change, std::set<std::string>& large_columns) {
   if (!can_leave_values_out(change)) return;
-  std::size_t row_bytes = 0;
-  for (const auto& column : change.table->columns)
-    row_bytes += stored_bytes(column, change.after);
+  std::size_t row_bytes = 0, bytes_without_large_values = 0;
+  for (const auto& column : change.table->columns) {
+    const auto size = stored_bytes(column, change.after);
+    row_bytes += size;
+    bytes_without_large_values += size < large_value_bytes ? size : pointer_bytes;
+  }
+  const bool is_wide = bytes_without_large_values >= large_row_bytes;
   for (const auto& column : change.table->columns) {
     const auto* content = find(change.after, column.described.name);
     const auto cell = content && column.is_long_number ? unpacked(*content) : std::nullopt;
     const bool is_too_long = cell && cell->type == database::cell_type::unreadable;
-    if (is_too_long
-        || (row_bytes >= large_row_bytes
-            && stored_bytes(column, change.after) >= large_value_bytes))
+    const auto size = stored_bytes(column, change.after);
+    if (is_too_long || (row_bytes >= large_row_bytes && size >= large_value_bytes)
+        || (is_wide && size > pointer_bytes && can_be_large(column) && !column.is_long_number))
       large_columns.insert(column.described.name);
   }
 }

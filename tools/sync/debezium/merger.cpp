@@ -160,14 +160,32 @@ void merger::add_marker(partition_state& partition, const record& received,
 
 /// K2
 void merger::add_change(partition_state& partition, const record& received, event change) {
+  const auto last = partition.read.last_change;
   const auto found = partition.repeats.judge(partition.read, received, change);
-  if (found == novelty::fresh_in_other_log)
-    raise_doubt(partition.table, "the log of its database has changed or gone back, as after "
-                                 "a fail-over or a restore");
+  if (found == novelty::fresh_in_other_log) report_other_log(partition, last);
   count_event(change, received.written_ms);
   if (found < novelty::repeat)
     partition.events.push_back(
         {std::move(change), received.written_ms, partition.read, found == novelty::doubtful});
+}
+
+/// K6: a table that gets no further event can have lost changes just as well, so the first
+/// partition that notices another log reports all tables. A quiet one notices it much later. By
+/// then, another partition has a change that is later than `last`, but does not follow it in
+/// its log.
+void merger::report_other_log(const partition_state& partition, const source_position& last) {
+  const auto has_reported = [&](const partition_state& other) {
+    const auto& position = other.read.last_change;
+    return &other != &partition && other.read.log_since_ms != 0
+           && position.time_ms > last.time_ms
+           && (position.log != last.log || compare_places(position, last) < 0);
+  };
+  const bool concerns_all =
+      !tables_[partition.table].has_shards && std::ranges::none_of(partitions_, has_reported);
+  for (std::size_t table = 0; table < tables_.size(); ++table)
+    if (concerns_all || table == partition.table)
+      raise_doubt(table, "the log of its database has changed or gone back, as after a "
+                         "fail-over or a restore");
 }
 
 void merger::count_event(const event& change, std::uint64_t written_ms) {

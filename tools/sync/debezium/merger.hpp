@@ -111,6 +111,7 @@ private:
 
   void add_marker(partition_state& partition, const record& received, const event& marker);
   void add_change(partition_state& partition, const record& received, event change);
+  void report_other_log(const partition_state& partition, const source_position& last);
   void count_event(const event& change, std::uint64_t written_ms);
   void recount(partition_state& partition, const record& received, const event& change);
   void raise_doubt(std::size_t table, std::string why);

@@ -10,15 +10,17 @@ template <class Progress>
 void each_number(Progress& progress, const auto& visit) {
   visit(progress.next_offset);
   visit(progress.open_offsets);
+  visit(progress.last_second_offset);
+  visit(progress.previous_second_offset);
   for (auto* position : {&progress.last_change, &progress.last_truncate})
     for (auto* number :
          {&position->major, &position->minor, &position->row, &position->order,
           &position->time_ms, &position->log, &position->gtid.source, &position->gtid.number})
       visit(*number);
   auto& snapshot = progress.snapshot;
-  for (auto* number :
-       {&progress.log_since_ms, &progress.written_ms, &progress.joined_ms, &snapshot.time_ms,
-        &snapshot.ended_ms, &snapshot.place, &progress.origin, &progress.skipped})
+  for (auto* number : {&progress.log_since_ms, &progress.written_ms, &progress.joined_ms,
+                       &snapshot.time_ms, &snapshot.ended_ms, &snapshot.place, &progress.origin,
+                       &progress.skipped, &progress.large_columns})
     visit(*number);
   for (auto* flag : {&snapshot.is_later, &progress.follows_snapshot, &progress.follows_delete,
                      &progress.is_rewound, &progress.has_shards})
@@ -45,7 +47,13 @@ bool is_after(const source_position& position, const source_position& last) {
   return position.row > last.row || position.order > last.order;
 }
 
+bool resumes_without_gtid(const source_position& position, const source_position& last) {
+  return position.gtid.source == 0 && last.gtid.source != 0 && position.major == last.major
+         && position.time_ms <= last.time_ms;
+}
+
 void advance(source_position& last, source_position position) {
+  if (resumes_without_gtid(position, last)) position.gtid = last.gtid;
   position.time_ms = std::max(position.time_ms, last.time_ms);
   if (position.gtid.source == last.gtid.source)
     position.gtid.number = std::max(position.gtid.number, last.gtid.number);

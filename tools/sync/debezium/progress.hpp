@@ -13,6 +13,8 @@ inline constexpr std::uint64_t window_ms = 5'000;
 std::strong_ordering compare_places(const source_position& left, const source_position& right);
 /// After a fail-over, the log can begin again; then only the time shows it.
 bool is_after(const source_position& position, const source_position& last);
+/// If MySQL's connector starts again within a transaction, it has not read the GTID.
+bool resumes_without_gtid(const source_position& position, const source_position& last);
 /// Keeps the highest time and GTID, and within one place the highest row and order.
 void advance(source_position& last, source_position position);
 
@@ -26,7 +28,7 @@ struct snapshot_progress {
   auto operator<=>(const snapshot_progress&) const = default;
 };
 
-/// The chain keeps it beyond any erasure, so it has nothing that is derived from a row.
+/// The chain keeps it beyond any erasure, so it has nothing that is derived from a value.
 struct partition_progress {
   std::int64_t next_offset = 0;
   /// The offsets before it that belong to transactions of which the chain has only a part. A
@@ -36,12 +38,16 @@ struct partition_progress {
   /// Commits before this time can be of an earlier log, so their positions prove nothing.
   std::uint64_t log_since_ms = 0;
   std::uint64_t written_ms = 0; ///< the highest of its records
+  /// No earlier record has a change of the second of `last_change`, or of the one before it.
+  std::int64_t last_second_offset = 0, previous_second_offset = 0;
   /// Its table was shared later than the others. The markers up to this time may have passed.
   std::uint64_t joined_ms = 0;
   snapshot_progress snapshot{};
   std::uint64_t origin = 0; ///< a digest of event::origin, of its table's first event
 
   std::uint64_t skipped = 0; ///< repeats
+  /// K7: how many the reader has noted in its table. A state with fewer is an old one.
+  std::uint64_t large_columns = 0;
   bool follows_snapshot = false, follows_delete = false;
   /// A change in doubt may have set its row back, and no new one has come since.
   bool is_rewound = false;

@@ -11,6 +11,10 @@ std::uint64_t combined(std::initializer_list<std::uint64_t> numbers) {
       {reinterpret_cast<const char*>(numbers.begin()), numbers.size() * sizeof(std::uint64_t)});
 }
 
+bool is_of_mysql(const event& content) {
+  return content.table && content.table->family == database_family::mysql;
+}
+
 /// Whether positions can tell if it comes after the last change.
 bool is_in_last_log(const partition_progress& read, const source_position& position) {
   return (position.log == read.last_change.log || read.last_change == source_position())
@@ -39,12 +43,11 @@ bool is_passed(const partition_progress& read, const event& change) {
 repeat_filter::digests repeat_filter::digests_of(const record& received, const event& content) {
   const auto& position = content.position;
   // PostgreSQL's connector can name another last commit when it repeats a change.
-  const bool has_file = content.table && content.table->family == database_family::mysql;
-  digests hashes{short_digest(content.key)};
-  const auto effect = combined(
-      {static_cast<std::uint64_t>(content.type), hashes.key, short_digest(content.after)});
-  // MySQL's connector has only the second of a commit if it has not read the GTID.
-  const auto time = content.is_in_log() ? position.time_ms / 1000 : position.time_ms;
+  const bool has_file = is_of_mysql(content);
+  digests hashes{short_digest(content.key), short_digest(content.after)};
+  const auto effect =
+      combined({static_cast<std::uint64_t>(content.type), hashes.key, hashes.row});
+  const auto time = content.is_in_log() ? position.second() : position.time_ms;
   hashes.change = combined({position.log, has_file ? position.major : 0, position.minor,
                             position.row, time, effect});
   const auto made = content.made_ns != 0 ? content.made_ns : received.written_ms;
@@ -52,14 +55,18 @@ repeat_filter::digests repeat_filter::digests_of(const record& received, const e
     hashes.instance = combined({hashes.change, number});
   if (position.gtid.source != 0)
     hashes.global = combined({position.gtid.source, position.gtid.number, effect});
+  else if (has_file && content.is_in_log())
+    hashes.effect = combined({time, effect});
   return hashes;
 }
 
-void repeat_filter::remember(const digests& hashes) {
+void repeat_filter::remember(const partition_progress& read, const record& received,
+                             const digests& hashes) {
+  if (hashes.effect != 0) effects_.add(read, received.offset, hashes.effect);
   seen_.insert(hashes.change);
   if (hashes.instance != 0) seen_.insert(hashes.instance);
   if (hashes.global != 0) seen_.insert(hashes.global);
-  latest_[hashes.key] = hashes.change;
+  latest_[hashes.key] = hashes;
 }
 
 /// It prefers the start of a place and of a GTID, or a new time for rows without these, because
@@ -88,12 +95,14 @@ void repeat_filter::recall(const partition_progress& read, const record& receive
       received.offset == 0 ? 0 : std::min(first_whole_ms_, received.written_ms + 1);
   if (seen_.empty()) first_whole_ns_ = received.offset == 0 ? 0 : content.made_ns + 1;
   last_made_ns_ = std::max(last_made_ns_, content.made_ns);
-  remember(digests_of(received, content));
+  if (received.offset == 0) effects_.cover_all();
+  remember(read, received, digests_of(received, content));
   if (content.type == event_kind::remove && received.offset + 1 == read.next_offset)
     deleted_key_ = short_digest(content.key);
   if (received.offset == 0) recalled_from_ = source_position();
   if (!content.is_in_log()) return;
   const auto& position = content.position;
+  new_transaction_ = read.is_rewound ? "" : content.transaction;
   if (!is_in_last_log(read, position)) return recalled_from_.reset();
   if (!recalled_from_) recalled_from_ = position;
   // The records can end with repeats that stop short of the last change.
@@ -155,10 +164,16 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
   } else if (content.type != event_kind::unreadable && content.type != event_kind::truncate) {
     forget_if_full(read, received, content);
     const auto hashes = digests_of(received, content);
+    const auto last_second = read.last_change.second();
     found = content.is_in_log()                ? judge_change(read, content, hashes)
             : content.type == event_kind::read ? judge_row(read, received, content, hashes)
             : content.key.empty()              ? novelty::no_change
                                                : judge_tombstone(read, received, hashes);
+    if (const auto second = read.last_change.second(); second > last_second) {
+      read.previous_second_offset =
+          second == last_second + 1 ? read.last_second_offset : received.offset;
+      read.last_second_offset = received.offset;
+    }
     if (content.is_in_log()) {
       // The changes that follow one in doubt must follow it to the chain, or its row stays old.
       if (found == novelty::repeat && read.is_rewound && !content.key.empty())
@@ -168,7 +183,7 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
     }
     if (found == novelty::no_change) seen_.insert(hashes.instance);
     if (found < novelty::repeat) {
-      remember(hashes);
+      remember(read, received, hashes);
       if (content.is_in_log()) read.follows_snapshot = false;
       if (content.snapshot >= event::snapshot_part::full) read.follows_snapshot = true;
     }
@@ -182,22 +197,52 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
   return found;
 }
 
-/// After a fail-over, the connector repeats changes from the binary log of another server. They
-/// keep their server_id and their time, but can be at any place there. So a higher place proves
-/// that a change is new only together with its GTID.
-bool repeat_filter::may_be_from_other_server(const source_position& last,
-                                             const source_position& position,
-                                             const digests& hashes) const {
-  if (position.gtid.source == 0 || last.gtid.source == 0 || compare_places(position, last) <= 0)
-    return false;
+bool repeat_filter::may_be_from_other_server(const partition_progress& read,
+                                             const event& change, const digests& hashes) {
+  const auto &position = change.position, &last = read.last_change;
+  const auto places = compare_places(position, last);
+  if (position.gtid.source != 0 && last.gtid.source != 0)
+    return places > 0 && !is_new_by_gtid(last, position, hashes);
+  if (hashes.effect == 0 || resumes_without_gtid(position, last)) return false;
+  // All changes of a compressed transaction have one place.
+  const bool needs_proof =
+      places > 0 || (places == 0 && !is_place_new_ && !seen_.contains(hashes.change));
+  return needs_proof && !is_new_without_gtid(read, change, hashes);
+}
+
+/// For a change at a higher place than `last`, if both have a GTID.
+bool repeat_filter::is_new_by_gtid(const source_position& last, const source_position& position,
+                                   const digests& hashes) const {
   if (position.gtid != last.gtid)
-    return position.time_ms <= last.time_ms
-           && (position.gtid.source != last.gtid.source
-               || position.gtid.number < last.gtid.number);
+    return position.time_ms > last.time_ms
+           || (position.gtid.source == last.gtid.source
+               && position.gtid.number > last.gtid.number);
   const bool is_numbered_next = last.order > 0 && position.order > last.order;
   const bool may_be_known = seen_.contains(hashes.global) || floor_.gtid == last.gtid;
   // A transaction is in one file.
-  return position.major != last.major || (!is_numbered_next && may_be_known);
+  return position.major == last.major && (is_numbered_next || !may_be_known);
+}
+
+/// A repeat has the second and the
+/// effect of its original. So a change is new if it is later than all others, or the digests
+/// cover its second and lack it; and then the rest of its transaction is new too.
+///
+/// Applications often switch a row back and forth within a second. So an update or a delete of
+/// the last second also counts as new unless its old row contradicts the last change of its
+/// key. Repeats of this kind go round in a circle, and end with the same row. An insert could
+/// double a row, or bring an erased one back.
+bool repeat_filter::is_new_without_gtid(const partition_progress& read, const event& change,
+                                        const digests& hashes) {
+  const auto second = change.position.second(), last_second = read.last_change.second();
+  const bool continues = !change.transaction.empty() && change.transaction == new_transaction_
+                         && change.position.order > read.last_change.order;
+  is_place_new_ = second > last_second || continues || effects_.lacks(hashes.effect, second);
+  if (is_place_new_) new_transaction_ = change.transaction;
+  if (is_place_new_ || read.is_rewound) return is_place_new_;
+  const auto latest = latest_.find(hashes.key);
+  const bool contradicts = change.before_digest != 0 && latest != latest_.end()
+                           && latest->second.row != change.before_digest;
+  return change.type != event_kind::create && second == last_second && !contradicts;
 }
 
 novelty repeat_filter::judge_change(partition_progress& read, const event& change,
@@ -207,7 +252,7 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
   const auto places = compare_places(position, last);
   const bool is_later = position.time_ms > last.time_ms;
   const bool is_comparable = is_in_last_log(read, position);
-  if (may_be_from_other_server(last, position, hashes)) return novelty::doubtful;
+  if (may_be_from_other_server(read, change, hashes)) return novelty::doubtful;
   const bool is_next = places > 0 || is_later || is_next_in_place(position, last);
   if (is_comparable && places >= 0 && is_next) {
     advance(last, position);
@@ -227,9 +272,9 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
   if (seen_.contains(hashes.change)) {
     // One transaction can make the same change twice, but not twice in a row to one key.
     const auto latest = latest_.find(hashes.key);
-    const bool is_same =
-        !change.can_share_position || seen_.contains(hashes.instance)
-        || (!change.key.empty() && latest != latest_.end() && latest->second == hashes.change);
+    const bool is_same = !change.can_share_position || seen_.contains(hashes.instance)
+                         || (!change.key.empty() && latest != latest_.end()
+                             && latest->second.change == hashes.change);
     return is_same ? novelty::repeat : novelty::doubtful;
   }
   const bool has_never_been_here = is_comparable && compare_places(position, floor_) > 0;

@@ -9,10 +9,14 @@
 // At the last position, even an equal record may be no proof: the rows of a COPY share one, and
 // so do all statements of a compressed transaction of MySQL. The rows of a snapshot have none.
 //
+// Nor does a higher position prove that a change of MySQL is new. After a fail-over, the
+// connector repeats changes from the binary log of another server. They keep their server_id,
+// their time and their GTID, but can be at any place there.
+//
 // Pure; one thread.
 #pragma once
 
-#include "tools/sync/debezium/progress.hpp"
+#include "tools/sync/debezium/recent_effects.hpp"
 
 #include <unordered_map>
 #include <unordered_set>
@@ -38,7 +42,9 @@ public:
   repeat_filter(std::size_t capacity, const partition_progress& read)
       : capacity_(capacity), floor_(read.last_change),
         first_whole_ms_(read.next_offset == 0 ? 0 : read.written_ms + 1),
-        first_whole_ns_(first_whole_ms_ * 1'000'000) {}
+        first_whole_ns_(first_whole_ms_ * 1'000'000), effects_(capacity) {
+    if (read.last_change == source_position()) effects_.cover_all();
+  }
 
   /// For the records before the first one that it judges, in their order and without a gap.
   void recall(const partition_progress& read, const record& received, const event& content);
@@ -52,20 +58,25 @@ public:
 
 private:
   struct digests {
-    std::uint64_t key = 0;
+    std::uint64_t key = 0, row = 0;
     std::uint64_t change = 0; ///< of its place, time, operation, key and row
     /// Also of what tells equal changes apart: the number in the transaction, or without a
     /// position the time at which it was made or written. 0 if there is no such thing.
     std::uint64_t instance = 0;
     std::uint64_t global = 0; ///< with the GTID instead of the place; 0 without one
+    std::uint64_t effect = 0; ///< without the place; only from MySQL, if it has no GTID
   };
   static digests digests_of(const record& received, const event& content);
-  void remember(const digests& hashes);
+  void remember(const partition_progress& read, const record& received, const digests& hashes);
   void forget_if_full(const partition_progress& read, const record& received,
                       const event& content);
 
-  bool may_be_from_other_server(const source_position& last, const source_position& position,
-                                const digests& hashes) const;
+  bool may_be_from_other_server(const partition_progress& read, const event& change,
+                                const digests& hashes);
+  bool is_new_by_gtid(const source_position& last, const source_position& position,
+                      const digests& hashes) const;
+  bool is_new_without_gtid(const partition_progress& read, const event& change,
+                           const digests& hashes);
   novelty judge_change(partition_progress& read, const event& change, const digests& hashes);
   novelty judge_row(const partition_progress& read, const record& received, const event& row,
                     const digests& hashes) const;
@@ -73,14 +84,19 @@ private:
                           const digests& hashes) const;
 
   std::size_t capacity_;
-  std::unordered_set<std::uint64_t> seen_;                  ///< changes and instances
-  std::unordered_map<std::uint64_t, std::uint64_t> latest_; ///< by key, its last change
+  std::unordered_set<std::uint64_t> seen_;            ///< changes and instances
+  std::unordered_map<std::uint64_t, digests> latest_; ///< by key, its last change
   source_position floor_;                        ///< `seen_` has all changes at higher places
   std::optional<source_position> recalled_from_; ///< the floor, once it has recalled enough
   std::uint64_t first_whole_ms_; ///< `seen_` has all records that were written since
   /// The same for event::made_ns, because a broker can give a second copy a new time of
   /// writing.
   std::uint64_t first_whole_ns_, last_made_ns_ = 0;
+  // Only for MySQL without GTIDs:
+  recent_effects effects_;
+  std::string new_transaction_; ///< the last one that is known to be no repeat
+  bool is_place_new_ = false;   ///< the same is known of the place of the last change
+
   std::optional<std::uint64_t> deleted_key_; ///< of the last delete, unless Kafka had lost it
   /// The changes that `look_back` has read last, and the offset after them.
   std::unordered_set<std::uint64_t> looked_up_;

@@ -261,7 +261,8 @@ std::vector<std::string> topic_catalog::notes() const {
                   + " so far. Without it, partners can see parts of a transaction");
   if (connection_.empty())
     all.push_back("the tables are not verified, because [database] in " + path_
-                  + " names no connection that can read them");
+                  + " names no connection that can read them. So it is unknown whether the "
+                    "database has changes that no event shows, as after a restore");
   return all;
 }
 

@@ -72,8 +72,7 @@ class Scenario:
                     self.note(f'trouble again: {trouble.name}')
                     trouble.begin(self)
         self.note('the faults end')
-        remainders = [end() for end in filter(None, self.random.sample(endings, len(endings)))]
-        for end in filter(callable, remainders):
+        for end in filter(None, self.random.sample(endings, len(endings))):
             end()
         self.have_faults_ended = True
         administrator.settle(may_decide=awaits_person or self.may_need_person)

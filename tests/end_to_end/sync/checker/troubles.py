@@ -10,7 +10,6 @@ import sqlite3
 import time
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass
-from functools import partial
 from typing import Callable
 
 from administrator import Administrator
@@ -519,10 +518,8 @@ def keeps_its_state(scenario):
 
 
 def accept(scenario, *options):
-    """`accept` writes nothing while another table has a problem (RULES.md, "Known defects"). Then this returns a second try."""
     result = scenario.source.sync('accept', scenario.source.file, *options, '--yes', must_succeed=False)
     scenario.note(f'tally sync accept: exit {result.returncode}')
-    return partial(accept, scenario, *options) if 'nothing was written' in result.stdout else None
 
 
 def change_definition(scenario, *statements):

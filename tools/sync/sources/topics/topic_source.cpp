@@ -70,6 +70,7 @@ public:
         (has_lost_rows_ && earlier.empty()) || (has_sent && !state.has_read_log);
     for (std::size_t table = 0; (is_in_doubt || has_lost_rows_) && table < tables(); ++table)
       observed(table).rows = coverage::some_rows;
+    notice_missed_large_values();
     for (std::size_t table = 0; is_in_doubt && table < tables(); ++table) {
       TALLYMESH_CHECK(
           suspect(table, "the file of the state was lost, with the rows that wait"));
@@ -291,6 +292,15 @@ private:
                             "--tables, and the others with another --file and --contract");
   }
 
+  /// K7: an old copy of the state has not seen the rows that have come since.
+  void notice_missed_large_values() {
+    for (std::size_t i = 0; i < partitions_.size() && table_of_[i] != merger::markers; ++i)
+      if (auto& seen = observed(table_of_[i]);
+          on_chain_[i] && on_chain_[i]->large_columns > seen.large_columns.size()
+          && seen.rows != coverage::some_rows_reported)
+        seen.rows = coverage::some_rows;
+  }
+
   /// K6. Empty if the partition has all records from `progress` on.
   std::string gap_in(std::size_t partition, std::int64_t first_offset) const {
     const auto& progress = on_chain_[partition];
@@ -476,7 +486,10 @@ private:
   }
 
   void note_moves(const merged_event& merged) {
-    for (const auto& [partition, progress] : merged.progress) {
+    for (auto [partition, progress] : merged.progress) {
+      if (const auto table = table_of_[partition]; table != merger::markers)
+        progress.large_columns = std::max<std::uint64_t>(progress.large_columns,
+                                                         observed(table).large_columns.size());
       passed_[streams_[partition]] = progress.to_text();
       if (replay_ends_.contains(partition)
           && progress.next_offset >= replay_ends_.at(partition))
@@ -815,6 +828,7 @@ private:
                                    ? change_without_key(merged)
                                    : std::optional(change_with_key(merged)));
     if (!change) return {};
+    note_moves(merged); // again, with the large columns of this event
     if (!lost_column.empty() && !change->problem)
       change->problem =
           error{errc::malformed,
