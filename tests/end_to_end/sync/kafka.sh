@@ -200,6 +200,18 @@ repeats_without_gtids_bring_no_erased_row_back() { erase_and_fail_over '' ''; }
 scenario repeats_after_a_fail_over_bring_no_erased_row_back sqlite
 repeats_after_a_fail_over_bring_no_erased_row_back() { erase_and_fail_over a:1 a:2; }
 
+scenario a_repeated_insert_and_delete_bring_no_erased_values_back sqlite
+a_repeated_insert_and_delete_bring_no_erased_values_back() {
+  share_topic 1 --erasers hq
+  changes() { commit_ms=100 emit c 2 "$(named erased)" && commit_ms=100 emit d 2; }
+  changes
+  once
+  expect 0 "$tally" erase shop.items 2 --reason asked
+  changes
+  once_any
+  chain_gives "select count(*) from history(shop.items) where name = 'erased'" 0
+}
+
 # erase_and_fail_over GTID GTID
 erase_and_fail_over() {
   local gtids=("$@")

@@ -576,13 +576,17 @@ BOOST_FIXTURE_TEST_CASE(a_transaction_goes_on_only_while_the_digests_cover_it, o
 struct without_gtids : one_partition {
   std::uint64_t place = 0;
 
-  /// At the next place. The row has one value; `before` is 0 if there was none.
+  /// At the next place. The row has one value; 0 stands for no row, and the key 0 for none.
   novelty write(std::uint64_t second, std::int64_t key, std::int64_t before, std::int64_t after,
                 std::string transaction = {}) {
-    auto content = change(before == 0 ? kind::create : kind::update, key, place += 10);
+    auto content = change(before == 0  ? kind::create
+                          : after == 0 ? kind::remove
+                                       : kind::update,
+                          key, place += 10);
     content.table = std::make_shared<table_description>(
         table_description{database_family::mysql, {}, {}, {}});
-    content.after = {{"value", after}};
+    if (key == 0) content.key.clear();
+    if (after != 0) content.after = {{"value", after}};
     if (before != 0) content.before_digest = short_digest(value_map{{"value", before}});
     content.position.time_ms = 1000 * second;
     content.can_share_position = true;
@@ -603,6 +607,7 @@ BOOST_FIXTURE_TEST_CASE(without_gtids_a_repeat_from_another_server_is_not_new, w
   BOOST_TEST((write(3, 1, 5, 6) == novelty::doubtful));
   BOOST_TEST((write(4, 4, 0, 5) == novelty::fresh));
   restart_reader();
+  filter.recall(read, kafka.back().envelope, kafka.back().content);
   BOOST_TEST((write(4, 4, 0, 5) == novelty::doubtful));
 }
 
@@ -628,8 +633,9 @@ BOOST_FIXTURE_TEST_CASE(without_gtids_each_change_at_one_place_is_judged, withou
 
 BOOST_FIXTURE_TEST_CASE(without_gtids_ordinary_work_raises_no_doubt, without_gtids) {
   for (int round = 0; round < 3; ++round) {
-    BOOST_TEST((write(1, 1, 5, 6) == novelty::fresh));
-    BOOST_TEST((write(1, 1, 6, 5) == novelty::fresh));
+    const auto expected = round == 0 ? novelty::fresh : novelty::circular;
+    for (const auto& [before, after] : {std::pair(0, 5), {5, 6}, {6, 5}, {5, 0}})
+      BOOST_TEST((write(1, 1, before, after) == expected));
   }
   for (std::int64_t key = 2; key < 2000; ++key) { // every other one commits a second late
     BOOST_TEST_REQUIRE((write(3 + key / 25 - key % 2, key, 0, 5) == novelty::fresh));

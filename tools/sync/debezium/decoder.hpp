@@ -84,6 +84,8 @@ struct event {
   std::string problem{};                         ///< why it is unreadable, with the remedy
   bool is_ours = false;                          ///< it has come from a chain
 
+  bool is_circular = false; ///< the merger sets it; see novelty
+
   bool is_in_log() const { return type < kind::read; }
   bool has_row() const { return type <= kind::update || type == kind::read; }
   bool is_untested() const { return table && table->is_untested(); }

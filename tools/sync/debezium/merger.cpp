@@ -162,6 +162,7 @@ void merger::add_marker(partition_state& partition, const record& received,
 void merger::add_change(partition_state& partition, const record& received, event change) {
   const auto last = partition.read.last_change;
   const auto found = partition.repeats.judge(partition.read, received, change);
+  change.is_circular = found == novelty::circular;
   if (found == novelty::fresh_in_other_log) report_other_log(partition, last);
   count_event(change, received.written_ms);
   if (found < novelty::repeat)
@@ -420,7 +421,12 @@ void merger::open_transaction(const partition_state& partition, const queued_eve
   open_.insert(content.transaction);
   auto& transaction = transactions_[content.transaction];
   ++transaction.merged;
-  if (taken.may_be_repeat) ++transaction.copied_again;
+  // Without GTIDs, another server has other names for its transactions, and markers that count
+  // them.
+  const bool is_at_new_place =
+      content.position.gtid.source == 0
+      && compare_places(content.position, taken.progress.last_change) > 0;
+  if (taken.may_be_repeat && !is_at_new_place) ++transaction.copied_again;
   transaction.has_marker |= taken.written_ms > taken.progress.joined_ms && !taken.may_be_repeat;
   transaction.tables.insert(partition.table);
 }

@@ -197,17 +197,19 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
   return found;
 }
 
-bool repeat_filter::may_be_from_other_server(const partition_progress& read,
+/// `fresh` means only that no fail-over stands against it.
+novelty repeat_filter::rule_out_other_server(const partition_progress& read,
                                              const event& change, const digests& hashes) {
   const auto &position = change.position, &last = read.last_change;
   const auto places = compare_places(position, last);
   if (position.gtid.source != 0 && last.gtid.source != 0)
-    return places > 0 && !is_new_by_gtid(last, position, hashes);
-  if (hashes.effect == 0 || resumes_without_gtid(position, last)) return false;
+    return places <= 0 || is_new_by_gtid(last, position, hashes) ? novelty::fresh
+                                                                 : novelty::doubtful;
+  if (hashes.effect == 0 || resumes_without_gtid(position, last)) return novelty::fresh;
   // All changes of a compressed transaction have one place.
   const bool needs_proof =
       places > 0 || (places == 0 && !is_place_new_ && !seen_.contains(hashes.change));
-  return needs_proof && !is_new_without_gtid(read, change, hashes);
+  return needs_proof ? judge_without_gtid(read, change, hashes) : novelty::fresh;
 }
 
 /// For a change at a higher place than `last`, if both have a GTID.
@@ -227,22 +229,27 @@ bool repeat_filter::is_new_by_gtid(const source_position& last, const source_pos
 /// effect of its original. So a change is new if it is later than all others, or the digests
 /// cover its second and lack it; and then the rest of its transaction is new too.
 ///
-/// Applications often switch a row back and forth within a second. So an update or a delete of
-/// the last second also counts as new unless its old row contradicts the last change of its
-/// key. Repeats of this kind go round in a circle, and end with the same row. An insert could
-/// double a row, or bring an erased one back.
-bool repeat_filter::is_new_without_gtid(const partition_progress& read, const event& change,
-                                        const digests& hashes) {
+/// Applications often switch a row back and forth within a second, or replace it twice. So a
+/// change of the last second also passes unless it contradicts the last change of its key.
+/// Repeats of this kind go round in a circle, and end with the same row.
+novelty repeat_filter::judge_without_gtid(const partition_progress& read, const event& change,
+                                          const digests& hashes) {
   const auto second = change.position.second(), last_second = read.last_change.second();
   const bool continues = !change.transaction.empty() && change.transaction == new_transaction_
                          && change.position.order > read.last_change.order;
   is_place_new_ = second > last_second || continues || effects_.lacks(hashes.effect, second);
-  if (is_place_new_) new_transaction_ = change.transaction;
-  if (is_place_new_ || read.is_rewound) return is_place_new_;
+  if (is_place_new_) {
+    new_transaction_ = change.transaction;
+    return novelty::fresh;
+  }
   const auto latest = latest_.find(hashes.key);
-  const bool contradicts = change.before_digest != 0 && latest != latest_.end()
-                           && latest->second.row != change.before_digest;
-  return change.type != event_kind::create && second == last_second && !contradicts;
+  const auto old_row =
+      change.type == event_kind::create ? short_digest(value_map()) : change.before_digest;
+  const bool contradicts =
+      old_row != 0 && latest != latest_.end() && latest->second.row != old_row;
+  return change.key.empty() || second < last_second || contradicts || read.is_rewound
+             ? novelty::doubtful
+             : novelty::circular;
 }
 
 novelty repeat_filter::judge_change(partition_progress& read, const event& change,
@@ -252,11 +259,12 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
   const auto places = compare_places(position, last);
   const bool is_later = position.time_ms > last.time_ms;
   const bool is_comparable = is_in_last_log(read, position);
-  if (may_be_from_other_server(read, change, hashes)) return novelty::doubtful;
+  const auto fresh = rule_out_other_server(read, change, hashes);
+  if (fresh == novelty::doubtful) return fresh;
   const bool is_next = places > 0 || is_later || is_next_in_place(position, last);
   if (is_comparable && places >= 0 && is_next) {
     advance(last, position);
-    return novelty::fresh;
+    return fresh;
   }
   if (is_later) {
     read.log_since_ms = last.time_ms + 1;
@@ -278,7 +286,7 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
     return is_same ? novelty::repeat : novelty::doubtful;
   }
   const bool has_never_been_here = is_comparable && compare_places(position, floor_) > 0;
-  return has_never_been_here ? novelty::fresh : novelty::doubtful;
+  return has_never_been_here ? fresh : novelty::doubtful;
 }
 
 /// A connector never resumes a snapshot, but takes a new one. So only a batch that is written

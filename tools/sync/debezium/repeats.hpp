@@ -26,6 +26,7 @@ namespace tallymesh::tally::sync::debezium {
 enum class novelty {
   fresh,
   fresh_in_other_log, ///< changes before it may be missing, or may be gone from the database
+  circular, ///< new, or a repeat that leads to the same row again; it must take no erased key
   doubtful,
   repeat,
   no_change, ///< such as the tombstone after a delete
@@ -71,12 +72,12 @@ private:
   void forget_if_full(const partition_progress& read, const record& received,
                       const event& content);
 
-  bool may_be_from_other_server(const partition_progress& read, const event& change,
+  novelty rule_out_other_server(const partition_progress& read, const event& change,
                                 const digests& hashes);
   bool is_new_by_gtid(const source_position& last, const source_position& position,
                       const digests& hashes) const;
-  bool is_new_without_gtid(const partition_progress& read, const event& change,
-                           const digests& hashes);
+  novelty judge_without_gtid(const partition_progress& read, const event& change,
+                             const digests& hashes);
   novelty judge_change(partition_progress& read, const event& change, const digests& hashes);
   novelty judge_row(const partition_progress& read, const record& received, const event& row,
                     const digests& hashes) const;

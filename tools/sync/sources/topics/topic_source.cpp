@@ -828,7 +828,9 @@ private:
                                    ? change_without_key(merged)
                                    : std::optional(change_with_key(merged)));
     if (!change) return {};
-    note_moves(merged); // again, with the large columns of this event
+    if (merged.content.is_circular && change->is_insert)
+      change->request.expect = "not_erased"; // L7
+    note_moves(merged);                      // again, with the large columns of this event
     if (!lost_column.empty() && !change->problem)
       change->problem =
           error{errc::malformed,
