@@ -5,6 +5,7 @@ add_library(tallymesh_storage STATIC
   ledger/compressed.cpp
   lmdb/conversion.cpp
   lmdb/environment.cpp
+  lmdb/key_filter.cpp
   lmdb/rewrite.cpp
   lmdb/journal.cpp
   lmdb/journaled.cpp
@@ -17,13 +18,14 @@ add_library(tallymesh_storage STATIC
   batch_store.cpp
   checkpoints/checkpoint_loader.cpp
   checkpoints/checkpoint_store.cpp
-  ledger/index_runs.cpp
   ledger/ledger_append.cpp
   ledger/ledger_authors.cpp
   ledger/ledger_erase.cpp
   ledger/ledger_log.cpp
   ledger/ledger_read.cpp
   ledger/retired_keys.cpp
+  runs/keyspace.cpp
+  runs/run.cpp
   snapshot.cpp
   lmdb/store_dump.cpp
   lmdb/write_log.cpp

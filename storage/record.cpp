@@ -5,6 +5,8 @@
 #include "storage/ledger/ledger_records.hpp"
 
 #include <algorithm>
+#include <sys/mman.h>
+#include <unistd.h>
 #include <xxhash.h>
 
 namespace tallymesh::storage {
@@ -30,6 +32,18 @@ std::uint64_t checksum(const record_kind& kind, bytes_view key, bytes_view conte
 
 void fail(errc code, std::string context) {
   throw failure{make_error(code, std::move(context))};
+}
+
+void read_ahead(const void* data, std::size_t size_bytes, std::size_t unit_bytes) {
+  const auto address = reinterpret_cast<std::uintptr_t>(data);
+  const auto begin = address / unit_bytes * unit_bytes,
+             end = (address + size_bytes + unit_bytes - 1) / unit_bytes * unit_bytes;
+  ::madvise(reinterpret_cast<void*>(begin), end - begin, MADV_WILLNEED);
+}
+
+void read_ahead(bytes_view value) {
+  static const auto page_bytes = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+  if (value.size() > 2 * page_bytes) read_ahead(value.data(), value.size(), page_bytes);
 }
 
 bytes height_key(block_height height) {

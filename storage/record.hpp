@@ -71,6 +71,12 @@ struct field_reader {
 bytes height_key(block_height height);
 bool starts_with(bytes_view whole, bytes_view prefix);
 
+/// Asks the kernel to read this part of a mapped file at once, rounded outwards to multiples of
+/// `unit_bytes`. It is only a hint, so any address is harmless.
+void read_ahead(const void* data, std::size_t size_bytes, std::size_t unit_bytes);
+/// The same for a value that is about to be read, if it has several pages.
+void read_ahead(bytes_view value);
+
 // --- checked values
 
 /// Names a record in errors. `key_name` makes its key readable.

@@ -107,8 +107,7 @@ bool joiner::add_entries() {
       for (const auto& table : entry.declared.tables)
         if (!table.indexes.empty() || table.change) unindexed_.push_back(&table);
   }
-  if (unindexed_.empty())
-    return !node::value_or_end(loaded.merge_runs({}, run_entries), "joining");
+  if (unindexed_.empty()) return !node::value_or_end(loaded.merge_runs(run_entries), "joining");
   const auto& table = *unindexed_.back();
   std::vector<index_change> entries;
   std::optional<bytes> next_key;

@@ -13,7 +13,9 @@ namespace {
 constexpr std::chrono::milliseconds head_delay{500};
 using store_head_atom = caf::atom_constant<caf::atom("store_head")>;
 /// A turn delays the next block by about 20 ms.
-constexpr std::size_t merge_turn_entries = 12'000;
+constexpr std::size_t merge_turn_entries = 4'000;
+/// Runs save writes only if they can grow. So they are drained when none was added for so long.
+constexpr std::chrono::seconds drain_delay{1};
 using merge_atom = caf::atom_constant<caf::atom("merge")>;
 
 struct actor_state {
@@ -23,6 +25,7 @@ struct actor_state {
   std::vector<storage::ledger_commit> waiting; ///< limited by the executor
   std::vector<std::shared_ptr<block_feed>> feeds;
   bool flush_due = false, is_head_due = false, is_merge_due = false;
+  caf::actor_clock::time_point drain_at{};
 };
 value_map describe(const actor_state& x) {
   value_map out;
@@ -50,34 +53,44 @@ void begin_epoch(self_ptr self) {
     self->send(each, node::epoch_atom::value);
 }
 
-/// The indexes of versions that are not in force, after the last stored block.
-struct changing_indexes {
-  std::vector<storage::index_name> building, dropped;
+/// The indexes of versions that are no longer or not going to be in force.
+std::vector<storage::index_name> dropped_indexes(const contracts::contract_set& rules) {
+  using contracts::change_phase;
+  std::vector<storage::index_name> dropped;
+  for (const auto& [name, entry] : rules.contracts())
+    for (const auto& table : entry.declared.tables) {
+      if (!entry.change || !table.change) continue;
+      const auto& plan = table.change->plan;
+      for (const auto index : plan.dropped)
+        if (table.change->phase == change_phase::finishing)
+          dropped.push_back({table.full_name, plan.before->slot(index)});
+      for (const auto index : plan.added)
+        if (table.change->phase == change_phase::undoing)
+          dropped.push_back({table.full_name, plan.after->slot(index)});
+    }
+  return dropped;
+}
 
-  explicit changing_indexes(const node::context& context) {
-    const auto rules = context.in_force.look();
-    for (const auto& [name, entry] : rules->contracts())
-      if (entry.change)
-        for (const auto& table : entry.declared.tables)
-          if (table.change) add(table.full_name, table.change->phase, table.change->plan);
-  }
-
-  void add(const std::string& table, contracts::change_phase phase,
-           const contracts::table_plan& plan) {
-    using contracts::change_phase;
-    for (const auto index : plan.dropped)
-      if (phase == change_phase::finishing)
-        dropped.push_back({table, plan.before->slot(index)});
-    for (const auto index : plan.added)
-      if (phase == change_phase::undoing)
-        dropped.push_back({table, plan.after->slot(index)});
-      else if (phase == change_phase::building && plan.builds_in_runs())
-        building.push_back({table, plan.after->slot(index)});
-  }
-};
+/// Also by the version that is being built.
+bool is_searched(const contracts::contract_set& rules, const std::string& name,
+                 std::uint8_t slot) {
+  const auto enforces = [&](const contracts::table* table) {
+    for (std::size_t index = 0; table != nullptr && index < table->indexes.size(); ++index)
+      if (table->slot(index) == slot && table->enforces_constraint(index)) return true;
+    return false;
+  };
+  const auto* table = rules.find_table(name);
+  return enforces(table)
+         || (table != nullptr && table->change && enforces(table->change->plan.after));
+}
 
 void merge_later(self_ptr self) {
-  if (!std::exchange(self->state.is_merge_due, true)) self->send(self, merge_atom::value);
+  if (std::exchange(self->state.is_merge_due, true)) return;
+  if (const auto delay = self->state.drain_at - self->clock().now(); delay.count() > 0)
+    self->delayed_send(self, std::chrono::ceil<std::chrono::milliseconds>(delay),
+                       merge_atom::value);
+  else
+    self->send(self, merge_atom::value);
 }
 
 void flush(self_ptr self) {
@@ -89,12 +102,16 @@ void flush(self_ptr self) {
   for (const auto& each : commits)
     if (const auto same = node::check_trusted(*state.context, *epoch, *each.block); !same)
       node::end_process(same.error(), "epoch");
-  const auto [building, dropped] = changing_indexes(*state.context);
-  if (!building.empty()) merge_later(self);
-  if (const auto stored = state.context->ledger->append(commits, building, dropped); !stored)
-    node::end_process(stored.error(), "ledger");
-  const auto& wired = *state.wired;
   const auto rules_before = state.context->in_force.look();
+  const auto has_added_run = state.context->ledger->append(
+      commits, std::bind_front(is_searched, std::cref(*rules_before)),
+      dropped_indexes(*rules_before));
+  if (!has_added_run) node::end_process(has_added_run.error(), "ledger");
+  if (*has_added_run) {
+    state.drain_at = self->clock().now() + drain_delay;
+    merge_later(self);
+  }
+  const auto& wired = *state.wired;
   std::vector<std::optional<digest>> sealed; // after each block
   mempool::cut_finalized finalized{commits.back().full_cut};
   for (const auto& each : commits) {
@@ -137,9 +154,8 @@ void merge_runs(self_ptr self) {
   auto& context = *self->state.context;
   flush(self);
   self->state.is_merge_due = false;
-  if (node::value_or_end(
-          context.ledger->merge_runs(changing_indexes(context).building, merge_turn_entries),
-          "ledger"))
+  if (self->clock().now() < self->state.drain_at
+      || node::value_or_end(context.ledger->merge_runs(merge_turn_entries), "ledger"))
     merge_later(self);
 }
 

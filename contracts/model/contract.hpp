@@ -246,6 +246,9 @@ struct table {
   std::uint8_t slot(std::size_t index) const {
     return slots.empty() ? static_cast<std::uint8_t>(index) : slots[index];
   }
+  /// Whether writes search this index: for a duplicate, or for a row that refers to a deleted
+  /// one.
+  bool enforces_constraint(std::size_t index) const;
   const field* find_field(std::string_view name) const;
   /// Also by an earlier name.
   const field* find_renamed(std::string_view name) const;

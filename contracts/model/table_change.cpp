@@ -9,13 +9,14 @@ std::string_view to_string(change_phase x) {
   return names[static_cast<std::size_t>(x)];
 }
 
+bool table::enforces_constraint(std::size_t index) const {
+  return std::ranges::count(unique, index) > 0
+         || std::ranges::count(references, index, &reference::index) > 0;
+}
+
 bool table_plan::builds_in_runs() const {
-  return std::ranges::none_of(
-      added, [&](auto index) { // Each delete of a row that is referred to searches the index of
-                               // the reference.
-        return std::ranges::count(after->unique, index) > 0
-               || std::ranges::count(after->references, index, &reference::index) > 0;
-      });
+  return std::ranges::none_of(added,
+                              [&](auto index) { return after->enforces_constraint(index); });
 }
 
 bool table_plan::has_work(change_phase phase) const {

@@ -139,7 +139,8 @@ result<void> checkpoint_loader::add(std::span<const checkpoint_chunk> chunks) {
 }
 
 result<void> checkpoint_loader::add_entries(std::span<const index_change> entries) {
-  return ledger_->files().file.write([&](write_transaction& t) { put_index_runs(t, entries); });
+  return ledger_->files().file.write(
+      [&](write_transaction& t) { put_index_entries(t, entries); });
 }
 
 result<void> checkpoint_loader::finish() {

@@ -117,7 +117,9 @@ bytes_view compressed_view::piece(std::size_t index, bool keep) const {
   if (begin > end || end > pieces_.size())
     fail_damaged(kind_, key_, "a piece lies beyond its end");
   const auto plain_bytes = std::min(piece_bytes_, size_ - index * piece_bytes_);
-  plain = open_record(kind_, piece_key(key_, index), pieces_.subspan(begin, end - begin));
+  const auto stored = pieces_.subspan(begin, end - begin);
+  read_ahead(stored);
+  plain = open_record(kind_, piece_key(key_, index), stored);
   if (plain.size() != plain_bytes) {
     expanded = expand_piece(plain, plain_bytes, keep);
     if (!expanded || expanded->size() != plain_bytes)

@@ -39,6 +39,8 @@ struct index_name {
   std::uint8_t slot = 0;
 };
 
+using index_predicate = std::function<bool(const std::string& table, std::uint8_t slot)>;
+
 struct ledger_head {
   block_height height = 0;
   view_number view = 0;
@@ -101,16 +103,16 @@ public:
 
   /// Stores consecutive blocks in one transaction; with a handover it is always synced (S24).
   /// Errors: conflict (a block that does not follow the last one, an operation that was
-  /// executed before), storage. `building`: new indexes, which are hardly read yet. Their
-  /// entries are stored in sorted runs; reads give the same results with and without.
-  /// `dropped`: indexes that nobody reads any more, as of before these blocks. They lose some
-  /// entries in advance.
-  result<void> append(std::span<const ledger_commit> commits,
-                      std::span<const index_name> building = {},
+  /// executed before), storage. Returns whether it has put scattered keys into a sorted run;
+  /// reads give the same results with and without. `is_searched`: each write of a row searches
+  /// this index, which would be slow with runs. `dropped`: indexes that nobody reads any more,
+  /// as of before these blocks. They lose some entries in advance.
+  result<bool> append(std::span<const ledger_commit> commits,
+                      const index_predicate& is_searched = {},
                       std::span<const index_name> dropped = {});
-  /// Moves entries from runs into their index. False if nothing is due: the runs of an index in
-  /// `building` wait until there are many. On the thread that appends. Errors: storage.
-  result<bool> merge_runs(std::span<const index_name> building, std::size_t max_entries);
+  /// For an idle ledger: moves entries from the runs into their tree, which makes ranges
+  /// faster. False if there are no runs. On the thread that appends. Errors: storage.
+  result<bool> merge_runs(std::size_t max_entries);
   result<std::uint64_t> unmerged_entries() const;
 
   /// The last block. For a new mesh this is genesis, with an empty cut.

@@ -1,7 +1,6 @@
 #include "messages/results/prefetch.hpp"
 #include "storage/archive/segment.hpp"
 #include "storage/ledger/compact_row.hpp"
-#include "storage/ledger/index_runs.hpp"
 #include "storage/ledger/retired_keys.hpp"
 
 #include <algorithm>
@@ -33,11 +32,6 @@ public:
       word = be64toh(word);
     entries_.push_back(x);
     values_.push_back(value);
-  }
-
-  std::size_t count(bytes_view prefix) const {
-    return std::ranges::count_if(entries_,
-                                 [&](const entry& x) { return starts_with(key(x), prefix); });
   }
 
   /// Calls `write(key, what, is_last)`. Writes with the same key keep their order.
@@ -76,10 +70,6 @@ struct operation_write {
   change_place receipt;
   block_height id_horizon;
 };
-struct index_write {
-  bytes_view index_key;
-  bool add;
-};
 
 /// One transaction. Numbers and counters of tables are read once and written at the end.
 class appender {
@@ -90,7 +80,8 @@ public:
   void append(const ledger_commit& x, bytes_view packed);
   void restore(const ledger_commit& commit, bytes_view packed);
   void collect_entries(std::span<const index_change> entries);
-  void finish(std::span<const index_name> building);
+  /// Returns whether it has added a sorted run.
+  bool finish(const index_predicate& is_searched = {});
 
 private:
   void check(const ledger_commit& commit) const;
@@ -102,7 +93,8 @@ private:
   void put_operations();
   void put_version(bytes_view row, change_place place);
   void put_rows();
-  void put_indexes(std::span<const index_name> building);
+  void drop_erased_copies();
+  void put_indexes(const index_predicate& is_searched);
   void put_tables();
   void put_changed();
 
@@ -113,7 +105,9 @@ private:
   std::pair<const std::string, table_record>* last_table_ = nullptr;
   sorted_writes<operation_write> operations_;
   sorted_writes<row_write> rows_;
-  sorted_writes<index_write> indexes_;
+  sorted_writes<const index_change*> indexes_;
+  std::vector<const history_cursor*> erasures_;
+  bool has_added_run_ = false;
   std::set<std::pair<std::uint16_t, block_height>> changed_; ///< tables and blocks
 };
 
@@ -216,7 +210,7 @@ void appender::collect(const ledger_commit& commit) {
 
 void appender::collect_entries(std::span<const index_change> entries) {
   for (const auto& each : entries) {
-    indexes_.add({each.index_key, each.add}, [&](bytes& key) {
+    indexes_.add(&each, [&](bytes& key) {
       put_index_start(key, table(each.table).number, each.index, each.index_key);
       put_bytes(key, each.row_key);
     });
@@ -245,6 +239,8 @@ void appender::append(const ledger_commit& x, bytes_view packed) {
   put_block(x, packed);
   put_mentions(t_, x);
   put_erasure_orders(t_, x);
+  for (const auto& order : x.erasures)
+    erasures_.push_back(&order);
   collect(x);
   put_retired(*x.result, false);
   if (x.is_checkpoint) put_checkpoint_header(t_, x);
@@ -302,14 +298,23 @@ void appender::put_version(bytes_view row, change_place place) {
 
 void appender::put_rows() {
   const bool some_hidden = t_.entries(hidden) > 0;
-  cursor at(t_, rows);
+  std::optional<runs::keyspace_writer> writer;
+  const table_record* record = nullptr; // of the writer's table
+  const auto finish_table = [&] {
+    if (writer && writer->finish(record->records, [] { return true; })) has_added_run_ = true;
+  };
   bytes content, value;
   row_links links; // of the current row
   auto& count = links.change_count;
   bool is_first = true; // of its writes
   rows_.visit([&](bytes_view key, const row_write& write, bool is_last) {
+    if (write.record != record) {
+      finish_table();
+      record = write.record;
+      writer.emplace(t_, rows_of(*record));
+    }
     if (write.row_change->is_retirement()) { // nothing follows it
-      if (at.find(key)) at.erase();
+      writer->erase(key);
       if (some_hidden) t_.erase(hidden, key);
       is_first = is_last;
       return;
@@ -317,7 +322,10 @@ void appender::put_rows() {
     if (write.row_change->previous.height == 0) {
       links = {};
     } else {
-      if (is_first) links = at.find(key) ? to_row_links(key, at.value()) : row_links();
+      if (is_first) {
+        const auto stored = writer->get(key);
+        links = stored ? to_row_links(key, *stored) : row_links();
+      }
       if (links.second.height == 0) links.second = write.place;
       count = (count + 1) % version_interval;
       if (count == 0u) put_version(key, write.place);
@@ -330,31 +338,52 @@ void appender::put_rows() {
     put_row(content, links, write.row_change->after, write.record->names);
     value.clear();
     put_sealed(value, row_kind, key, content);
-    at.put(key, value);
+    writer->put(key, value);
     if (write.row_change->after_erased)
       t_.put(hidden, key, {});
     else if (some_hidden)
       t_.erase(hidden, key);
   });
+  finish_table();
 }
 
-void appender::put_indexes(std::span<const index_name> building) {
-  constexpr std::size_t min_run_entries = 256;
-  std::optional<index_writer> writer;
-  const auto begins_run = [&](bytes_view prefix) {
-    const auto is_this = [&](const index_name& each) {
-      const auto known = tables_.find(each.table);
-      return known != tables_.end()
-             && starts_with(prefix, index_start(known->second.number, each.slot, {}));
+/// After the rows, because the operation that orders an erasure also changes its row.
+void appender::drop_erased_copies() {
+  for (const auto* order : erasures_)
+    if (const auto record = find_table(t_, order->table);
+        record && order->key.size() <= limits::max_row_key_bytes) {
+      runs::keyspace_writer writer(t_, rows_of(*record));
+      writer.drop_old_copies(row_key(record->number, order->key));
+      writer.finish(record->records, [] { return false; });
+    }
+}
+
+void appender::put_indexes(const index_predicate& is_searched) {
+  std::optional<runs::keyspace_writer> writer;
+  const index_change* first = nullptr; // of the writer's index
+  const auto finish_index = [&] {
+    const auto may_add_run = [&] {
+      return !is_searched || !is_searched(first->table, first->index);
     };
-    return std::ranges::any_of(building, is_this) && indexes_.count(prefix) >= min_run_entries;
+    if (writer && writer->finish(table(first->table).records, may_add_run))
+      has_added_run_ = true;
   };
-  indexes_.visit([&](bytes_view key, const index_write& each, bool is_last) {
+  bytes value;
+  indexes_.visit([&](bytes_view key, const index_change* entry, bool is_last) {
     if (!is_last) return;
-    if (const auto prefix = key.first(index_prefix_bytes); !writer || !writer->covers(key))
-      writer.emplace(t_, prefix, begins_run(prefix));
-    each.add ? writer->add(key, each.index_key) : writer->remove(key);
+    if (!writer || !writer->covers(key)) {
+      finish_index();
+      first = entry;
+      writer.emplace(t_, entries_of(table(entry->table), entry->index));
+    }
+    if (!entry->add) return writer->erase(key);
+    const auto stored = std::min(entry->index_key.size(), max_stored_index_key_bytes);
+    value.clear();
+    put_integer(value, static_cast<std::uint16_t>(stored));
+    put_bytes(value, bytes_view(entry->index_key).subspan(stored));
+    writer->put(key, value);
   });
+  finish_index();
 }
 
 void appender::put_tables() {
@@ -367,12 +396,14 @@ void appender::put_changed() {
     t_.put(changed, changed_key(number, height), {});
 }
 
-void appender::finish(std::span<const index_name> building) {
+bool appender::finish(const index_predicate& is_searched) {
   put_operations();
   put_rows();
-  put_indexes(building);
+  put_indexes(is_searched);
   put_tables();
   put_changed();
+  drop_erased_copies();
+  return has_added_run_;
 }
 
 /// In key order. Steps remove the entries in the order of their rows, which changes a page for
@@ -426,16 +457,10 @@ void put_row(bytes& out, const row_links& links, const std::optional<shared_byte
   put_bytes(out, *row);
 }
 
-void put_index_runs(write_transaction& t, std::span<const index_change> entries) {
-  std::vector<index_name> names;
-  for (const auto& each : entries)
-    if (std::ranges::none_of(names, [&](const index_name& known) {
-          return known.slot == each.index && known.table == each.table;
-        }))
-      names.push_back({each.table, each.index});
+void put_index_entries(write_transaction& t, std::span<const index_change> entries) {
   appender all(t, {});
   all.collect_entries(entries);
-  all.finish(names);
+  all.finish();
 }
 
 void put_row_key(bytes& out, std::uint16_t table, bytes_view key) {
@@ -488,10 +513,11 @@ ledger_head head_of(const sealed_block& x, std::vector<lane_tip> full_cut,
 
 } // namespace ledger_records
 
-result<void> ledger::append(std::span<const ledger_commit> commits,
-                            std::span<const index_name> building,
+result<bool> ledger::append(std::span<const ledger_commit> commits,
+                            const index_predicate& is_searched,
                             std::span<const index_name> dropped) {
-  if (commits.empty()) return {};
+  if (commits.empty()) return false;
+  bool has_added_run = false;
   std::vector<bytes> packed;
   packed.reserve(commits.size());
   for (const auto& each : commits) {
@@ -503,9 +529,25 @@ result<void> ledger::append(std::span<const ledger_commit> commits,
     appender all(t, genesis_);
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.append(commits[i], packed[i]);
-    all.finish(building);
+    has_added_run = all.finish(is_searched);
   }));
-  return commits.back().handover ? sync() : result<void>();
+  if (commits.back().handover) TALLYMESH_CHECK(sync());
+  return has_added_run;
+}
+
+result<bool> ledger::merge_runs(std::size_t max_entries) {
+  TALLYMESH_TRY(const auto space, env_->read([](const read_transaction& t) {
+    return runs::first_with_runs(t, run_pages);
+  }));
+  if (!space) return false;
+  TALLYMESH_CHECK(env_->write(
+      [&](write_transaction& t) { runs::keyspace_writer(t, *space).drain(max_entries); }));
+  return true;
+}
+
+result<std::uint64_t> ledger::unmerged_entries() const {
+  return env_->read(
+      [](const read_transaction& t) { return runs::count_entries(t, run_pages); });
 }
 
 result<void> catalogue_store::restore(std::span<const ledger_commit> commits) {
@@ -516,7 +558,7 @@ result<void> catalogue_store::restore(std::span<const ledger_commit> commits) {
     appender all(t, {});
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.restore(commits[i], packed[i]);
-    all.finish({});
+    all.finish();
   });
 }
 

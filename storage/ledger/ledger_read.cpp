@@ -1,5 +1,4 @@
 #include "storage/ledger/compact_row.hpp"
-#include "storage/ledger/index_runs.hpp"
 #include "storage/ledger/past_reader.hpp"
 
 #include <algorithm>
@@ -89,12 +88,13 @@ void first_values_reader::complete(std::span<change> packed) {
 }
 
 change_place first_values_reader::complete_from_table(change& packed) {
-  if (packed.table != table_name_) {
+  if (!rows_ || packed.table != table_name_) {
     table_ = find_table(t_, packed.table).value_or(table_record());
     table_name_ = packed.table;
+    rows_.emplace(t_, rows_of(table_));
   }
   const auto key = row_key(table_.number, packed.key);
-  const auto value = t_.get(rows, key);
+  const auto value = rows_->get(key);
   if (!value) return second_change(packed, any_row(t_, table_, packed.key).last);
   const auto links = to_row_links(key, *value);
   if (links.second.height == 0) packed.after = to_row(table_, key, links).row;
@@ -237,9 +237,10 @@ std::size_t bytes_of(const change& x) {
 }
 
 /// The row of an index entry.
-stored_row indexed_row(const transaction& t, const table_record& table, bytes_view key) {
+stored_row indexed_row(runs::keyspace_reader& table_rows, const table_record& table,
+                       bytes_view key) {
   const auto whole = row_key(table.number, key);
-  const auto value = t.get(rows, whole);
+  const auto value = table_rows.get(whole);
   if (!value) fail_damaged(row_kind, whole, "an index refers to it, but it does not exist");
   auto row = to_row(table, whole, *value);
   if (!row.row) fail_damaged(row_kind, whole, "an index refers to it, but it was deleted");
@@ -300,7 +301,7 @@ stored_row one_row(const transaction& t, std::string_view table, bytes_view key)
   const auto record = find_table(t, table);
   if (!record || key.size() > limits::max_row_key_bytes) return {};
   const auto whole = row_key(record->number, key);
-  const auto value = t.get(ledger_records::rows, whole);
+  const auto value = runs::keyspace_reader(t, rows_of(*record)).get(whole);
   return value ? to_row(*record, whole, *value) : stored_row{};
 }
 
@@ -317,14 +318,15 @@ void walk_entries_of(
   auto end = index_start(record->number, index, range.to);
   if (range.to.empty() || range.to.size() > max_stored_index_key_bytes)
     end = above(std::move(end));
-  walk_index(t, index_start(record->number, index, range.from), end, range.descending,
-             [&](bytes_view key, bytes_view value) {
-               const auto entry = to_index_entry(key, value);
-               if (is_below(entry.index_key, range.from)
-                   || (!range.to.empty() && !is_below(entry.index_key, range.to)))
-                 return true;
-               return visit(entry.index_key, entry.row_key);
-             });
+  runs::keyspace_reader(t, entries_of(*record, index))
+      .walk(index_start(record->number, index, range.from), end, range.descending,
+            [&](bytes_view key, bytes_view value) {
+              const auto entry = to_index_entry(key, value);
+              if (is_below(entry.index_key, range.from)
+                  || (!range.to.empty() && !is_below(entry.index_key, range.to)))
+                return true;
+              return visit(entry.index_key, entry.row_key);
+            });
 }
 
 } // namespace
@@ -347,12 +349,18 @@ result<std::unique_ptr<ledger>> ledger::open(const std::filesystem::path& direct
       "changed", "epochs",     "usage",     "heads",   "unreadable", "mentions", "versions",
       "runs",    "segments",   "discarded", "kept",    "authors",    "retired",  "checkpoints"};
   about.chain = domain.chain;
+  about.has_random_reads = true;
   TALLYMESH_TRY(auto env, environment::open(directory, std::move(about)));
   TALLYMESH_TRY(auto old, environment::guarded([&] {
                   return std::make_unique<archive>(directory, archive_at);
                 }));
   std::unique_ptr<ledger> opened(new ledger(std::move(env), std::move(old), domain));
   TALLYMESH_CHECK(opened->head());
+  // Only a merge can read the runs that an earlier release has left in its own format.
+  constexpr std::size_t entries_at_once = 50'000;
+  for (bool more = opened->format() != opened->env_->formats().newest(); more;) {
+    TALLYMESH_TRY(more, opened->merge_runs(entries_at_once));
+  }
   return opened;
 }
 
@@ -510,21 +518,13 @@ result<std::vector<table_row>> table_store::rows(std::string_view table, bytes_v
                                                  std::size_t limit) const {
   return env_->read([&](const read_transaction& t) {
     std::vector<table_row> found;
-    const auto record = find_table(t, table);
-    if (!record || after_key.size() > limits::max_row_key_bytes) return found;
-    const auto start = row_key(record->number, {}), after = row_key(record->number, after_key);
-    cursor at(t, ledger_records::rows);
-    bool more = at.seek(after);
-    if (more && !after_key.empty() && at.key().size() == after.size()
-        && starts_with(at.key(), after))
-      more = at.next();
-    for (; more && found.size() < limit && starts_with(at.key(), start); more = at.next()) {
-      auto row = to_row(*record, at.key(), at.value());
-      if (!row.row) continue;
-      const auto key = at.key().subspan(start.size());
-      found.push_back(
-          {bytes(key.begin(), key.end()), std::move(*row.row), row.last, row.created});
-    }
+    if (after_key.size() > limits::max_row_key_bytes) return found;
+    walk_rows_since(t, table, no_height, {after_key}, [&](bytes_view key, stored_row row) {
+      if (found.size() == limit) return false;
+      if (row.row && (after_key.empty() || !std::ranges::equal(key, after_key)))
+        found.push_back({to_bytes(key), std::move(*row.row), row.last, row.created});
+      return true;
+    });
     return found;
   });
 }
@@ -598,7 +598,9 @@ result<index_page> table_store::index_scan(std::string_view table, std::uint8_t 
     if (!after.empty() && descending) to = std::min(to, resume_key);
     if (!after.empty() && !descending) from = std::max(from, resume_key);
     std::size_t page_bytes = 0;
-    walk_index(t, from, to, descending, [&](bytes_view key, bytes_view value) {
+    runs::keyspace_reader table_rows(t, rows_of(*record)),
+        entries(t, entries_of(*record, index));
+    entries.walk(from, to, descending, [&](bytes_view key, bytes_view value) {
       if (!after.empty() && std::ranges::equal(key, resume_key)) return true;
       auto entry = to_index_entry(key, value);
       if (!starts_with(entry.index_key, prefix)) return true;
@@ -606,7 +608,7 @@ result<index_page> table_store::index_scan(std::string_view table, std::uint8_t 
         page.next = page.entries.back().place;
         return false;
       }
-      auto row = indexed_row(t, *record, entry.row_key);
+      auto row = indexed_row(table_rows, *record, entry.row_key);
       entry.row = std::move(*row.row);
       entry.last = row.last;
       entry.created = row.created;
@@ -745,15 +747,19 @@ result<void> table_store::add_rows_at(std::string_view table, block_height heigh
 
 /// A cursor finds a key near its last one without a search from the root.
 struct ledger_view::memory {
-  cursor rows, operations;
+  struct table {
+    std::optional<table_record> record;
+    std::optional<runs::keyspace_reader> rows;
+  };
+  cursor operations;
   authorship_reader authors;
-  std::map<std::string, std::optional<table_record>, std::less<>> tables{};
+  std::map<std::string, table, std::less<>> tables{};
   bytes key{}; ///< reused, to save allocations
 };
 
 ledger_view::ledger_view(const read_transaction& at, const ledger_head& genesis)
-    : at_(at), genesis_(genesis),
-      memory_(new memory{{at, rows}, {at, operations}, authorship_reader(at)}) {}
+    : at_(at), genesis_(genesis), memory_(new memory{{at, operations}, authorship_reader(at)}) {
+}
 
 result<ledger_head> ledger_view::head() const {
   return environment::guarded([&] { return read_head(at_, genesis_); });
@@ -770,14 +776,18 @@ result<execution> ledger_view::execution_of(block_height height) const {
 result<stored_row> ledger_view::row(std::string_view table, bytes_view key) const {
   return environment::guarded([&]() -> stored_row {
     auto known = memory_->tables.find(table);
-    if (known == memory_->tables.end())
-      known = memory_->tables.emplace(table, find_table(at_, table)).first;
-    const auto& record = known->second;
+    if (known == memory_->tables.end()) {
+      auto found = find_table(at_, table);
+      known = memory_->tables.try_emplace(std::string(table)).first;
+      known->second.record = std::move(found);
+    }
+    auto& [record, table_rows] = known->second;
     if (!record || key.size() > limits::max_row_key_bytes) return {};
-    auto& at = memory_->rows;
+    if (!table_rows) table_rows.emplace(at_, rows_of(*record));
     memory_->key.clear();
     put_row_key(memory_->key, record->number, key);
-    return at.find(memory_->key) ? to_row(*record, at.key(), at.value()) : stored_row{};
+    const auto value = table_rows->get(memory_->key);
+    return value ? to_row(*record, memory_->key, *value) : stored_row{};
   });
 }
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "storage/ledger/ledger.hpp"
-#include "storage/lmdb/environment.hpp"
+#include "storage/runs/keyspace.hpp"
 
 #include <map>
 
@@ -17,7 +17,7 @@ namespace tallymesh::storage::ledger_records {
 
 constexpr database blocks = 0, operations = 1, rows = 2, indexes = 3, tables = 4, hidden = 5,
                    erasing = 6, changed = 7, epochs = 8, usage = 9, heads = 10, unreadable = 11,
-                   mentions = 12, versions = 13, runs = 14, segments = 15, discarded = 16,
+                   mentions = 12, versions = 13, run_pages = 14, segments = 15, discarded = 16,
                    kept = 17, authors = 18, retired = 19, checkpoints = 20;
 /// The records of a height are neighbours in `blocks`, so that a small block changes few pages.
 /// `subtree` is only in `kept`: the root of the largest one that ends with this block.
@@ -116,19 +116,13 @@ static_assert(index_prefix_bytes + max_stored_index_key_bytes + limits::max_row_
 void put_index_start(bytes& out, std::uint16_t table, std::uint8_t index, bytes_view index_key);
 bytes index_start(std::uint16_t table, std::uint8_t index, bytes_view index_key);
 
-/// Calls `visit(key, value)` for the records from `from` up to `to` (excluded), until it
-/// returns false.
-void walk(const transaction& t, database in, bytes_view from, bytes_view to, bool descending,
-          const auto& visit) {
-  cursor at(t, in);
-  if (descending) {
-    for (bool more = at.seek_before(to); more && order_of(at.key(), from) >= 0;
-         more = at.previous())
-      if (!visit(at.key(), at.value())) return;
-  } else {
-    for (bool more = at.seek(from); more && order_of(at.key(), to) < 0; more = at.next())
-      if (!visit(at.key(), at.value())) return;
-  }
+/// Rows and index entries can be in sorted runs, so they are only read and written through
+/// these.
+inline runs::keyspace rows_of(const table_record& table) {
+  return {rows, run_pages, row_key(table.number, {})};
+}
+inline runs::keyspace entries_of(const table_record& table, std::uint8_t index) {
+  return {indexes, run_pages, index_start(table.number, index, {})};
 }
 
 /// The first key after all keys that start with `prefix`. A prefix starts with the number of a
@@ -159,8 +153,8 @@ void note_restored(write_transaction& t, block_height height);
 /// For a block that is the last one in `t`.
 void put_checkpoint_header(write_transaction& t, const ledger_commit& commit);
 
-/// Writes entries as one sorted run for each index.
-void put_index_runs(write_transaction& t, std::span<const index_change> entries);
+/// For an index that is built from all rows.
+void put_index_entries(write_transaction& t, std::span<const index_change> entries);
 
 /// Completes packed changes (has_first_values). Fails with damaged.
 class first_values_reader {
@@ -177,6 +171,7 @@ private:
   const transaction& t_;
   std::string table_name_; ///< the last one that was needed; the same for the execution
   table_record table_;
+  std::optional<runs::keyspace_reader> rows_;
   block_height height_ = 0;
   std::optional<execution_view> execution_;
 };

@@ -107,7 +107,8 @@ void put_retired_range(write_transaction& t, const table_record& table, change_p
 stored_row any_row(const transaction& t, const table_record& table, bytes_view key) {
   if (key.size() > limits::max_row_key_bytes) return {};
   const auto whole = row_key(table.number, key);
-  if (const auto value = t.get(rows, whole)) return to_row(table, whole, *value);
+  if (const auto value = runs::keyspace_reader(t, rows_of(table)).get(whole))
+    return to_row(table, whole, *value);
   cursor at(t, retired);
   if (!at.seek(whole) || !starts_with(at.key(), row_key(table.number, {}))) return {};
   const auto range = to_retired_range(at.key(), at.value());
@@ -136,12 +137,13 @@ void walk_rows_since(const transaction& t, std::string_view table, block_height 
   const auto start = row_key(record->number, {});
   const auto end = range.to.empty() ? above(start) : row_key(record->number, range.to);
   bool goes_on = true;
-  walk(t, rows, row_key(record->number, range.from), end, range.descending,
-       [&](bytes_view whole, bytes_view value) {
-         const auto key = whole.subspan(start.size());
-         return goes_on = (!gone || gone->visit_before(key, visit))
-                          && visit(key, to_row(*record, whole, value));
-       });
+  runs::keyspace_reader(t, rows_of(*record))
+      .walk(row_key(record->number, range.from), end, range.descending,
+            [&](bytes_view whole, bytes_view value) {
+              const auto key = whole.subspan(start.size());
+              return goes_on = (!gone || gone->visit_before(key, visit))
+                               && visit(key, to_row(*record, whole, value));
+            });
   if (goes_on && gone) gone->visit_before(std::nullopt, visit);
 }
 

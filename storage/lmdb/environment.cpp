@@ -4,6 +4,7 @@
 
 #include <array>
 #include <cerrno>
+#include <chrono>
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/mman.h>
@@ -192,6 +193,8 @@ std::optional<bytes_view> transaction::get(database in, bytes_view key) const {
   return from_file(in, key, {static_cast<const std::uint8_t*>(value.mv_data), value.mv_size});
 }
 
+run_filters& transaction::filters() const { return env_.filters_; }
+
 MDB_stat transaction::statistics(database in) const {
   MDB_stat stat{};
   if (const int code = mdb_stat(raw_, file_->databases[in], &stat))
@@ -285,11 +288,26 @@ bool cursor::move(MDB_cursor_op operation) {
 
 bool cursor::seek(bytes_view key) {
   key_ = transaction_.key_for_file(in_, key);
+  steps_ = 0;
   return move(key.empty() ? MDB_FIRST : MDB_SET_RANGE);
 }
 
-bool cursor::next() { return move(MDB_NEXT); }
-bool cursor::previous() { return move(MDB_PREV); }
+/// Without read-ahead, a scan would wait for the disk at each page, although the next pages are
+/// mostly its neighbours in the file. To ask for them costs a system call, which would slow
+/// down a scan in memory. So a long scan asks only after a step that has evidently waited.
+bool cursor::step(MDB_cursor_op operation) {
+  constexpr std::size_t min_scan_steps = 256, window_bytes = 128 << 10;
+  constexpr std::chrono::microseconds min_disk_wait(20);
+  if (++steps_ < min_scan_steps || !env_.about_.has_random_reads) return move(operation);
+  const auto began = std::chrono::steady_clock::now();
+  if (!move(operation)) return false;
+  if (std::chrono::steady_clock::now() - began > min_disk_wait)
+    read_ahead(value_.data(), 1, window_bytes);
+  return true;
+}
+
+bool cursor::next() { return step(MDB_NEXT); }
+bool cursor::previous() { return step(MDB_PREV); }
 bool cursor::last() { return move(MDB_LAST); }
 
 bool cursor::seek_before(bytes_view key) { return seek(key) ? previous() : last(); }
@@ -530,6 +548,7 @@ void environment::open_for_writing(const std::filesystem::path& directory,
   check(mdb_env_set_maxreaders(file_->env, max_readers));
   check(mdb_env_set_mapsize(file_->env, file_->map_bytes));
   make_room_for_readers(directory);
+  if (about_.has_random_reads) more_flags |= MDB_NORDAHEAD;
   // MDB_NOTLS: a thread can have several read transactions.
   check(mdb_env_open(file_->env, directory.c_str(), MDB_NOTLS | more_flags, file_mode));
   cover_map();

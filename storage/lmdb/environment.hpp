@@ -5,6 +5,7 @@
 #pragma once
 
 #include "storage/format.hpp"
+#include "storage/lmdb/key_filter.hpp"
 #include "storage/lmdb/write_log.hpp"
 #include "storage/record.hpp"
 
@@ -78,6 +79,12 @@ public:
   bytes_view key_for_file(database in, bytes_view key) const {
     return is_outdated_ ? convert_key(in, key, false) : key;
   }
+  /// The same for values.
+  bytes_view from_file(database in, bytes_view key, bytes_view value) const {
+    return is_outdated_ ? convert(in, key_for_file(in, key), value, true) : value;
+  }
+  bool is_outdated() const { return is_outdated_; }
+  run_filters& filters() const;
 
   archive_read* archived = nullptr; ///< set for reads of the ledger that can reach its archive
 
@@ -85,10 +92,6 @@ protected:
   explicit transaction(const environment& environment);
   ~transaction();
   MDB_stat statistics(database in) const;
-  /// The same for values.
-  bytes_view from_file(database in, bytes_view key, bytes_view value) const {
-    return is_outdated_ ? convert(in, key_for_file(in, key), value, true) : value;
-  }
   bytes_view for_file(database in, bytes_view key, bytes_view value) const {
     return is_outdated_ ? convert(in, key, value, false) : value;
   }
@@ -121,7 +124,7 @@ public:
   void commit();
 };
 
-/// Walks a database in key order. Views are valid until the next move.
+/// Walks a database in key order. Views are valid until the transaction writes or ends.
 class cursor {
 public:
   cursor(const transaction& transaction, database in);
@@ -149,6 +152,7 @@ public:
 
 private:
   bool move(MDB_cursor_op operation);
+  bool step(MDB_cursor_op operation);
   void write(bytes_view key, bytes_view value, unsigned flags);
 
   const transaction& transaction_;
@@ -158,7 +162,23 @@ private:
   MDB_cursor* raw_ = nullptr;
   bytes_view key_, value_;
   bool at_ = false;
+  std::size_t steps_ = 0; ///< since the last seek
 };
+
+/// Calls `visit(key, value)` for the records from `from` up to `to` (excluded), until it
+/// returns false.
+void walk(const transaction& t, database in, bytes_view from, bytes_view to, bool descending,
+          const auto& visit) {
+  cursor at(t, in);
+  if (descending) {
+    for (bool more = at.seek_before(to); more && order_of(at.key(), from) >= 0;
+         more = at.previous())
+      if (!visit(at.key(), at.value())) return;
+  } else {
+    for (bool more = at.seek(from); more && order_of(at.key(), to) < 0; more = at.next())
+      if (!visit(at.key(), at.value())) return;
+  }
+}
 
 /// In one line. They say so if the disk is full. `code`: errno, or an error of LMDB.
 std::string text_for(int code);
@@ -188,6 +208,8 @@ public:
     std::string if_missing; ///< advice for the operator, if the store must not be created
     mesh_version version = any_version; ///< a new store gets its format
     store_formats formats = released_formats();
+    /// It is mostly read by key, so the kernel must not read ahead of each missing page.
+    bool has_random_reads = false;
   };
   static constexpr unsigned max_databases = 32 + 1; ///< with `meta`
   static constexpr std::size_t first_map_bytes = std::size_t{64} << 20;
@@ -280,6 +302,7 @@ private:
   int lock_ = -1;
   std::mutex writing_;
   write_log log_;
+  mutable run_filters filters_;
   /// The next two change only while this and `writing_` are locked.
   mutable std::mutex replacing_;
   std::shared_ptr<data_file> file_ = std::make_shared<data_file>();

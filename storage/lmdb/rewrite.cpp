@@ -152,6 +152,7 @@ void file_copy::copy(std::size_t max_bytes) {
       if (more && std::ranges::equal(source.key(), position)) more = source.next();
       for (; more; more = source.next()) {
         if (copied >= max_bytes) return;
+        read_ahead(source.value());
         if (converts_) // its keys can have another order
           end.put(source.key(), source.value());
         else

@@ -21,7 +21,7 @@ tallymesh_test(unit_peer_link_link LABEL unit SOURCES actors/peer_link_link_test
 
 tallymesh_test(unit_storage LABEL unit SANITIZE LINK tallymesh_storage lmdb::lmdb
   SOURCES storage/storage_vote_log.cpp storage/storage_batch_store.cpp storage/storage_ledger.cpp storage/storage_environment.cpp
-  storage/storage_erase.cpp storage/storage_dump.cpp storage/storage_archive.cpp)
+  storage/storage_erase.cpp storage/storage_dump.cpp storage/storage_archive.cpp storage/storage_runs.cpp)
 
 # Compiled once, for the machines of a node and for mutants of them (tests/simulation/mutants).
 add_library(tallymesh_machine_tests OBJECT actors/consensus_rules.cpp actors/mempool_cuts.cpp

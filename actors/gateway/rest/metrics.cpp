@@ -244,8 +244,8 @@ result<response> get_metrics(const call& handled) {
   write_awaited_places(out, node);
   if (!caller.is_hosted()) write_expiries(out, node.expiries());
   if (const auto entries = node.ledger.unmerged_entries())
-    out.gauge("unmerged_index_entries", *entries,
-              "Entries of new indexes that are still in sorted runs.");
+    out.gauge("unmerged_entries", *entries,
+              "Rows and index entries that are still in sorted runs.");
   out.gauge("resident_bytes", resident_bytes(), "Resident memory of the process.");
   out.family("cpu_seconds_total", "counter", "Processor time used by the process.");
   out.sample("cpu_seconds_total", cpu_seconds());

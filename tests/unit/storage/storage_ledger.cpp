@@ -449,61 +449,24 @@ BOOST_AUTO_TEST_CASE(
   }
 }
 
-BOOST_AUTO_TEST_CASE(an_index_reads_the_same_before_and_while_its_runs_are_merged) {
+BOOST_AUTO_TEST_CASE(a_dropped_index_loses_its_entries_in_advance) {
   const temporary_directory home;
-  auto store = open_ledger(home / "ledger");
+  const auto store = open_ledger(home / "ledger");
   ledger_script script;
-  std::mt19937 random(1);
-  const auto some_key = [&] { return std::to_string(10'000 + random() % 20'000); };
-  const std::vector<index_name> building{{"a.t", 3}, {"a.t", 4}};
-  std::set<std::string> expected;
-  const auto check_range = [&](const std::string& first_key, const std::string& end_key,
-                               bool descending) {
-    std::vector<std::string> found;
-    require_ok(store->tables.walk_entries("a.t", 3,
-                                          {as_bytes(first_key), as_bytes(end_key), descending},
-                                          [&](bytes_view key, bytes_view) {
-                                            found.emplace_back(as_text(key));
-                                            return true;
-                                          }));
-    if (descending) std::ranges::reverse(found);
-    BOOST_TEST_REQUIRE(
-        std::equal(found.begin(), found.end(), expected.lower_bound(first_key),
-                   end_key.empty() ? expected.end() : expected.lower_bound(end_key)));
-  };
-  const auto change_entries = [&](int count) {
-    auto commit = script.next({});
-    for (int i = 0; i < count; ++i) {
-      const auto key = some_key();
-      const bool adds = i % 10 != 0;
-      commit.indexes.push_back({"a.t", 3, raw(key), raw("k"), adds});
-      commit.indexes.push_back({"a.t", 4, raw(some_key()), raw("k"), true});
-      adds ? void(expected.insert(key)) : void(expected.erase(key));
-    }
-    require_ok(store->append({&commit, 1}, building));
-    const auto first_key = some_key().substr(0, 3);
-    check_range(first_key, first_key + "9", random() % 2 == 0);
-  };
-
-  for (int step = 0; step < 70; ++step) {
-    change_entries(300);
-    BOOST_TEST(*store->merge_runs(building, 1000) == (step >= 64));
-  }
-  store.reset();
-  store = open_ledger(home / "ledger");
-  BOOST_TEST(*store->unmerged_entries() > 0u);
-  check_range("", "", true);
-  while (*store->merge_runs({}, 3000))
-    change_entries(50);
-  BOOST_TEST(*store->unmerged_entries() == 0u);
-  check_range("", "", false);
-
+  auto commit = script.next({});
+  for (int i = 0; i < 15'000; ++i)
+    for (const std::uint8_t index : {3, 4})
+      commit.indexes.push_back({"a.t", index, raw(std::to_string(i)), raw("k"), true});
+  require_ok(store->append({&commit, 1}));
   for (int part = 0; part < 3; ++part) { // each append removes 6,000 entries
     const auto empty = script.next({});
     require_ok(store->append({&empty, 1}, {}, std::vector<index_name>{{"a.t", 2}, {"a.t", 4}}));
   }
-  check_range("", "", false);
-  BOOST_TEST(store->tables.index_scan("a.t", 4, {}, {}, 1).value().entries.empty());
+  std::map<int, int> entries;
+  for (const std::uint8_t index : {3, 4})
+    require_ok(store->tables.walk_entries(
+        "a.t", index, {}, [&](bytes_view, bytes_view) { return ++entries[index] > 0; }));
+  BOOST_TEST((entries == std::map<int, int>{{3, 15'000}}));
 }
 
 BOOST_AUTO_TEST_CASE(the_changes_of_one_operation_can_be_read) {

@@ -235,7 +235,7 @@ public:
     for (auto& each : nodes_) {
       const auto is_merged = [&] {
         std::this_thread::sleep_for(std::chrono::milliseconds(20)); // polling interval
-        return number_after(metrics_of(each), "\ntallymesh_unmerged_index_entries") == 0;
+        return number_after(metrics_of(each), "\ntallymesh_unmerged_entries") == 0;
       };
       wait_until("the indexes of " + each.name, is_merged, 3600);
     }
