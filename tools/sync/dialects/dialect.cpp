@@ -177,6 +177,11 @@ std::string dialect::has_number(std::span<const std::uint64_t> numbers) const {
   return fill("has_numbers", {{"numbers", number_list(numbers)}});
 }
 
+std::string dialect::is_any_of(const local_column& column, const cell_row& values) const {
+  return identifier(column.name) + " in ("
+         + join(values, [&](const database::cell& value) { return parameter(value); }) + ")";
+}
+
 result<void> dialect::update_entries(database::session& session,
                                      std::span<const std::string> columns,
                                      std::span<const cell_row> rows) const {

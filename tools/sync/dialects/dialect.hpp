@@ -134,6 +134,8 @@ public:
                      const std::string& ending = {}) const;
   result<void> insert(database::session& session, const std::string& into,
                       std::span<const cell_row> rows, const std::string& ending = {}) const;
+  /// A condition: the column has one of these integers or texts. There is at least one.
+  virtual std::string is_any_of(const local_column& column, const cell_row& values) const;
   /// A condition for exactly these entries of the outbox. There is at least one, and none
   /// twice.
   virtual std::string has_number(std::span<const std::uint64_t> numbers) const;

@@ -146,6 +146,20 @@ public:
     return "number between " + std::to_string(first) + " and " + std::to_string(last);
   }
 
+  /// R5.1: IN would look its operator up in the search path. The array is one parameter.
+  std::string is_any_of(const local_column& column, const cell_row& values) const override {
+    std::string array = "{";
+    for (const auto& value : values) {
+      array += array.size() > 1 ? ",\"" : "\"";
+      for (const char c :
+           value.type == database::cell_type::untyped ? value.text : storable(value.text))
+        array.append(c == '"' || c == '\\' ? 1 : 0, '\\') += c;
+      array += '"';
+    }
+    return identifier(column.name) + " " + column.equals + " any ("
+           + database::bound_text(array + "}") + ")";
+  }
+
   /// An upsert takes three times as long. A join with the values would depend on statistics,
   /// which are out of date for a queue.
   result<void> update_entries(database::session& session, std::span<const std::string> columns,

@@ -77,7 +77,8 @@ set local synchronous_commit = off; commit
 -- D2: a synchronous commit flushes all earlier ones. It must write a row, or it would not wait.
 update {tally_state} set value = value where name = 'position'
 -- name: begin_applying
-set constraints all deferred; set local tally.applying = 'on'
+-- The planner assumes that each key costs a seek of a disk. For a list of keys it would scan a table of 100,000 rows instead.
+set constraints all deferred; set local tally.applying = 'on'; set local random_page_cost = 0.1
 -- name: act_as_replica
 set local session_replication_role = replica
 

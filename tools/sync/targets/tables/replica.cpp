@@ -335,13 +335,37 @@ result<void> replica::insert(const local_table& table, const exact_row& row) {
 
 result<void> replica::update(const local_table& table, const exact_row& values,
                              const std::string& condition) {
+  const auto value_of = [&](const std::string& column) {
+    return local.sql().parameter(values.at(column));
+  };
+  return update_to(table, values, value_of, condition);
+}
+
+/// A join with a list of values would be shorter. But that needs the types and collations of
+/// the columns, and its plan depends on statistics, which are out of date after a load. In a
+/// CASE, the server reads each value as it would in an assignment.
+result<void> replica::update_each(const local_table& table, std::span<const row_update> rows,
+                                  const std::string& condition) {
+  const auto choice_for = [&](const std::string& column) {
+    std::string choice = "case";
+    for (const auto& row : rows)
+      choice +=
+          " when " + row.condition + " then " + local.sql().parameter(row.values.at(column));
+    return choice + " else " + identifier(column) + " end";
+  };
+  return update_to(table, rows.front().values, choice_for, condition);
+}
+
+result<void>
+replica::update_to(const local_table& table, const exact_row& values,
+                   const std::function<std::string(const std::string&)>& expression_for,
+                   const std::string& condition) {
   const auto& sql = local.sql();
   std::vector<std::string> assignments, unchanged;
   for (const auto& column : table.columns) {
     const auto name = identifier(column.name);
-    if (const auto found = values.find(column.name);
-        found != values.end() && !column.is_generated)
-      assignments.push_back(name + " = " + sql.parameter(found->second));
+    if (values.contains(column.name) && !column.is_generated)
+      assignments.push_back(name + " = " + expression_for(column.name));
     else if (column.updates_itself) // R1.1
       unchanged.push_back(name + " = " + name);
   }

@@ -102,6 +102,13 @@ public:
   result<void> insert(const local_table& table, const exact_row& row);
   result<void> update(const local_table& table, const exact_row& values,
                       const std::string& condition);
+  struct row_update {
+    std::string condition;
+    exact_row values;
+  };
+  /// In one statement. All rows have the same columns, and `condition` selects exactly them.
+  result<void> update_each(const local_table& table, std::span<const row_update> rows,
+                           const std::string& condition);
   /// Not in SQLite.
   result<void> set_defaults(const local_table& table, std::span<const std::string> columns,
                             const std::string& condition);
@@ -141,6 +148,10 @@ private:
   result<void> begin_as_applier();
   result<void> write(std::string statement);
   result<void> send_collected();
+  /// Sets the columns that `values` has, each to an expression.
+  result<void> update_to(const local_table& table, const exact_row& values,
+                         const std::function<std::string(const std::string&)>& expression_for,
+                         const std::string& condition);
   std::string parent_lock() const;
   result<void> read_others(std::string_view section, const sql_arguments& arguments,
                            const database::session::row_visitor& visit);

@@ -50,65 +50,89 @@ std::vector<database::cell> placeholders(const local_column& column, std::size_t
   return all;
 }
 
-/// Whether PostgreSQL compares the column as the chain does, or it is not in the key. Types of
-/// extensions, such as citext, have their own operators.
+/// Whether the database finds a value of the column by the value that the chain has, or it is
+/// not in the key. Types of PostgreSQL's extensions, such as citext, have their own operators.
 bool is_exact_key(const field_binding& shared) {
   using enum contracts::field_kind;
   if (!shared.column.is_key) return true;
-  if (!shared.column.equals.starts_with("operator(pg_catalog.")) return false;
+  const auto& equals = shared.column.equals;
+  if (equals != "=" && !equals.starts_with("operator(pg_catalog.")) return false;
   const auto kind = shared.field->kind;
   return kind == int64
              ? shared.column.kind == column_kind::number
              : (kind == text || kind == uuid) && shared.column.kind == column_kind::text;
 }
 
-/// Selects the rows with these keys. PostgreSQL plans a list much faster than alternatives.
-std::string has_any_key(const dialect& sql, const table_binding& binding, const auto& keys) {
-  if (binding.rules.key.size() > 1)
-    return join(
-        keys, [&](const value_map& key) { return binding.key_condition(sql, key); }, " or ");
-  const auto& shared = *binding.columns().front();
-  return identifier(shared.column.name) + " in ("
-         + join(keys,
-                [&](const value_map& key) { return sql.parameter(cell_for(shared, key)); })
-         + ")";
+/// Whether one statement can select many of its rows. That would save nothing in SQLite, which
+/// has no round trips.
+bool can_select_sets(local_database& local, const table_binding& binding) {
+  return local.session().kind() != database::product::sqlite && binding.settings.map.empty()
+         && std::ranges::all_of(binding.fields, is_exact_key);
 }
 
-/// Reads many rows with one query, where that finds exactly the same: by keys of integers and
-/// plain texts, and in PostgreSQL, which locks no rows on the way. Leaves out the other keys.
+/// Selects the rows with these keys. A server plans a list much faster than alternatives.
+std::string has_any_key(const dialect& sql, const table_binding& binding,
+                        std::span<const value_map> keys) {
+  if (binding.rules.key.size() > 1)
+    return "("
+           + join(
+               keys, [&](const value_map& key) { return binding.key_condition(sql, key); },
+               " or ")
+           + ")";
+  const auto& shared = *binding.columns().front();
+  cell_row cells;
+  for (const auto& key : keys)
+    cells.push_back(cell_for(shared, key));
+  return sql.is_any_of(shared.column, cells);
+}
+
+/// Adds the rows that it finds by these keys to `rows`. Errors: also refused, if the database
+/// takes two keys for the same.
+///
+/// A collation can ignore case or trailing spaces. If the query returns 'a', it may have done
+/// so for 'A' too. So a key is absent only if a query for it has returned nothing at all.
+result<void> read_set(local_database& local, const table_binding& binding,
+                      std::set<row_key> keys, const std::string& lock,
+                      std::map<row_key, local_row>& rows) {
+  while (!keys.empty()) {
+    std::vector<value_map> values;
+    for (const auto& key : keys)
+      values.push_back(key_values(*binding.declared, key).value());
+    TALLYMESH_TRY(
+        const auto found,
+        local.select("read_matching_rows",
+                     binding.arguments(
+                         local.sql(), {{"condition", has_any_key(local.sql(), binding, values)},
+                                       {"lock", lock}})));
+    if (found.empty()) break;
+    for (const auto& text : found) {
+      auto image = binding.read(text["row_json"]);
+      if (keys.erase(image.key) == 0) return rejected("a key is ambiguous");
+      rows[image.key] = {local_row::presence::present, std::move(image.values)};
+    }
+  }
+  return {};
+}
+
+/// Reads many rows with few queries, where that finds exactly the same. Leaves out the other
+/// keys.
 result<std::map<row_key, local_row>> read_together(local_database& local, const plan& planned,
                                                    const std::vector<row_key>& keys,
                                                    const std::string& lock) {
-  constexpr std::size_t keys_at_once = 100;
+  constexpr std::size_t keys_at_once = 250;
   std::map<row_key, local_row> rows;
-  if (local.session().kind() != database::product::postgresql) return rows;
-
-  std::map<const table_binding*, std::vector<value_map>> by_table;
+  std::map<const table_binding*, std::vector<row_key>> by_table;
   for (const auto& key : keys) {
     const auto* binding = planned.receiver_of(key.table);
-    auto values = key_values(*binding->declared, key);
-    if (!values || !binding->settings.map.empty()
-        || !std::ranges::all_of(binding->fields, is_exact_key))
+    if (binding == nullptr || !can_select_sets(local, *binding)
+        || !key_values(*binding->declared, key))
       continue;
     rows[key] = {};
-    if (!binding->rules.is_keyless) by_table[binding].push_back(std::move(*values));
+    if (!binding->rules.is_keyless) by_table[binding].push_back(key);
   }
   for (const auto& [table, all] : by_table) {
-    const auto read_part = [&, binding = table](const auto& part) -> result<void> {
-      TALLYMESH_TRY(const auto found,
-                    local.select("read_matching_rows",
-                                 binding->arguments(
-                                     local.sql(),
-                                     {{"condition", has_any_key(local.sql(), *binding, part)},
-                                      {"lock", lock}})));
-      for (const auto& text : found) {
-        auto image = binding->read(text["row_json"]);
-        const auto row = rows.find(image.key);
-        if (row == rows.end() || row->second.state != local_row::presence::absent)
-          return rejected("a key is ambiguous");
-        row->second = {local_row::presence::present, std::move(image.values)};
-      }
-      return {};
+    const auto read_part = [&, binding = table](const auto& part) {
+      return read_set(local, *binding, {part.begin(), part.end()}, lock, rows);
     };
     TALLYMESH_CHECK(in_parts(all, read_part, keys_at_once));
   }
@@ -132,9 +156,8 @@ public:
     }
     TALLYMESH_CHECK(replica_.read_catalog(deleting));
     for (const auto stage :
-         {&row_writer::prepare_all, &row_writer::write_all, &row_writer::read_written_rows,
-          &row_writer::correct_all, &row_writer::check_all, &row_writer::check_appended,
-          &row_writer::pass_keys})
+         {&row_writer::prepare_all, &row_writer::write_all, &row_writer::correct_all,
+          &row_writer::check_all, &row_writer::check_appended, &row_writer::pass_keys})
       if (violations_.empty()) {
         TALLYMESH_CHECK((this->*stage)());
       }
@@ -579,20 +602,8 @@ private:
       return writes_column(goals_[i], &local_column::is_always_numbered);
     });
     TALLYMESH_CHECK(take_out(renumbered));
-    if (!fires_triggers_) { // most batches need no second look
-      const auto before = goals_;
-      TALLYMESH_TRY(const auto reason, replica_.attempt([&]() -> result<void> {
-        for (const auto i : left) {
-          auto& row = goals_[i];
-          TALLYMESH_CHECK(replica_.collect_writes(row.values && row.referrers.empty()
-                                                  && row.followers.empty()));
-          TALLYMESH_CHECK(write(row));
-        }
-        return replica_.collect_writes(false);
-      }));
-      if (!reason) return {};
-      goals_ = before;
-    }
+    TALLYMESH_TRY(const bool is_written, try_in_sets(left));
+    if (is_written) return {};
     const auto write_one = [&](std::size_t i) { return write(goals_[i]); };
     TALLYMESH_TRY(auto reasons, in_passes(replica_, left, write_one));
     // Rows that wait for each other. Each remedy is tried only on those that are still left.
@@ -611,6 +622,107 @@ private:
       blame(goals_[left[i]], dependents.value_or(violation_for(reasons[i])));
     }
     return {};
+  }
+
+  /// Whether one statement writes it, and nothing has to be looked up before or after.
+  static bool is_plain(const goal& row) {
+    return row.values && row.referrers.empty() && row.followers.empty();
+  }
+
+  /// Most batches need no second look: no row is refused, and no trigger touches a shared row.
+  /// So they are first written with few statements, and read back. Such a statement cannot say
+  /// which row has caused what. So after any surprise, all is taken back, and this returns
+  /// false.
+  result<bool> try_in_sets(const std::vector<std::size_t>& rows) {
+    if (fires_triggers_ && (rows.size() < 2 || !std::ranges::all_of(rows, [&](auto i) {
+                              return is_plain(goals_[i]);
+                            })))
+      return false;
+    auto before = std::tuple(goals_, places_, appended_);
+    TALLYMESH_TRY(const auto reason, replica_.attempt([&]() -> result<void> {
+      TALLYMESH_CHECK(write_sets(rows));
+      return check_sets();
+    }));
+    if (!reason) return true;
+    std::tie(goals_, places_, appended_) = std::move(before);
+    violations_.clear();
+    written_rows_.clear();
+    return false;
+  }
+
+  /// Updates wait for the inserts, to which they can refer. All other writes keep their order.
+  result<void> write_sets(const std::vector<std::size_t>& rows) {
+    std::map<std::pair<const table_binding*, field_names>, std::vector<const goal*>> updates;
+    const auto write_updates = [&]() -> result<void> {
+      constexpr std::size_t rows_at_once = 50; // each is compared with the keys of all others
+      TALLYMESH_CHECK(replica_.collect_writes(true));
+      for (const auto& [columns, same] : std::exchange(updates, {})) {
+        const auto update_part = [&](const auto& part) {
+          return update_set({part.begin(), part.end()});
+        };
+        TALLYMESH_CHECK(in_parts(same, update_part, rows_at_once));
+      }
+      return replica_.collect_writes(false);
+    };
+    for (const auto i : rows) {
+      auto& row = goals_[i];
+      if (!is_plain(row)) {
+        TALLYMESH_CHECK(write_updates());
+        TALLYMESH_CHECK(write(row));
+        continue;
+      }
+      TALLYMESH_CHECK(replica_.collect_writes(true));
+      const bool existed = std::exchange(row.exists, true);
+      if (existed && can_select_sets(local_, *row.binding)) {
+        updates[{row.binding, row.outdated}].push_back(&row);
+        continue;
+      }
+      TALLYMESH_CHECK(existed
+                          ? replica_.update(table_of(row), outdated_cells(row), row.condition)
+                          : replica_.insert(table_of(row), whole_row(row)));
+    }
+    return write_updates();
+  }
+
+  /// They are of one table, and have the same outdated fields.
+  result<void> update_set(std::span<const goal* const> rows) {
+    const auto& first = *rows.front();
+    if (rows.size() == 1)
+      return replica_.update(table_of(first), outdated_cells(first), first.condition);
+    std::vector<replica::row_update> updates;
+    std::vector<value_map> keys;
+    for (const auto* row : rows) {
+      updates.push_back({row->condition, outdated_cells(*row)});
+      keys.push_back(key_values(*row->binding->declared, row->key).value());
+    }
+    return replica_.update_each(table_of(first), updates,
+                                has_any_key(local_.sql(), *first.binding, keys));
+  }
+
+  /// Errors: also refused, if a row needs a correction or a violation must be blamed on one.
+  result<void> check_sets() {
+    const auto written = goals_.size();
+    if (written == 0) return {};
+    TALLYMESH_CHECK(note_side_effects(goals_.front().cause));
+    if (goals_.size() > written || !violations_.empty()) return rejected("it has side effects");
+    std::vector<row_key> keys;
+    for (const auto& row : goals_)
+      if (table_ == nullptr) keys.push_back(row.key);
+    TALLYMESH_TRY(written_rows_, read_together(local_, plan_, keys, ""));
+    for (auto& row : goals_) {
+      TALLYMESH_TRY(auto problem, deviation(row));
+      if (!problem.empty()) return rejected(std::move(problem));
+      row.is_checked = true;
+    }
+    return {};
+  }
+
+  exact_row outdated_cells(const goal& row) const {
+    exact_row cells;
+    for (const auto* shared : row.binding->columns())
+      if (!shared->column.is_key && row.outdated.contains(shared->field->name))
+        cells[shared->column.name] = cell_for(*shared, *row.values);
+    return cells;
   }
 
   /// R6.3: an insert then gives the unshared columns the values of the new row.
@@ -656,11 +768,7 @@ private:
     }
     TALLYMESH_TRY(const auto deleted_before, counts_deletes ? deleted_rows() : 0);
     if (row.values && exists) {
-      exact_row cells;
-      for (const auto* shared : row.binding->columns())
-        if (!shared->column.is_key && row.outdated.contains(shared->field->name))
-          cells[shared->column.name] = cell_for(*shared, *row.values);
-      TALLYMESH_CHECK(replica_.update(table_of(row), cells, row.condition));
+      TALLYMESH_CHECK(replica_.update(table_of(row), outdated_cells(row), row.condition));
     } else if (row.values) {
       TALLYMESH_CHECK(replica_.insert(table_of(row), whole_row(row)));
     } else if (exists) {
@@ -916,19 +1024,6 @@ private:
            + " would have another value than the chain"
            + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns"
                               : "; give it the type and the precision that the writer has");
-  }
-
-  /// Without triggers, one look at each row is enough.
-  result<void> read_written_rows() {
-    if (fires_triggers_ || goals_.size() < 2) return {};
-    std::vector<row_key> keys;
-    for (const auto& row : goals_)
-      keys.push_back(row.key);
-    TALLYMESH_CHECK(replica_.attempt([&]() -> result<void> {
-      TALLYMESH_TRY(written_rows_, read_together(local_, plan_, keys, ""));
-      return {};
-    }));
-    return {};
   }
 
   result<void> correct_all() {
