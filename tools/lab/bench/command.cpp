@@ -122,12 +122,15 @@ void print(const comparison& measured) {
       {"upload_bytes", "bytes/operation from the first node"},
       {"upload_ratio", "  tallymesh / this"},
       {"disk_bytes", "disk bytes/operation/node"},
+      {"written_bytes", "written bytes/operation/node"},
       {"syncs", "syncs/operation/node"},
       {"client_cpu_us", "client CPU µs/operation"},
       {"cpu_us", "CPU µs/operation/node"},
       {"paced_per_s", "  at changes/s"},
       {"single_per_s", "changes/s, 1 in a transaction"},
       {"grouped_per_s", "changes/s, 100 in a transaction"},
+      {"scattered_per_s", "scattered updates/s, from a backlog"},
+      {"large_update_s", "one UPDATE of a fifth of the rows, s"},
       {"pgbench_per_s", "pgbench transactions/s"},
       {"pgbench_server_us", "  processor time of its server, µs"},
       {"pgbench_two_per_s", "  with two writers and triggers"},
@@ -500,7 +503,8 @@ void tallymesh::tally::add_bench(command& program) {
        "tally bench years --svg years.svg", "tally bench join --rows 100000"});
   added.optional_arguments(
       "WORKLOAD", parameters->workloads,
-      "bulk, single, one (these three by default), separate, random-ids, random, reads, lua, "
+      "bulk, single, one (these three by default), separate, random-ids, random, updates, "
+      "reads, lua, "
       "orders, "
       "latest, signed, encrypted, observer, upload, catch-up, catch-up-erased, leader-kill, "
       "sync, "

@@ -50,7 +50,7 @@ std::string_view read_some(int socket);
 /// Counters are totals since the start.
 struct usage {
   std::map<std::string, double> cpu_s; ///< by name of the thread
-  double client_cpu_s = 0, loopback_bytes = 0, disk_bytes = 0, syncs = 0;
+  double client_cpu_s = 0, loopback_bytes = 0, disk_bytes = 0, written_bytes = 0, syncs = 0;
   // Only for the workloads `orders` and `upload`:
   double messages = 0, message_bytes = 0; ///< that nodes have sent to each other
   double upload_bytes = 0;                ///< the same, of the first node

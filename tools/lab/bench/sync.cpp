@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <csignal>
 #include <fstream>
 #include <iostream>
 #include <thread>
@@ -119,6 +120,52 @@ public:
     if (first_value(target_, "select count(*) from " + table_) != std::to_string(written_))
       fail(table_ + " lacks rows");
   }
+
+  /// Of the first `rows` rows. `backlog` gets a function that writes the changes. It must let
+  /// the target apply them only afterwards.
+  void measure_updates(std::uint64_t rows,
+                       const std::function<void(std::function<void()>)>& backlog,
+                       figures& out) {
+    constexpr std::uint64_t per_transaction = 100;
+    const auto updates =
+        std::min<std::uint64_t>(rows / 2, 50'000) / per_transaction * per_transaction;
+    backlog([&] {
+      for (std::uint64_t first = 0; first < updates; first += per_transaction)
+        first_value(source_, "update " + table_
+                                 + " set seconds = seconds + 1 where id = any (array(select "
+                                   "lpad((1 + i * 2654435761 % "
+                                 + std::to_string(rows)
+                                 + ")::text, 18, '0') from generate_series("
+                                 + std::to_string(first) + "::bigint, "
+                                 + std::to_string(first + per_transaction - 1) + ") i))");
+      insert(1);
+    });
+    auto start = now_s();
+    wait_until("the updates of " + table_, [&] {
+      std::this_thread::sleep_for(std::chrono::milliseconds(5)); // polling interval
+      return arrived() == written_;
+    }, 900);
+    out["scattered_per_s"] = updates / (now_s() - start);
+    start = now_s();
+    first_value(source_, "update " + table_ + " set seconds = seconds + 1 where id <= lpad('"
+                             + std::to_string(rows / 5) + "', 18, '0')");
+    const auto last = "select seconds from " + table_ + " where id = lpad('"
+                      + std::to_string(rows / 5) + "', 18, '0')";
+    const auto expected = first_value(source_, last);
+    wait_until(
+        "the update of " + table_,
+        [&] {
+          std::this_thread::sleep_for(std::chrono::milliseconds(10)); // polling interval
+          return first_value(target_, last) == expected;
+        },
+        1800);
+    out["large_update_s"] = now_s() - start;
+    const auto total = "select sum(seconds) from " + table_;
+    if (first_value(target_, total) != first_value(source_, total))
+      fail(table_ + " lacks updates");
+  }
+
+  std::uint64_t written() const { return written_; }
 
   /// While nothing reads the changes.
   void measure_insert(figures& out) {
@@ -405,6 +452,19 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   ours["load_s"] = now_s() - start;
   ours["load_memory_mib"] = mirroring.used().peak_memory_bytes / (1 << 20);
   first_value(target.get(), "vacuum analyze");
+  const auto without_receiver = [&](const std::function<void()>& write) {
+    ::kill(mirror, SIGSTOP);
+    write();
+    wait_until(
+        "the backlog",
+        [&] {
+          std::this_thread::sleep_for(std::chrono::milliseconds(50)); // polling interval
+          return mesh->count_rows() == synced.written();
+        },
+        900);
+    ::kill(mirror, SIGCONT);
+  };
+  synced.measure_updates(rows, without_receiver, ours);
   synced.measure(parameters, ours);
   capturing.stop(sender);
   synced.measure_insert(ours);
@@ -430,6 +490,13 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   replicated.wait_for_all();
   for (auto* server : {source.get(), target.get()})
     first_value(server, "vacuum analyze replicated");
+  // To disable the subscription would add the start of its worker.
+  const auto behind_lock = [&](const std::function<void()>& write) {
+    first_value(target.get(), "begin; lock table replicated");
+    write();
+    first_value(target.get(), "commit");
+  };
+  replicated.measure_updates(rows, behind_lock, theirs);
   replicated.measure(parameters, theirs);
   first_value(target.get(), "drop subscription calls");
   replicated.measure_insert(theirs);

@@ -18,6 +18,12 @@ const std::vector<workload> workloads = {
      .is_bulk = true,
      .uses_sets = true,
      .table_rows = 1'000'000},
+    {.name = "updates",
+     .kind = request_kind::store,
+     .is_bulk = true,
+     .is_mesh_only = true,
+     .uses_sets = true,
+     .table_rows = 1'000'000},
     {.name = "reads", .kind = request_kind::read, .clients = 64, .table_rows = 100'000},
     {.name = "latest",
      .kind = request_kind::read,
@@ -111,6 +117,7 @@ figures observe(database& target, double nodes, const std::function<load_result(
               {"client_cpu_us", (after.client_cpu_s - before.client_cpu_s) * 1e6 / count},
               {"wire_bytes", (after.loopback_bytes - before.loopback_bytes) / count},
               {"disk_bytes", (after.disk_bytes - before.disk_bytes) / count / nodes},
+              {"written_bytes", (after.written_bytes - before.written_bytes) / count / nodes},
               {"steal_percent", (after.steal_s - before.steal_s) * 100 / seconds},
               {"peak_memory_mib", after.peak_memory_bytes / (1 << 20)}};
   if (after.syncs > 0) out["syncs"] = (after.syncs - before.syncs) / count / nodes;
@@ -207,6 +214,10 @@ figures measure(const std::string& system, const workload& workload, const setti
                       : or_else(parameters.clients, or_else(workload.clients, shape.clients));
   const auto table_rows = or_else(parameters.table_rows, workload.table_rows);
   const auto operations = or_else(parameters.operations, workload.operations);
+  const bool updates = workload.name == "updates";
+  // A large prime reaches each row once, at places that are far apart.
+  if (updates)
+    std::tie(shape.cycle_rows, shape.cycle_step) = std::pair(table_rows, 2'654'435'761);
   const double seconds = operations > 0 ? INFINITY : parameters.seconds;
   const record_range warm_up{table_rows, shape.clients * shape.request_rows,
                              reads || workload.name == "random" ? table_rows : 0};
@@ -233,7 +244,7 @@ figures measure(const std::string& system, const workload& workload, const setti
   auto out = workload.name == "leader-kill" ? kill_leader(*mesh, load, work)
              : catches_up                   ? catch_up(*mesh, shape, records, erases)
                                             : observe(*target, nodes, work);
-  const std::uint64_t rows = reads ? table_rows : records.first + out["operations"];
+  const std::uint64_t rows = reads || updates ? table_rows : records.first + out["operations"];
   check_rows(system, *target, erases ? rows - 1 : rows);
   out.insert({{"rows", rows},
               {"nodes", target->nodes()},
