@@ -28,7 +28,7 @@ struct format_change {
 };
 
 struct store_formats {
-  static constexpr std::uint32_t first = 23; ///< of release 0.9.0
+  static constexpr std::uint32_t first = 24; ///< of release 0.9.0
   std::span<const format_change> changes;    ///< the oldest first
 
   std::uint32_t newest() const { return first + static_cast<std::uint32_t>(changes.size()); }

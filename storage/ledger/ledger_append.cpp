@@ -378,6 +378,9 @@ void appender::put_indexes(const index_predicate& is_searched) {
     }
     if (!entry->add) return writer->erase(key);
     const auto stored = std::min(entry->index_key.size(), max_stored_index_key_bytes);
+    // Another long index key can differ only in the value, which must not stay behind in the
+    // tree.
+    if (stored == max_stored_index_key_bytes) writer->erase(key);
     value.clear();
     put_integer(value, static_cast<std::uint16_t>(stored));
     put_bytes(value, bytes_view(entry->index_key).subspan(stored));

@@ -332,19 +332,24 @@ void keyspace_writer::advance_merges(std::size_t max_entries) {
 /// Moves the lowest keys, so that each step changes a narrow range of the tree.
 void keyspace_writer::advance_merge(std::uint64_t target, std::size_t max_entries) {
   entry_list moved;
+  bool has_ended = false;
   {
     merging_cursor sources(tx_, space_, false);
     for (const auto& each : runs_)
       if (each.target == target) sources.add_run(each.id, bytes_view());
     for (; !sources.ended() && moved.size() < max_entries; sources.advance())
       moved.add(sources.current());
+    has_ended = sources.ended();
   }
   has_changed_runs_ = true;
-  for (auto& each : runs_)
-    if (each.target == target)
-      each.entries -= moved.size() == 0 ? each.entries
-                                        : erase_from_run(writing_, space_.pages, each.id, {},
-                                                         moved[moved.size() - 1].key);
+  for (auto& each : runs_) {
+    if (each.target != target) continue;
+    if (moved.size() > 0)
+      each.entries -=
+          erase_from_run(writing_, space_.pages, each.id, {}, moved[moved.size() - 1].key);
+    if (has_ended && each.entries != 0)
+      fail_damaged(list_kind, list_key(space_), "a run has another number of entries");
+  }
   if (target != the_tree) {
     const auto filled = std::ranges::find(runs_, target, &run::id);
     TALLYMESH_INVARIANT(filled != runs_.end());

@@ -81,9 +81,11 @@ std::size_t page_view::count_below(bytes_view key) const {
 }
 
 bool run_cursor::enter_page(bool exists) {
-  if (!exists || !is_page_of(run_, at_.key())) return false;
+  if (!exists || is_page_of(0, at_.key())) return false; // no page, see keyspace.cpp
+  // Also that of another run is checked, because a damaged id would look like the end of this
+  // one.
   page_ = {at_.key(), at_.value()};
-  return true;
+  return is_page_of(run_, at_.key());
 }
 
 bool run_cursor::seek(bytes_view key) {

@@ -125,6 +125,13 @@ struct filled_ledger {
       append(expected.change());
   }
   bool has_runs() const { return store->unmerged_entries().value() > 0; }
+  bool has_after_rewrite(std::string_view text) {
+    for (const auto copy = store->begin_rewrite().value();
+         copy->advance(1 << 20).value().now != rewrite_progress::stage::done;) {
+    }
+    const auto file = read_file(home / "ledger/data.mdb");
+    return ::memmem(file.data(), file.size(), text.data(), text.size()) != nullptr;
+  }
   void reopen() {
     store.reset();
     store = open_ledger(home / "ledger");
@@ -210,13 +217,23 @@ BOOST_AUTO_TEST_CASE(an_erasure_reaches_the_old_copies_in_the_tree_and_in_all_ru
   filled.append(order);
 
   require_ok(filled.store->erasures.erase_histories(order.erasures, SIZE_MAX));
-  for (const auto copy = filled.store->begin_rewrite().value();
-       copy->advance(1 << 20).value().now != rewrite_progress::stage::done;) {
-  }
+  BOOST_TEST(!filled.has_after_rewrite("secret"));
   BOOST_TEST(filled.has_runs());
-  const auto file = read_file(filled.home / "ledger/data.mdb");
-  BOOST_TEST(::memmem(file.data(), file.size(), "secret", 6) == nullptr);
   check_all(*filled.store, expected.rows, false);
+}
+
+BOOST_AUTO_TEST_CASE(the_end_of_a_long_index_key_does_not_stay_in_the_tree) {
+  filled_ledger filled;
+  const auto entry = [](const std::string& end, bool adds) {
+    return index_change{table, 1, to_bytes(as_bytes(std::string(300, 'z') + end)), {'k'}, adds};
+  };
+  auto first = filled.expected.commit({});
+  first.indexes = {entry("secret", true)};
+  filled.append(first);
+  auto second = filled.expected.change();
+  second.indexes.insert(second.indexes.end(), {entry("secret", false), entry("public", true)});
+  BOOST_TEST(filled.append(second));
+  BOOST_TEST(!filled.has_after_rewrite("secret"));
 }
 
 BOOST_AUTO_TEST_CASE(a_checkpoint_and_a_backup_have_the_rows_in_the_runs) {

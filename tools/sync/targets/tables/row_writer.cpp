@@ -650,10 +650,14 @@ private:
     return false;
   }
 
-  /// Updates wait for the inserts, to which they can refer. All other writes keep their order.
+  /// Updates are put off, so that those of the same columns can share a statement. But none is
+  /// overtaken by a delete, or by an insert that may need its old unique value. Triggers can
+  /// read other rows, so with them only neighbours are joined.
   result<void> write_sets(const std::vector<std::size_t>& rows) {
     std::map<std::pair<const table_binding*, field_names>, std::vector<const goal*>> updates;
+    bool frees_unique_value = false;
     const auto write_updates = [&]() -> result<void> {
+      frees_unique_value = false;
       constexpr std::size_t rows_at_once = 50; // each is compared with the keys of all others
       TALLYMESH_CHECK(replica_.collect_writes(true));
       for (const auto& [columns, same] : std::exchange(updates, {})) {
@@ -671,12 +675,18 @@ private:
         TALLYMESH_CHECK(write(row));
         continue;
       }
-      TALLYMESH_CHECK(replica_.collect_writes(true));
       const bool existed = std::exchange(row.exists, true);
-      if (existed && can_select_sets(local_, *row.binding)) {
-        updates[{row.binding, row.outdated}].push_back(&row);
+      const bool joins_set = existed && can_select_sets(local_, *row.binding);
+      const std::pair columns(row.binding, joins_set ? row.outdated : field_names());
+      if (fires_triggers_ ? !updates.empty() && !(joins_set && updates.contains(columns))
+                          : !joins_set && frees_unique_value)
+        TALLYMESH_CHECK(write_updates());
+      if (joins_set) {
+        updates[columns].push_back(&row);
+        frees_unique_value = frees_unique_value || writes_column(row, &local_column::is_unique);
         continue;
       }
+      TALLYMESH_CHECK(replica_.collect_writes(true));
       TALLYMESH_CHECK(existed
                           ? replica_.update(table_of(row), outdated_cells(row), row.condition)
                           : replica_.insert(table_of(row), whole_row(row)));
