@@ -91,6 +91,24 @@ triggers_do_not_fire() {
   db_gives 'select item from audit' 2
 }
 
+scenario a_set_gives_each_row_its_own_values postgresql mariadb
+a_set_gives_each_row_its_own_values() {
+  db 'create table orders (id varchar(8) primary key, amount decimal(9,2), note varchar(20)); create table audit (note varchar(20))'
+  create_trigger audit_order 'after update' orders 'insert into audit values (new.note)'
+  init_with_trigger orders=audit_order --receive orders=trade.orders
+  # store_orders VALUES: for jq. The keys need quotes in an array.
+  store_orders() { expect 0 "$tally" call trade store --json "$(jq -nc '{table: "orders", fields: ["id", "amount", "note"],
+    rows: ["a\"b", "c\\d", "e,f", "NULL", "{g}", " h"] | to_entries | map([.value, '"$1"'])}')"; }
+  store_orders '"1.00", "old"'
+  once
+  store_orders '"\(.key).50", (if .key == 2 then null else "n\(.key)" end)'
+  once
+  db_gives "select id, amount, coalesce(note, '-') from orders where amount <> 1.5 order by amount" \
+    'a"b|0.50|n0' 'e,f|2.50|-' 'NULL|3.50|n3' '{g}|4.50|n4' ' h|5.50|n5'
+  on 0 verify
+  ! is mariadb || db_gives 'select count(*), count(distinct note) from audit' '6|5'
+}
+
 scenario a_listed_trigger_fires sqlite
 a_listed_trigger_fires() {
   create_items

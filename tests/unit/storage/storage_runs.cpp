@@ -225,7 +225,8 @@ BOOST_AUTO_TEST_CASE(an_erasure_reaches_the_old_copies_in_the_tree_and_in_all_ru
 BOOST_AUTO_TEST_CASE(the_end_of_a_long_index_key_does_not_stay_in_the_tree) {
   filled_ledger filled;
   const auto entry = [](const std::string& end, bool adds) {
-    return index_change{table, 1, to_bytes(as_bytes(std::string(300, 'z') + end)), {'k'}, adds};
+    return index_change{table, 1, to_bytes(as_bytes(std::string(300, 'z') + end)), bytes{'k'},
+                        adds};
   };
   auto first = filled.expected.commit({});
   first.indexes = {entry("secret", true)};
