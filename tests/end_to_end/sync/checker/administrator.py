@@ -72,6 +72,8 @@ class Administrator:
         has_erased_row = ': erased:' in screen
         # An erased row gets a new number each time that it is refused again, so its key stands for it.
         subject = next(iter(re.findall(r'^ +id +- +(\d+)', screen, re.M) if has_erased_row else entries), None)
+        if subject is None and 'differed in the last comparison' in screen:  # the earlier comparisons were advised for other reasons
+            subject = 'difference'
 
         def tries(words):
             return self.tries[site.name, words, subject]
