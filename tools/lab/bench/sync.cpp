@@ -141,10 +141,13 @@ public:
       insert(1);
     });
     auto start = now_s();
-    wait_until("the updates of " + table_, [&] {
-      std::this_thread::sleep_for(std::chrono::milliseconds(5)); // polling interval
-      return arrived() == written_;
-    }, 900);
+    wait_until(
+        "the updates of " + table_,
+        [&] {
+          std::this_thread::sleep_for(std::chrono::milliseconds(5)); // polling interval
+          return arrived() == written_;
+        },
+        900);
     out["scattered_per_s"] = updates / (now_s() - start);
     start = now_s();
     first_value(source_, "update " + table_ + " set seconds = seconds + 1 where id <= lpad('"
