@@ -233,7 +233,7 @@ usage workspace::used() const {
     };
     if (!is_child("\nPid:") && !is_child("\nPPid:")) continue;
     add_process(sum, process.path());
-    sum.written_bytes += number_after(read_text(process.path() / "io"), "\nwrite_bytes:");
+    sum.written_bytes += number_after(read_text(process.path() / "io"), "\nwchar:");
     const auto peak_bytes = 1024 * number_after(status, "VmHWM:");
     sum.peak_memory_bytes = std::max(sum.peak_memory_bytes, peak_bytes);
     sum.peak_memory_sum_bytes += peak_bytes;

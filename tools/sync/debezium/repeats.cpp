@@ -205,7 +205,9 @@ novelty repeat_filter::rule_out_other_server(const partition_progress& read,
   if (position.gtid.source != 0 && last.gtid.source != 0)
     return places <= 0 || is_new_by_gtid(last, position, hashes) ? novelty::fresh
                                                                  : novelty::doubtful;
-  if (hashes.effect == 0 || resumes_without_gtid(position, last)) return novelty::fresh;
+  if (hashes.effect == 0) return novelty::fresh;
+  // It could also be from before the server had GTIDs. The repeat of `last` would then follow.
+  if (resumes_without_gtid(position, last)) return novelty::circular;
   // All changes of a compressed transaction have one place.
   const bool needs_proof =
       places > 0 || (places == 0 && !is_place_new_ && !seen_.contains(hashes.change));

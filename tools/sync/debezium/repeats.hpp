@@ -26,7 +26,7 @@ namespace tallymesh::tally::sync::debezium {
 enum class novelty {
   fresh,
   fresh_in_other_log, ///< changes before it may be missing, or may be gone from the database
-  circular, ///< new, or a repeat that leads to the same row again; it must take no erased key
+  circular, ///< it passes as new, but could be a repeat, so it must take no erased key
   doubtful,
   repeat,
   no_change, ///< such as the tombstone after a delete
