@@ -86,18 +86,18 @@ std::unique_ptr<ledger> open_ledger(const fs::path& path) {
   return std::move(*opened);
 }
 
-/// `to` can be empty, for the end.
-void check_range(const ledger& store, const row_map& rows, const std::string& from,
-                 const std::string& to, bool descending) {
+/// `end_key` can be empty, for the end.
+void check_range(const ledger& store, const row_map& rows, const std::string& first_key,
+                 const std::string& end_key, bool descending) {
   std::vector<row_map::value_type> found;
-  require_ok(store.tables.walk_rows(table, {as_bytes(from), as_bytes(to), descending},
+  require_ok(store.tables.walk_rows(table, {as_bytes(first_key), as_bytes(end_key), descending},
                                     [&](bytes_view key, const stored_row& stored) {
                                       if (stored.row)
                                         found.emplace_back(text_of(key), text_of(*stored.row));
                                       return true;
                                     }));
-  const auto first = rows.lower_bound(from),
-             end = to.empty() ? rows.end() : rows.lower_bound(to);
+  const auto first = rows.lower_bound(first_key),
+             end = end_key.empty() ? rows.end() : rows.lower_bound(end_key);
   BOOST_TEST_REQUIRE((descending ? std::equal(found.rbegin(), found.rend(), first, end)
                                  : std::equal(found.begin(), found.end(), first, end)));
 }
@@ -151,10 +151,11 @@ BOOST_AUTO_TEST_CASE(reads_give_the_rows_of_a_map_however_far_the_runs_are_merge
     filled_ledger filled(seed);
     auto& random = filled.expected.random;
     const auto& rows = filled.expected.rows;
-    std::uint64_t most_entries = 0;
+    std::uint64_t peak_unmerged_entries = 0;
     for (int block = 1; block <= 400; ++block) {
       filled.change(1);
-      most_entries = std::max(most_entries, filled.store->unmerged_entries().value());
+      peak_unmerged_entries =
+          std::max(peak_unmerged_entries, filled.store->unmerged_entries().value());
       if (block > 250 && random() % 40 == 0) filled.reopen(); // the filters are lost
       if (block > 250 && random() % 20 == 0) require_ok(filled.store->merge_runs(300));
       for (int read = 0; read < 20; ++read) {
@@ -163,12 +164,12 @@ BOOST_AUTO_TEST_CASE(reads_give_the_rows_of_a_map_however_far_the_runs_are_merge
         BOOST_TEST_REQUIRE((found ? text_of(*found) : "")
                            == (rows.contains(key) ? rows.at(key) : ""));
       }
-      const auto from = filled.expected.some_key().substr(0, 4);
-      check_range(*filled.store, rows, from, from + "9", random() % 2 == 0);
+      const auto prefix = filled.expected.some_key().substr(0, 4);
+      check_range(*filled.store, rows, prefix, prefix + "9", random() % 2 == 0);
       if (block % 50 == 0) check_all(*filled.store, rows, random() % 2 == 0);
     }
-    BOOST_TEST(most_entries > table_rows / 5);
-    BOOST_TEST(most_entries < table_rows, "commits alone keep the runs small");
+    BOOST_TEST(peak_unmerged_entries > table_rows / 5);
+    BOOST_TEST(peak_unmerged_entries < table_rows, "commits alone keep the runs small");
     while (filled.store->merge_runs(1000).value()) {
     }
     BOOST_TEST(!filled.has_runs());

@@ -655,9 +655,10 @@ private:
   /// read other rows, so with them only neighbours are joined.
   result<void> write_sets(const std::vector<std::size_t>& rows) {
     std::map<std::pair<const table_binding*, field_names>, std::vector<const goal*>> updates;
-    bool frees_unique_value = false;
+    const auto frees_unique_value = [&](const auto& set) {
+      return writes_column(*set.second.front(), &local_column::is_unique);
+    };
     const auto write_updates = [&]() -> result<void> {
-      frees_unique_value = false;
       constexpr std::size_t rows_at_once = 50; // each is compared with the keys of all others
       TALLYMESH_CHECK(replica_.collect_writes(true));
       for (const auto& [columns, same] : std::exchange(updates, {})) {
@@ -679,11 +680,10 @@ private:
       const bool joins_set = existed && can_select_sets(local_, *row.binding);
       const std::pair columns(row.binding, joins_set ? row.outdated : field_names());
       if (fires_triggers_ ? !updates.empty() && !(joins_set && updates.contains(columns))
-                          : !joins_set && frees_unique_value)
+                          : !joins_set && std::ranges::any_of(updates, frees_unique_value))
         TALLYMESH_CHECK(write_updates());
       if (joins_set) {
         updates[columns].push_back(&row);
-        frees_unique_value = frees_unique_value || writes_column(row, &local_column::is_unique);
         continue;
       }
       TALLYMESH_CHECK(replica_.collect_writes(true));
