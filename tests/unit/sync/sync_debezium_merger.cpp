@@ -374,6 +374,31 @@ BOOST_FIXTURE_TEST_CASE(a_log_that_begins_again_is_no_repeat, two_partitions) {
   BOOST_TEST(merged == "c;dc;");
 }
 
+BOOST_AUTO_TEST_CASE(each_restore_concerns_all_tables_once) {
+  using tables = std::set<std::size_t>;
+  // The table 1 is quiet during the first restore. Returns what its next change puts in doubt.
+  const auto doubts_after = [](std::uint64_t lsn) {
+    merger merging{{"db.a", "db.b"}, std::array<merger::partition_start, 2>{{{0}, {1}}}};
+    std::array<std::int64_t, 2> ends{};
+    const auto update = [&](std::size_t table, std::uint64_t at, std::uint64_t time_ms) {
+      merging.add(table, {ends[table]++, time_ms},
+                  {.type = kind::update, .position = {at, 0, 0, 0, time_ms}});
+      for (const std::size_t each : {0, 1})
+        merging.reach_end(each, ends[each]);
+      tables in_doubt;
+      while (const auto next = merging.next())
+        if (next->type == merged_event::kind::doubt) in_doubt.insert(next->table);
+      return in_doubt;
+    };
+    update(0, 90, 1000);
+    update(1, 91, 2000);
+    BOOST_TEST((update(0, 50, 3000) == tables{0, 1}));
+    return update(1, lsn, 4000);
+  };
+  BOOST_TEST((doubts_after(51) == tables{1}));
+  BOOST_TEST((doubts_after(20) == tables{0, 1})); // a second restore
+}
+
 BOOST_FIXTURE_TEST_CASE(only_a_known_truncate_is_dropped_without_a_doubt, two_partitions) {
   const auto truncate = [&](std::uint64_t lsn, std::uint64_t time_ms) {
     add(0, 5000, {.type = kind::truncate, .position = {lsn, 0, 0, 0, time_ms}});
@@ -574,7 +599,7 @@ BOOST_FIXTURE_TEST_CASE(a_transaction_goes_on_only_while_the_digests_cover_it, o
 }
 
 struct without_gtids : one_partition {
-  std::uint64_t place = 0;
+  std::uint64_t place = 0, written_ms = 1;
 
   /// At the next place. The row has one value; 0 stands for no row, and the key 0 for none.
   novelty write(std::uint64_t second, std::int64_t key, std::int64_t before, std::int64_t after,
@@ -592,7 +617,7 @@ struct without_gtids : one_partition {
     content.can_share_position = true;
     content.position.order = transaction.empty() ? 0 : place;
     content.transaction = std::move(transaction);
-    return add(1, content);
+    return add(written_ms, content);
   }
 };
 
@@ -609,6 +634,15 @@ BOOST_FIXTURE_TEST_CASE(without_gtids_a_repeat_from_another_server_is_not_new, w
   restart_reader();
   filter.recall(read, kafka.back().envelope, kafka.back().content);
   BOOST_TEST((write(4, 4, 0, 5) == novelty::doubtful));
+}
+
+BOOST_FIXTURE_TEST_CASE(without_gtids_a_circle_after_a_pause_is_in_doubt, without_gtids) {
+  for (const auto expected : {novelty::fresh, novelty::doubtful}) {
+    BOOST_TEST((write(1, 1, 5, 6) == expected));
+    BOOST_TEST((write(1, 1, 6, 5) == expected));
+    written_ms += 10'000; // the connector moves to another server
+  }
+  BOOST_TEST((write(2, 1, 5, 6) == novelty::fresh));
 }
 
 BOOST_FIXTURE_TEST_CASE(without_gtids_a_slow_statement_hides_no_repeat, without_gtids) {

@@ -173,13 +173,15 @@ void merger::add_change(partition_state& partition, const record& received, even
 /// K6: a table that gets no further event can have lost changes just as well, so the first
 /// partition that notices another log reports all tables. A quiet one notices it much later. By
 /// then, another partition has a change that is later than `last`, but does not follow it in
-/// its log.
+/// its log. That was the same restore only if the new change is in the log of that partition.
 void merger::report_other_log(const partition_state& partition, const source_position& last) {
+  const auto leaves_log = [](const source_position& from, const source_position& to) {
+    return to.time_ms > from.time_ms && (to.log != from.log || compare_places(to, from) < 0);
+  };
   const auto has_reported = [&](const partition_state& other) {
     const auto& position = other.read.last_change;
-    return &other != &partition && other.read.log_since_ms != 0
-           && position.time_ms > last.time_ms
-           && (position.log != last.log || compare_places(position, last) < 0);
+    return &other != &partition && other.read.log_since_ms != 0 && leaves_log(last, position)
+           && !leaves_log(position, partition.read.last_change);
   };
   const bool concerns_all =
       !tables_[partition.table].has_shards && std::ranges::none_of(partitions_, has_reported);

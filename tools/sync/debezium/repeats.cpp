@@ -165,7 +165,7 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
     forget_if_full(read, received, content);
     const auto hashes = digests_of(received, content);
     const auto last_second = read.last_change.second();
-    found = content.is_in_log()                ? judge_change(read, content, hashes)
+    found = content.is_in_log()                ? judge_change(read, received, content, hashes)
             : content.type == event_kind::read ? judge_row(read, received, content, hashes)
             : content.key.empty()              ? novelty::no_change
                                                : judge_tombstone(read, received, hashes);
@@ -199,7 +199,8 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
 
 /// `fresh` means only that no fail-over stands against it.
 novelty repeat_filter::rule_out_other_server(const partition_progress& read,
-                                             const event& change, const digests& hashes) {
+                                             const record& received, const event& change,
+                                             const digests& hashes) {
   const auto &position = change.position, &last = read.last_change;
   const auto places = compare_places(position, last);
   if (position.gtid.source != 0 && last.gtid.source != 0)
@@ -211,7 +212,7 @@ novelty repeat_filter::rule_out_other_server(const partition_progress& read,
   // All changes of a compressed transaction have one place.
   const bool needs_proof =
       places > 0 || (places == 0 && !is_place_new_ && !seen_.contains(hashes.change));
-  return needs_proof ? judge_without_gtid(read, change, hashes) : novelty::fresh;
+  return needs_proof ? judge_without_gtid(read, received, change, hashes) : novelty::fresh;
 }
 
 /// For a change at a higher place than `last`, if both have a GTID.
@@ -227,14 +228,16 @@ bool repeat_filter::is_new_by_gtid(const source_position& last, const source_pos
   return position.major == last.major && (is_numbered_next || !may_be_known);
 }
 
-/// A repeat has the second and the
-/// effect of its original. So a change is new if it is later than all others, or the digests
-/// cover its second and lack it; and then the rest of its transaction is new too.
+/// A repeat has the second and the effect of its original. So a change is new if it is later
+/// than all others, or the digests cover its second and lack it; and then the rest of its
+/// transaction is new too.
 ///
 /// Applications often switch a row back and forth within a second, or replace it twice. So a
-/// change of the last second also passes unless it contradicts the last change of its key.
-/// Repeats of this kind go round in a circle, and end with the same row.
-novelty repeat_filter::judge_without_gtid(const partition_progress& read, const event& change,
+/// change of the last second also passes, unless it contradicts the last change of its key, or
+/// the connector has paused before it. A connector that keeps running writes the changes of one
+/// second within about a second, whereas one that moves to another server must start again.
+novelty repeat_filter::judge_without_gtid(const partition_progress& read,
+                                          const record& received, const event& change,
                                           const digests& hashes) {
   const auto second = change.position.second(), last_second = read.last_change.second();
   const bool continues = !change.transaction.empty() && change.transaction == new_transaction_
@@ -249,19 +252,22 @@ novelty repeat_filter::judge_without_gtid(const partition_progress& read, const 
       change.type == event_kind::create ? short_digest(value_map()) : change.before_digest;
   const bool contradicts =
       old_row != 0 && latest != latest_.end() && latest->second.row != old_row;
-  return change.key.empty() || second < last_second || contradicts || read.is_rewound
+  constexpr std::uint64_t min_restart_ms = 2000;
+  const bool follows_pause = received.written_ms >= read.written_ms + min_restart_ms;
+  return change.key.empty() || second < last_second || contradicts || follows_pause
+                 || read.is_rewound
              ? novelty::doubtful
              : novelty::circular;
 }
 
-novelty repeat_filter::judge_change(partition_progress& read, const event& change,
-                                    const digests& hashes) {
+novelty repeat_filter::judge_change(partition_progress& read, const record& received,
+                                    const event& change, const digests& hashes) {
   const auto& position = change.position;
   auto& last = read.last_change;
   const auto places = compare_places(position, last);
   const bool is_later = position.time_ms > last.time_ms;
   const bool is_comparable = is_in_last_log(read, position);
-  const auto fresh = rule_out_other_server(read, change, hashes);
+  const auto fresh = rule_out_other_server(read, received, change, hashes);
   if (fresh == novelty::doubtful) return fresh;
   const bool is_next = places > 0 || is_later || is_next_in_place(position, last);
   if (is_comparable && places >= 0 && is_next) {

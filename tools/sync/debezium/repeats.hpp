@@ -72,13 +72,14 @@ private:
   void forget_if_full(const partition_progress& read, const record& received,
                       const event& content);
 
-  novelty rule_out_other_server(const partition_progress& read, const event& change,
-                                const digests& hashes);
+  novelty rule_out_other_server(const partition_progress& read, const record& received,
+                                const event& change, const digests& hashes);
   bool is_new_by_gtid(const source_position& last, const source_position& position,
                       const digests& hashes) const;
-  novelty judge_without_gtid(const partition_progress& read, const event& change,
-                             const digests& hashes);
-  novelty judge_change(partition_progress& read, const event& change, const digests& hashes);
+  novelty judge_without_gtid(const partition_progress& read, const record& received,
+                             const event& change, const digests& hashes);
+  novelty judge_change(partition_progress& read, const record& received, const event& change,
+                       const digests& hashes);
   novelty judge_row(const partition_progress& read, const record& received, const event& row,
                     const digests& hashes) const;
   novelty judge_tombstone(const partition_progress& read, const record& received,
