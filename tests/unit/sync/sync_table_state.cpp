@@ -53,6 +53,20 @@ BOOST_AUTO_TEST_CASE(a_suspicion_during_a_comparison_outlasts_it) {
   BOOST_TEST(state.verified.comparing.empty());
 }
 
+BOOST_AUTO_TEST_CASE(of_comparisons_that_overlap_the_one_that_began_last_counts) {
+  const auto ended = [](std::uint64_t number, std::uint64_t differences) {
+    return comparison_ended{differences, {}, {}, 0, number};
+  };
+  const auto both = after({suspected{"one"}, comparison_began{1}, comparison_began{2}});
+  for (const std::uint64_t later : {0, 1}) {
+    const auto first = ended(1, 1 - later), second = ended(2, later);
+    BOOST_TEST(after({first, second}, both).verified.differences == later);
+    BOOST_TEST(after({second, first}, both).verified.differences == later);
+  }
+  const auto state = after({suspected{"one"}, comparison_began{3}, ended(2, 0)}, both);
+  BOOST_TEST(state.verified.comparing == "one");
+}
+
 BOOST_AUTO_TEST_CASE(a_comparison_that_skips_rows_does_not_verify_the_table) {
   const auto state = after(
       {blocked{20}, suspected{"one"}, comparison_began{}, comparison_ended{0, "", "(01)"}},

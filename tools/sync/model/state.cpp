@@ -25,6 +25,8 @@ void each_table_member(auto& state, const auto& visit) {
   visit("accepted", state.verified.accepted);
   visit("differences", state.verified.differences);
   visit("compared_ms", state.verified.compared_ms);
+  visit("comparisons", state.verified.comparisons);
+  visit("first_valid", state.verified.first_valid);
   visit("fingerprint", state.verified.fingerprint);
   visit("restore_seen", state.verified.restore_seen);
   visit("witness", state.verified.witness.key);

@@ -154,17 +154,27 @@ void handle(table_state& state, const events::witness_chosen& event) {
 }
 
 /// A suspicion that arises during the comparison must stay, so the present one moves aside.
-void handle(table_state& state, const events::comparison_began&) {
+void handle(table_state& state, const events::comparison_began& event) {
   auto& verified = state.verified;
+  verified.comparisons = std::max(verified.comparisons, event.number);
   if (verified.suspicion.empty()) return;
   verified.comparing = std::exchange(verified.suspicion, {});
+  verified.first_valid = verified.comparisons;
   verified.skipped.clear();
 }
 
+/// `run` and `verify` can compare a table at the same time, and end in any order. A slow
+/// comparison must neither replace the result of one that has read the rows later, nor end a
+/// suspicion that a later one has taken over.
 void handle(table_state& state, const events::comparison_ended& event) {
   auto& verified = state.verified;
-  verified.differences = event.differences;
   if (event.accepted) verified.accepted = *event.accepted;
+  if (const auto number = event.number) {
+    // A higher number is from before the table has left the file.
+    if (*number < verified.first_valid || *number > verified.comparisons) return;
+    verified.first_valid = *number;
+  }
+  verified.differences = event.differences;
   verified.skipped = event.skipped;
   verified.compared_ms = event.now_ms;
   if (!event.skipped.empty()) return;

@@ -78,6 +78,8 @@ struct verification {
   std::string skipped{};   ///< keys that no comparison has reached since then
   std::string accepted{};  ///< a word for each difference that a person has accepted
   std::uint64_t differences = 0, compared_ms = 0;
+  /// Comparisons are numbered as they begin. Those below `first_valid` have been overtaken.
+  std::uint64_t comparisons = 0, first_valid = 0;
   std::string fingerprint{};  ///< of the catalog at the last look
   std::string restore_seen{}; ///< the operation that has shown a restore
 
@@ -206,12 +208,16 @@ struct restore_noticed {
 struct witness_chosen {
   witness row;
 };
-struct comparison_began {};
+struct comparison_began {
+  std::uint64_t number = 0; ///< the next after verification::comparisons; 0 if it needs none
+};
 struct comparison_ended {
   std::uint64_t differences = 0;       ///< without those that are accepted
   std::optional<std::string> accepted; ///< none: it stays
   std::string skipped;
   std::uint64_t now_ms = 0;
+  /// verification::comparisons before it read the rows. None: the result is of this moment.
+  std::optional<std::uint64_t> number{};
 };
 /// The digest of an accepted difference would confirm a guess of the row's values.
 struct row_erased {

@@ -11,7 +11,8 @@
   is_created smallint,
   sending varchar(16), receiving varchar(16), receives_from bigint, first_load bigint, missed_since bigint, load_version varchar(32),
   suspicion {long_text}, comparing {long_text}, skipped {long_text}, differences bigint, accepted {long_text},
-  compared_ms bigint, fingerprint varchar(64), restore_seen varchar(32), witness {long_text}, witness_entry bigint,
+  compared_ms bigint, comparisons bigint, first_valid bigint,
+  fingerprint varchar(64), restore_seen varchar(32), witness {long_text}, witness_entry bigint,
   doubted_columns {long_text}, definition varchar(64)){table_options};
 
 -- name: create_tally_columns

@@ -62,7 +62,9 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
                                       local_database& local, chain_view& chain,
                                       comparison_options options) {
   const auto& name = binding.settings.local;
-  TALLYMESH_CHECK(local.change_table(name, table_events::comparison_began{}));
+  TALLYMESH_TRY(const auto earlier, local.state());
+  TALLYMESH_CHECK(local.change_table(
+      name, table_events::comparison_began{earlier.table(name).verified.comparisons + 1}));
   TALLYMESH_TRY(const auto state, local.state());
   const auto& before = state.table(name).verified;
   TALLYMESH_TRY(const auto log, open_logged_table(binding, planned, local, chain));
@@ -75,10 +77,12 @@ result<comparison> compare_and_record(const table_binding& binding, const plan& 
                       : std::nullopt,
       .skipped =
           !is_suspected || options.accepts ? "" : still_skipped(compared, before.skipped),
-      .now_ms = static_cast<std::uint64_t>(wall_clock_ms())};
+      .now_ms = static_cast<std::uint64_t>(wall_clock_ms()),
+      .number = before.comparisons};
+  TALLYMESH_TRY(const auto now, local.state()); // a person can have accepted rows meanwhile
   ended.differences =
       count_unaccepted(marks_of(compared, is_suspected || before.differences > 0),
-                       ended.accepted.value_or(before.accepted));
+                       ended.accepted.value_or(now.table(name).verified.accepted));
   const auto record = [&]() -> result<void> {
     // L5: with one writer, the database is right.
     if (binding.sends_by_log && has_snapshots(planned) && !binding.rules.is_keyless
