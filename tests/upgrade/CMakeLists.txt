@@ -38,12 +38,17 @@ set(after_next ${CMAKE_CURRENT_BINARY_DIR}/after_next)
 add_custom_command(OUTPUT after_next_release.cpp
   COMMAND sed "s/oldest_protocol = 1, .newest = 2/oldest_protocol = 2, .newest = 3/" messages/protocol/release.cpp > after_next_release.cpp
   DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/messages/protocol/release.cpp VERBATIM)
-add_executable(after_next_tallyd $<TARGET_OBJECTS:tallyd> after_next_release.cpp)
+# Without the release of tallymesh_next, whose object mold would also take for an inline function in it.
+add_library(tallymesh_after_next STATIC EXCLUDE_FROM_ALL after_next_release.cpp
+  $<FILTER:$<TARGET_OBJECTS:tallymesh_next>,EXCLUDE,/release[.]cpp>)
+tallymesh_target(tallymesh_after_next)
+set_target_properties(tallymesh_after_next PROPERTIES UNITY_BUILD OFF)
+target_compile_definitions(tallymesh_after_next PRIVATE TALLYMESH_RELEASE="${PROJECT_VERSION}+after-next")
+add_executable(after_next_tallyd $<TARGET_OBJECTS:tallyd>)
 tallymesh_target(after_next_tallyd)
-set_target_properties(after_next_tallyd PROPERTIES OUTPUT_NAME tallyd RUNTIME_OUTPUT_DIRECTORY ${after_next} UNITY_BUILD OFF)
-target_compile_definitions(after_next_tallyd PRIVATE TALLYMESH_RELEASE="${PROJECT_VERSION}+after-next")
+set_target_properties(after_next_tallyd PROPERTIES OUTPUT_NAME tallyd RUNTIME_OUTPUT_DIRECTORY ${after_next} LINKER_LANGUAGE CXX)
 get_target_property(libraries tallyd LINK_LIBRARIES)
-target_link_libraries(after_next_tallyd PRIVATE tallymesh_next ${libraries})
+target_link_libraries(after_next_tallyd PRIVATE tallymesh_after_next ${libraries})
 
 test_size(limit "" "" --max-wait-ms=3000) # a loaded machine only reports the time
 add_test(NAME upgrade_rolling COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/rolling_test.py $<TARGET_FILE_DIR:tallyd> ${limit})

@@ -2,6 +2,7 @@
 // by `shared_parts`.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <unordered_map>

@@ -61,7 +61,7 @@ void compress_body(response& response) {
   response.more = [packed, more = std::move(response.more),
                    has_ended = std::make_shared<bool>()](auto take) {
     if (*has_ended) return take(std::nullopt);
-    more([packed, has_ended, take](std::optional<std::string> part) {
+    more([packed, has_ended, take](const std::optional<std::string>& part) {
       *has_ended = !part;
       take(packed(part.value_or(""), !part));
     });

@@ -163,8 +163,10 @@ void machine::follow_source() {
   }
   const auto best = best_source();
   if (best == source()) return;
-  subscription_.reset();
-  if (best) subscription_ = subscription{.source = *best, .passed_height = final_height()};
+  if (best)
+    subscription_ = subscription{.source = *best, .passed_height = final_height()};
+  else
+    subscription_.reset();
   emit(subscriptions_changed{best, {}});
   next_status_ms_ = now_.monotonic_ms;
 }

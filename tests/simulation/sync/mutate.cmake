@@ -1,5 +1,5 @@
 # Writes OUTPUT: all sources of MACHINES in one file, with a switch for each mutant of TABLE.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 file(GLOB sources RELATIVE ${MACHINES} ${MACHINES}/*.cpp)
 foreach(source ${sources})
   file(READ ${MACHINES}/${source} text_${source})

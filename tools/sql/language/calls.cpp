@@ -109,7 +109,8 @@ std::vector<std::string> function_names() {
 }
 
 expression translator::call() {
-  const auto& function = signature_of(to_lower(input_.expect_name()));
+  const auto name = to_lower(input_.expect_name());
+  const auto& function = signature_of(name);
   input_.expect("(");
   auto sql = std::string(function.name) + "(" + input_.accept_any({"distinct", "all"}) + " ";
   std::size_t count = 0;

@@ -969,12 +969,12 @@ outcome remove(const settings& file, const remove_options& options, const invoca
   }
   TALLYMESH_TRY(const auto catalog,
                 file.kafka ? catalog_snapshot() : survey_catalog(file, local, state));
-  auto steps =
-      file.kafka
-          ? std::vector<set_up_step>{{.description = "remove " + file.state_path().string()
-                                                     + "; the offsets stay on the chain"}}
-      : file.reads_log() ? plan_log_removal(local.sql(), state, catalog.log)
-                         : std::vector<set_up_step>();
+  std::vector<set_up_step> steps;
+  if (file.kafka)
+    steps.push_back({.description = "remove " + file.state_path().string()
+                                    + "; the offsets stay on the chain"});
+  else if (file.reads_log())
+    steps = plan_log_removal(local.sql(), state, catalog.log);
   append(steps, plan_write_guards(local.sql(), catalog, {}));
   if (!file.has_state_file())
     append(steps, plan_removal(file, local.sql(), state, catalog, options.with_mirrors));

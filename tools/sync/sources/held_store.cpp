@@ -87,7 +87,8 @@ std::string request_text(const table_binding* binding, const row_key& key,
                          const held_row& row) {
   if (binding == nullptr || row.status != entry_status::refused) return {};
   auto values = key_values(*binding->declared, key);
-  return values ? steps_text({{entry_action::store, key.table, std::move(*values)}}) : "";
+  if (!values) return {};
+  return steps_text({{entry_action::store, key.table, std::move(*values)}});
 }
 
 } // namespace

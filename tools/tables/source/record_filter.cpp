@@ -73,8 +73,8 @@ result<footer_finder::row_place> record_filter::place_of(text::text_row& row,
 
 result<bool> record_filter::next(text::text_row& out, const row_input& read) {
   for (;;) {
-    current_.reset();
     if (ahead_.empty()) {
+      current_.reset();
       TALLYMESH_TRY(const bool any, read_row(out, read));
       if (!any) return false;
     } else {
