@@ -17,8 +17,23 @@ endif()
 install(CODE "execute_process(COMMAND_ERROR_IS_FATAL ANY COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/write_documentation
   ${native_programs} ${CMAKE_CURRENT_BINARY_DIR})")
 # The programs look for each other and for their libraries in their own directory.
-install(TARGETS tally tallyd tally_admin tally_job tally_lab tally_sync
-  tallymesh_faults_preload tallymesh_sync_counter DESTINATION lib/tallymesh)
+set(installed tally tallyd tally_admin tally_job tally_lab tally_sync tallymesh_faults_preload tallymesh_sync_counter)
+install(TARGETS ${installed} DESTINATION lib/tallymesh)
+# A g++ that is not the system's own has a newer runtime than the hosts of the package, so the programs bring it along.
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND NOT CMAKE_CROSSCOMPILING)
+  foreach(library libstdc++.so.6 libgcc_s.so.1)
+    execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=${library}
+      OUTPUT_VARIABLE found OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+    file(REAL_PATH ${found} found)
+    if(NOT found MATCHES "^(/usr)?/lib(64)?/")
+      set(copy ${CMAKE_CURRENT_BINARY_DIR}/${library})
+      execute_process(COMMAND ${CMAKE_STRIP} --strip-unneeded -o ${copy} ${found} COMMAND_ERROR_IS_FATAL ANY)
+      install(FILES ${copy} DESTINATION lib/tallymesh)
+      # Otherwise CMake would reserve room with empty entries, and these mean the working directory.
+      set_target_properties(${installed} PROPERTIES INSTALL_RPATH $ORIGIN BUILD_WITH_INSTALL_RPATH ON)
+    endif()
+  endforeach()
+endif()
 foreach(program tally tallyd)
   file(CREATE_LINK ../lib/tallymesh/${program} ${CMAKE_CURRENT_BINARY_DIR}/${program} SYMBOLIC)
   install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${program} DESTINATION bin)

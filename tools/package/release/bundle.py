@@ -26,6 +26,8 @@ multiarch = f"lib/{processor}-linux-gnu"
 owners = {line.removeprefix("/usr"): listing.stem for listing in (sysroot / "var/lib/dpkg/info").glob("*.list")
           for line in listing.read_text(errors="replace").splitlines()}
 used_packages = set(COMPILED_IN)
+# The installation has them if the compiler is not Debian's.
+compiler_runtime = sorted(home.glob("lib*.so.*"))
 
 
 def output(*command):
@@ -80,7 +82,7 @@ def add_libraries():
         return set(re.findall(r"\(NEEDED\).*\[(.*)\]", output("readelf", "--dynamic", *files)))
 
     loader = {"x86_64": "ld-linux-x86-64.so.2", "aarch64": "ld-linux-aarch64.so.1"}[processor]
-    files = [*home.glob("programs/*"), *home.glob("**/*.so")]
+    files = [*home.glob("programs/*"), *home.glob("**/*.so"), *(file.rename(home / "lib" / file.name) for file in compiler_runtime)]
     known = {loader, *(file.name for file in files)}
     missing = needed(files).union(LOADED_BY_OTHERS) - known
     while missing:
@@ -114,6 +116,13 @@ def debian_packages():
                            supplier="Organization: Debian", sourceInfo="from the Debian packages " + ", ".join(packages))
 
 
+def compiler_packages():
+    if compiler_runtime:
+        gcc_version = output("c++", "-dumpfullversion").strip()
+        shutil.copyfile("/usr/share/doc/libstdc++6/copyright", documents / "licenses/gcc")  # all releases have these terms
+        yield spdx_package("gcc", gcc_version, "GPL-3.0-or-later WITH GCC-exception-3.1", f"pkg:generic/gcc@{gcc_version}")
+
+
 def npm_packages():
     rows = re.findall(r"^\| `.*?` \| (\S+) (\S+) \|.*\| \[(.*)\]\(LICENSE", (VENDOR / "README.md").read_text(), re.M)
     if {name for name, _, _ in rows} != {file.suffix[1:] for file in VENDOR.glob("LICENSE.*")}:
@@ -128,7 +137,7 @@ def add_licenses():
     shutil.copytree("/usr/share/common-licenses", documents / "licenses/common-licenses")
     shutil.copyfile(HERE / "NOTICE", documents / "licenses/NOTICE")
     used_packages.add("ca-certificates")  # of the image
-    dependencies = [*debian_packages(), *npm_packages()]
+    dependencies = [*debian_packages(), *compiler_packages(), *npm_packages()]
     name = f"tallymesh-{version}-{processor}"
     content = hashlib.sha256(json.dumps(dependencies).encode() + (home / "programs/tallyd").read_bytes()).hexdigest()
     relations = [("DOCUMENT", "DESCRIBES", "tallymesh")] + [("tallymesh", "DEPENDS_ON", each["name"]) for each in dependencies]
