@@ -31,13 +31,13 @@ as_root() {
 }
 
 # missing_packages [SECTION...]: those of tools/packages that are not installed, one per line. It takes the packages
-# before the first section, and those of each SECTION. Node.js and npm can also come from elsewhere.
+# before the first section, and those of each SECTION. Node.js can also come from elsewhere.
 missing_packages() {
   local name
   awk -v sections=" $* " '/^\[/ { skips = !index(sections, " " substr($1, 2, length($1) - 2) " "); next }
     !skips && /^[^#]/ && !seen[$1]++ { print $1 }' "$project_dir/tools/packages" |
     while read -r name; do
-      if [[ $name == @(npm|nodejs) ]] && command -v "${name%js}" > /dev/null; then continue; fi
+      if [ "$name" = nodejs ] && command -v node > /dev/null; then continue; fi
       [ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2> /dev/null)" = installed ] ||
         printf '%s\n' "$name"
     done
@@ -54,6 +54,14 @@ install_packages() {
   as_root apt-get update -qq -o Acquire::Languages=none
   as_root env DEBIAN_FRONTEND=noninteractive \
     apt-get install -y -qq --no-install-recommends "${missing[@]}" > /dev/null
+}
+
+# require_release NAME RELEASE COMMAND...: fails unless the first version that the command prints is at least RELEASE.
+require_release() {
+  local found
+  found=$("${@:3}" 2>&1 | grep -Eo '[0-9]+(\.[0-9]+)+' | sed -n 1p) || found=''
+  printf '%s\n' "$2" "$found" | sort --version-sort --check=quiet ||
+    fail "this needs $1 $2 or later, but \`$3\` is ${found:-missing}; install it, and put it first in PATH"
 }
 
 # continue_as_owner SCRIPT ARGUMENT...: if root works in a directory of another user (sudo, a mounted

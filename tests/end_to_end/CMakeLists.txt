@@ -49,7 +49,7 @@ set(modules ${CMAKE_CURRENT_BINARY_DIR}/clients)
 add_custom_command(OUTPUT ${modules}/node_modules/.package-lock.json
   COMMAND ${CMAKE_COMMAND} -E make_directory ${modules}
   COMMAND ${CMAKE_COMMAND} -E copy ${clients}/package.json ${clients}/package-lock.json ${modules}
-  COMMAND npm ci --prefix ${modules} --ignore-scripts --no-audit --no-fund --silent
+  COMMAND npm ci --prefix ${modules} --ignore-scripts --no-audit --no-fund --engine-strict --loglevel error
   DEPENDS ${clients}/package.json ${clients}/package-lock.json)
 add_custom_target(client_modules DEPENDS ${modules}/node_modules/.package-lock.json)
 extended(cut_power client_modules)
@@ -319,7 +319,7 @@ script_test(client_python ${clients}/libraries/libraries_test.py --python)
 set(java_classes ${CMAKE_CURRENT_BINARY_DIR}/java)
 set(jars /usr/share/java/bcprov.jar:/usr/share/java/gson.jar:/usr/share/java/httpclient.jar)
 file(GLOB java_sources ${CMAKE_SOURCE_DIR}/tools/client/java/src/main/java/tallymesh/*.java ${clients}/libraries/*.java)
-script_test(client_javac javac --release 8 -Xlint:all,-options,-path -Werror -cp ${jars} -d ${java_classes} ${java_sources})
+script_test(client_javac javac --release 25 -Xlint:all,-path -Werror -cp ${jars} -d ${java_classes} ${java_sources})
 script_test(client_vectors ${clients}/libraries/libraries_test.py ${java_classes}:${jars})
 test_size(kills 2 2 12) # the lists grow, so each kill takes a fifth longer than the one before
 script_test(client_kills ${CMAKE_CURRENT_SOURCE_DIR}/client_kills

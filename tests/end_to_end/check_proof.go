@@ -1,3 +1,5 @@
+//go:build go1.27
+
 // Checks the head and the path of a proof with Go's packages for its checksum database.
 //
 //	check_proof FILE QUORUM NAME=VOTE_KEY...

@@ -14,23 +14,20 @@
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <maven.compiler.source>8</maven.compiler.source>
-    <maven.compiler.target>8</maven.compiler.target>
-    <bcprov.artifact>bcprov-jdk18on</bcprov.artifact>
-    <bcprov.version>1.78.1</bcprov.version>
+    <maven.compiler.release>25</maven.compiler.release>
   </properties>
 
   <dependencies>
-    <!-- Java 8 has neither Ed25519 nor BLAKE2b. -->
+    <!-- Java has no BLAKE2b. -->
     <dependency>
       <groupId>org.bouncycastle</groupId>
-      <artifactId>${bcprov.artifact}</artifactId>
-      <version>${bcprov.version}</version>
+      <artifactId>bcprov-jdk18on</artifactId>
+      <version>1.87</version>
     </dependency>
     <dependency>
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>
-      <version>2.10</version>
+      <version>2.15.0</version>
     </dependency>
     <!-- HttpURLConnection cannot end a request at a deadline. -->
     <dependency>
@@ -43,20 +40,32 @@
   <build>
     <plugins>
       <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.7.0</version>
+        <executions>
+          <execution>
+            <goals><goal>enforce</goal></goals>
+            <configuration>
+              <rules><requireMavenVersion><version>3.10</version></requireMavenVersion></rules>
+            </configuration>
+          </execution>
+        </executions>
+      </plugin>
+      <plugin>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.0</version>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.10.1</version>
+        <version>3.16.0</version>
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>2.17</version>
+        <version>3.6.1</version>
       </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.3.0</version>
+        <version>3.5.1</version>
         <configuration>
           <archive>
             <manifestEntries>
@@ -67,24 +76,4 @@
       </plugin>
     </plugins>
   </build>
-
-  <profiles>
-    <profile>
-      <id>newer-jdk</id>
-      <activation>
-        <jdk>[9,)</jdk>
-      </activation>
-      <properties>
-        <maven.compiler.release>8</maven.compiler.release>
-      </properties>
-    </profile>
-    <!-- For Debian's repository in /usr/share/maven-repo. -->
-    <profile>
-      <id>debian</id>
-      <properties>
-        <bcprov.artifact>bcprov</bcprov.artifact>
-        <bcprov.version>debian</bcprov.version>
-      </properties>
-    </profile>
-  </profiles>
 </project>
