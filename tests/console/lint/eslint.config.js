@@ -15,8 +15,9 @@ export default [
       // Markup in templates is indented as markup.
       '@stylistic/indent': ['error', 2, { SwitchCase: 0, flatTernaryExpressions: true, ignoredNodes: ['TemplateLiteral *'] }],
       '@stylistic/indent-binary-ops': 'off',
-      '@stylistic/quotes': ['error', 'single', { avoidEscape: true, allowTemplateLiterals: true }],
+      '@stylistic/quotes': ['error', 'single', { avoidEscape: true, allowTemplateLiterals: 'always' }],
       '@stylistic/multiline-ternary': 'off',
+      '@stylistic/list-style': 'off', // long lists fill their lines, as in C++
     },
   },
 ];

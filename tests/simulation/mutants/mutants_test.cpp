@@ -59,9 +59,9 @@ BOOST_AUTO_TEST_CASE(the_seeds_pass_with_all_rules_and_without_only_one_of_two) 
     for (const auto& fewer : fewer_than(each.where.without)) {
       auto other = each.where;
       other.without = fewer;
-      const auto found = go(other);
-      BOOST_TEST(!found.has_value(), line_of(each) << ": without " << to_string(fewer)
-                                                   << " as well: " << found->check);
+      if (const auto found = go(other))
+        BOOST_ERROR(line_of(each)
+                    << ": without " << to_string(fewer) << " as well: " << found->check);
     }
 }
 

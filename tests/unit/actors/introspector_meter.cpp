@@ -23,7 +23,9 @@ value_map describe(const worker_state& x) {
   return out;
 }
 
-caf::behavior worker(inspected_actor<worker_state>* self) {
+// Without an argument, CAF would dereference a null pointer to the tuple of them.
+caf::behavior worker(inspected_actor<worker_state>* self, int done) {
+  self->state.done = done;
   self->set_default_handler(caf::drop);
   return {[=](work_atom) { ++self->state.done; }};
 }
@@ -35,7 +37,7 @@ struct system_under_test {
   caf::actor_system system{settings};
   caf::scheduler::test_coordinator& scheduler =
       dynamic_cast<caf::scheduler::test_coordinator&>(system.scheduler());
-  caf::actor actor = system.spawn(worker);
+  caf::actor actor = system.spawn(worker, 0);
   std::shared_ptr<meter> counts = meter_of(actor);
 
   system_under_test() { scheduler.run(); }
