@@ -104,9 +104,14 @@ class Administrator:
         if words == ['verify', site.file]:  # it lists the differences, and has advice of its own
             self._follow(site, result.stdout)
         else:  # a comparison that has found nothing may now find something
-            for advice in [advice for advice in self.tries if advice[1] == ('verify', site.file)]:
-                del self.tries[advice]
+            self._forget_tries(lambda tried: tried == ('verify', site.file))
+        if words[0] == 'discard':  # it can have taken back a repair whose deletes had paused
+            self._forget_tries(lambda tried: site.file in tried and '--repair-from' in tried)
         return True
+
+    def _forget_tries(self, is_meant):
+        for advice in [advice for advice in self.tries if is_meant(advice[1])]:
+            del self.tries[advice]
 
     def _tell_history(self, site, words):
         """Says which exceptions to promise 1 the person is about to ask for."""
