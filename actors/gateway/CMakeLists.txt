@@ -136,6 +136,6 @@ add_library(tallymesh_gateway_actors STATIC
   jobs/job_runner.cpp
 )
 tallymesh_target(tallymesh_gateway_actors)
-target_precompile_headers(tallymesh_gateway_actors REUSE_FROM tallymesh_runtime)
+tallymesh_reuse_headers(tallymesh_gateway_actors tallymesh_runtime)
 target_link_libraries(tallymesh_gateway_actors
   PUBLIC tallymesh_gateway tallymesh_runtime PRIVATE PkgConfig::sodium spdlog::spdlog)

@@ -43,7 +43,7 @@ add_library(tallymesh_node STATIC
 )
 tallymesh_target(tallymesh_node)
 tallymesh_split_unity(tallymesh_node "introspector|maintenance")
-target_precompile_headers(tallymesh_node REUSE_FROM tallymesh_runtime)
+tallymesh_reuse_headers(tallymesh_node tallymesh_runtime)
 target_link_libraries(tallymesh_node
   PUBLIC tallymesh_verification tallymesh_gateway_actors tallymesh_peer_link
   PRIVATE spdlog::spdlog Boost::json)

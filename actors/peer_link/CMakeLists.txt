@@ -14,6 +14,6 @@ add_library(tallymesh_peer_link STATIC
 )
 tallymesh_target(tallymesh_peer_link)
 tallymesh_replaceable(link_reports.cpp)
-target_precompile_headers(tallymesh_peer_link REUSE_FROM tallymesh_runtime)
+tallymesh_reuse_headers(tallymesh_peer_link tallymesh_runtime)
 target_link_libraries(tallymesh_peer_link PUBLIC tallymesh_runtime
   PRIVATE OpenSSL::SSL OpenSSL::Crypto spdlog::spdlog)

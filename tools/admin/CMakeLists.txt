@@ -20,7 +20,7 @@ tallymesh_target(tallymesh_shell)
 target_link_libraries(tallymesh_shell
   PUBLIC tallymesh_common tallymesh_health tallymesh_peer_link
   PRIVATE tallymesh_editor spdlog::spdlog)
-target_precompile_headers(tallymesh_shell REUSE_FROM tallymesh_runtime)
+tallymesh_reuse_headers(tallymesh_shell tallymesh_runtime)
 
 tallymesh_subprogram(admin SOURCES
   backup/backup.cpp

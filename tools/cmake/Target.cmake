@@ -46,6 +46,13 @@ function(tallymesh_target name)
   endif()
 endfunction()
 
+# Uses the precompiled header of the target OWNER, unless the build has none.
+function(tallymesh_reuse_headers name owner)
+  if(NOT CMAKE_DISABLE_PRECOMPILE_HEADERS)
+    target_precompile_headers(${name} REUSE_FROM ${owner})
+  endif()
+endfunction()
+
 # Gives TALLYMESH_COMMON_HEADERS to each target that has no precompiled header of its own. This saves about 4 s for each
 # file. A precompiled header only fits targets with the same options, so there is one for each set of them.
 function(tallymesh_share_precompiled_header)
@@ -109,7 +116,7 @@ function(tallymesh_test_code name)
   target_compile_options(${name} PRIVATE -O0 -U_FORTIFY_SOURCE
     $<$<BOOL:${TALLYMESH_FUZZ}>:-fno-sanitize=fuzzer-no-link>)
   if(NOT name STREQUAL tallymesh_test_main)
-    target_precompile_headers(${name} REUSE_FROM tallymesh_test_main)
+    tallymesh_reuse_headers(${name} tallymesh_test_main)
   endif()
 endfunction()
 

@@ -1,5 +1,5 @@
 add_executable(tallyd main.cpp)
 tallymesh_target(tallyd)
-target_precompile_headers(tallyd REUSE_FROM tallymesh_runtime)
+tallymesh_reuse_headers(tallyd tallymesh_runtime)
 tallymesh_allocator(tallyd)
 target_link_libraries(tallyd PRIVATE tallymesh_node tallymesh_command_line spdlog::spdlog PkgConfig::systemd)
