@@ -76,6 +76,7 @@ set_tests_properties(sanitized_unit_gateway PROPERTIES COST 600) # the longest t
 if(TALLYMESH_SANITIZE MATCHES thread)
   add_library(tallymesh_caf_annotations OBJECT caf_annotations.cpp)
   tallymesh_target(tallymesh_caf_annotations)
+  set_target_properties(tallymesh_caf_annotations PROPERTIES UNITY_BUILD OFF) # CMake 4 links the name of the source, not of the unity file
   set_property(TARGET CAF::core APPEND PROPERTY INTERFACE_LINK_LIBRARIES
     tallymesh_caf_annotations $<TARGET_OBJECTS:tallymesh_caf_annotations>)
 
