@@ -604,8 +604,9 @@ result<bool, refusal> transaction::put(const table& to, given_row row, same_valu
 std::optional<change_place> transaction::identity_at(const held_row& found) const {
   if (found.row) return found.created;
   const auto [height, index] = found.last_change;
+  // A replay executes each operation alone, so the rest of its block is not in the overlay.
   if (height == 0 || height != over_.height() || index < first_change_
-      || departures_.contains(index))
+      || index >= over_.changes() || departures_.contains(index))
     return std::nullopt;
   return over_.change_at(index).created;
 }

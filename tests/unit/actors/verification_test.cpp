@@ -226,6 +226,16 @@ BOOST_AUTO_TEST_CASE(a_replayed_operation_sees_other_contracts_as_they_were_at_i
   BOOST_TEST(found.differing == 0u);
 }
 
+BOOST_AUTO_TEST_CASE(a_key_that_is_freed_and_taken_in_one_block_is_replayed) {
+  node_with_shop at;
+  at.execute({at.call("order", 1), at.call("cancel", 1), at.call("order", 1)});
+
+  const auto found = at.verify(shop(2));
+
+  BOOST_TEST(found.replayed == 3u);
+  BOOST_TEST(found.differing == 0u);
+}
+
 BOOST_AUTO_TEST_CASE(an_action_counts_as_replayed_only_if_a_successful_call_was_repeated) {
   node_with_shop at;
   at.execute({at.call("order", 1), at.call("ship", 2), at.call("cancel", 1, "guest")});
