@@ -301,6 +301,8 @@ if(DEFINED ENV{TALLYMESH_FULL_TESTS})
         --erasing --source ${source} --seed ${first} --count 100)
     endforeach()
   endforeach()
+  script_test(sync_erasure_spares_a_row_under_an_earlier_key ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/run $<TARGET_FILE_DIR:tallyd>
+    --seed 477 --source log --targets mariadb --writers 1 --troubles erasure_in_a_gap,erasure_in_a_wait,locked_row --eraser sync --exports none)
 endif()
 script_test(sync_judge /usr/bin/python3 -BEs ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/judge_test.py)
 test_size(kills 10 10 100)

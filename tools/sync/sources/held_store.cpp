@@ -423,6 +423,9 @@ result<row_trail> held_store::follow(erased_row& row, whereabouts where) {
     const bool is_later = stored.number("erased_at") >= row.height;
     if (stored["erased_key"] == any_row.to_text()) {
       const bool has_left_key = row.scope.is_earlier_key && where != whereabouts::here;
+      // After a gap, any row can be under a key that the erased one has left. It must stay
+      // until a person decides; the order for the last key waits for that.
+      if (has_left_key && key == chain_key) trail.where = whereabouts::elsewhere;
       if (has_left_key || (!is_later && key != chain_key)) continue;
       trail.state = std::max(trail.state, finding::lost);
     } else if (!found && (is_later || row.scope.identity.empty())) {
