@@ -76,7 +76,8 @@ set_tests_properties(sanitized_unit_gateway PROPERTIES COST 600) # the longest t
 if(TALLYMESH_SANITIZE MATCHES thread)
   add_library(tallymesh_caf_annotations OBJECT caf_annotations.cpp)
   tallymesh_target(tallymesh_caf_annotations)
-  set_target_properties(tallymesh_caf_annotations PROPERTIES UNITY_BUILD OFF) # CMake 4 links the name of the source, not of the unity file
+  # In a unity build, CMake 4 would link an object that it never compiles.
+  set_target_properties(tallymesh_caf_annotations PROPERTIES UNITY_BUILD OFF)
   set_property(TARGET CAF::core APPEND PROPERTY INTERFACE_LINK_LIBRARIES
     tallymesh_caf_annotations $<TARGET_OBJECTS:tallymesh_caf_annotations>)
 

@@ -38,7 +38,7 @@ set(after_next ${CMAKE_CURRENT_BINARY_DIR}/after_next)
 add_custom_command(OUTPUT after_next_release.cpp
   COMMAND sed "s/oldest_protocol = 1, .newest = 2/oldest_protocol = 2, .newest = 3/" messages/protocol/release.cpp > after_next_release.cpp
   DEPENDS ${CMAKE_CURRENT_BINARY_DIR}/messages/protocol/release.cpp VERBATIM)
-# Without the release of tallymesh_next, whose object mold would also take for an inline function in it.
+# It leaves out release.cpp of tallymesh_next. mold would take that object for its inline functions, and find this_release twice.
 add_library(tallymesh_after_next STATIC EXCLUDE_FROM_ALL after_next_release.cpp
   $<FILTER:$<TARGET_OBJECTS:tallymesh_next>,EXCLUDE,/release[.]cpp>)
 tallymesh_target(tallymesh_after_next)

@@ -29,7 +29,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND NOT CMAKE_CROSSCOMPILING)
       set(copy ${CMAKE_CURRENT_BINARY_DIR}/${library})
       execute_process(COMMAND ${CMAKE_STRIP} --strip-unneeded -o ${copy} ${found} COMMAND_ERROR_IS_FATAL ANY)
       install(FILES ${copy} DESTINATION lib/tallymesh)
-      # Otherwise CMake would reserve room with empty entries, and these mean the working directory.
+      # The build gets the same path. Otherwise CMake pads it with empty entries, which make the loader search the working directory.
       set_target_properties(${installed} PROPERTIES INSTALL_RPATH $ORIGIN BUILD_WITH_INSTALL_RPATH ON)
     endif()
   endforeach()
