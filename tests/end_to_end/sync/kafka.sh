@@ -1037,3 +1037,16 @@ lost_blocks_wait_for_a_person() {
   read_topic mesh.items
   out_satisfies 'map([.key, .op]) == [[1, "r"], [2, "r"], [1, "r"], [3, "r"], [2, null]]'
 }
+
+scenario a_standby_for_topics_waits_while_the_first_process_runs sqlite
+a_standby_for_topics_waits_while_the_first_process_runs() {
+  share_topic 1
+  start_running
+  cp sync.toml standby.toml
+  file=standby.toml on 2 run --once
+  err_has 'another process'
+  emit u 1 "$(named later)"
+  soon state_is '.state == "running" and .pending == 0'
+  stop
+  items_are '1|later'
+}

@@ -132,16 +132,3 @@ a_standby_with_its_own_state_takes_over_and_back() {
   once
   app_gives 'select id from items' 1 2
 }
-
-scenario a_standby_for_topics_waits_while_the_first_process_runs sqlite
-a_standby_for_topics_waits_while_the_first_process_runs() {
-  share_topic 1
-  start_running
-  cp sync.toml standby.toml
-  file=standby.toml on 2 run --once
-  err_has 'another process'
-  emit u 1 "$(named later)"
-  soon state_is '.state == "running" and .pending == 0'
-  stop
-  items_are '1|later'
-}
