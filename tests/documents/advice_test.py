@@ -17,10 +17,10 @@ NOTHING_TO_DO = """actor_down bootstrapping catching_up converting erasure_await
 # By source in tools/sync and advised command: a function of tests/end_to_end/sync.
 SYNC_TEXTS = {
     ("commands/file_target.cpp", "discard"): "lost_blocks_are_kept_aside",
-    ("commands/origin.cpp", "promote"): "a_promoted_copy_takes_the_place_of_the_original",
-    ("commands/origin.cpp", "run"): "a_database_is_set_up_before_it_is_promoted",
-    ("commands/process.cpp", "check"): "an_administrator_does_a_set_up_that_the_server_refuses",
-    ("commands/process.cpp", "discard"): "a_mirror_with_lost_rows_is_not_changed_unasked",
+    ("commands/process/origin.cpp", "promote"): "a_promoted_copy_takes_the_place_of_the_original",
+    ("commands/process/origin.cpp", "run"): "a_database_is_set_up_before_it_is_promoted",
+    ("commands/process/process.cpp", "check"): "an_administrator_does_a_set_up_that_the_server_refuses",
+    ("commands/process/process.cpp", "discard"): "a_mirror_with_lost_rows_is_not_changed_unasked",
     ("sources/log/slot.cpp", "promote"): "a_restored_log_waits_for_a_person",
     ("sources/stream_position.cpp", "remove"): "the_advice_ends_failed_preconditions_of_our_state",
     ("commands/trial.cpp", "check"): "an_administrator_does_a_set_up_that_the_server_refuses",
@@ -66,14 +66,14 @@ def findings():
 
 
 def sync_commands():
-    for effect in sorted(set(re.findall(r'\{"\w+",\s*"(?: [^"]*)?",\s*"([^"]+)"\}', code_of("tools/sync/commands/screens.cpp")))):
+    for effect in sorted(set(re.findall(r'\{"\w+",\s*"(?: [^"]*)?",\s*"([^"]+)"\}', code_of("tools/sync/commands/status/screens.cpp")))):
         tests = tests_with(rf"take_advice \d (?:'{re.escape(effect)}'|{re.escape(effect)}(?: |$))")
         yield "followed" if tests else "WRONG", effect, " ".join(tests) or "no test has `take_advice` with this comment"
 
 
 def sync_texts():
     folder = SOURCE / "tools/sync"
-    of_other_commands = ("commands/adoption.cpp", "commands/commands.cpp", "commands/common.cpp", "commands/screens.cpp")
+    of_other_commands = ("commands/adoption.cpp", "commands/commands.cpp", "commands/common.cpp", "commands/status/screens.cpp")
     found = {(str(path.relative_to(folder)), command) for path in folder.rglob("*.cpp")
              for command in re.findall(r"(?:(?:run|with) `|need: )tally sync (\w+)", code_of(path))}
     found = {(source, command) for source, command in found if source not in of_other_commands}

@@ -3,7 +3,7 @@
 // when it is stored and read again. Also copies for undo, and messages and positions of
 // PostgreSQL's log.
 #include "contracts/model/contract.hpp"
-#include "tools/sync/machines/log_position.hpp"
+#include "tools/sync/machines/streaming/log_position.hpp"
 #include "tools/sync/targets/tables/replica.hpp"
 
 using namespace tallymesh;

@@ -138,17 +138,17 @@ tallymesh_subprogram(sync SOURCES
   commands/adoption.cpp
   commands/commands.cpp
   commands/common.cpp
-  commands/console_entries.cpp
-  commands/own_account.cpp
   commands/file_target.cpp
-  commands/held_decisions.cpp
   commands/main.cpp
-  commands/origin.cpp
-  commands/process.cpp
-  commands/process_lock.cpp
-  commands/screens.cpp
-  commands/status.cpp
-  commands/supervision.cpp
+  commands/own_account.cpp
+  commands/process/console_entries.cpp
+  commands/process/origin.cpp
+  commands/process/process.cpp
+  commands/process/process_lock.cpp
+  commands/process/supervision.cpp
+  commands/status/held_decisions.cpp
+  commands/status/screens.cpp
+  commands/status/status.cpp
   commands/switch_over.cpp
   commands/topic_target.cpp
   commands/trial.cpp

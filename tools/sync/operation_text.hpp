@@ -2,7 +2,7 @@
 #pragma once
 
 #include "messages/api/operations.hpp"
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 
 namespace tallymesh::tally::sync {
 

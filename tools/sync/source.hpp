@@ -3,7 +3,7 @@
 #pragma once
 
 #include "tools/sync/erasure/erased_rows.hpp"
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 
 #include <functional>
 #include <thread>

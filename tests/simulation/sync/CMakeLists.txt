@@ -9,7 +9,7 @@ tallymesh_test(simulation_sync LABEL simulation SANITIZE SOURCES seeds_test.cpp
 
 set(machines ${CMAKE_SOURCE_DIR}/tools/sync/machines)
 set(mutated ${CMAKE_CURRENT_BINARY_DIR}/machines_mutated.cpp)
-file(GLOB sources ${machines}/*.cpp)
+file(GLOB_RECURSE sources ${machines}/*.cpp)
 add_custom_command(OUTPUT ${mutated}
   COMMAND ${CMAKE_COMMAND} -D MACHINES=${machines} -D TABLE=${CMAKE_CURRENT_SOURCE_DIR}/mutants.txt
     -D OUTPUT=${mutated} -P ${CMAKE_CURRENT_SOURCE_DIR}/mutate.cmake

@@ -3,9 +3,9 @@
 #pragma once
 
 #include "tests/simulation/sync/simulation.hpp"
-#include "tools/sync/machines/applier.hpp"
+#include "tools/sync/machines/applying/applier.hpp"
 #include "tools/sync/machines/guards.hpp"
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 
 #include <deque>
 #include <functional>

@@ -1,6 +1,6 @@
 # Writes OUTPUT: all sources of MACHINES in one file, with a switch for each mutant of TABLE.
 cmake_minimum_required(VERSION 3.25...4.4)
-file(GLOB sources RELATIVE ${MACHINES} ${MACHINES}/*.cpp)
+file(GLOB_RECURSE sources RELATIVE ${MACHINES} ${MACHINES}/*.cpp)
 foreach(source ${sources})
   file(READ ${MACHINES}/${source} text_${source})
 endforeach()

@@ -1,5 +1,5 @@
 // Where the log of PostgreSQL goes on, given the position on the chain.
-#include "tools/sync/machines/log_position.hpp"
+#include "tools/sync/machines/streaming/log_position.hpp"
 
 #include <boost/test/unit_test.hpp>
 

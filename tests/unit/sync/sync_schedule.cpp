@@ -1,7 +1,7 @@
 // The order in which entries of the outbox are sent.
 #define BOOST_TEST_MODULE unit_sync
-#include "tools/sync/machines/schedule.hpp"
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/schedule.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 
 #include <boost/test/unit_test.hpp>
 

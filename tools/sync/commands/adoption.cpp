@@ -6,7 +6,7 @@
 #include "tools/common/contract/differences.hpp"
 #include "tools/sync/adoption/generators.hpp"
 #include "tools/sync/adoption/next_version.hpp"
-#include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/status/screens.hpp"
 #include "tools/sync/copy_registration.hpp"
 #include "tools/sync/kafka/topic_samples.hpp"
 #include "tools/sync/planning/column_fit.hpp"

@@ -2,7 +2,7 @@
 
 #include "messages/base/ascii.hpp"
 #include "tools/cli/question.hpp"
-#include "tools/sync/commands/origin.hpp"
+#include "tools/sync/commands/process/origin.hpp"
 #include "tools/sync/sources/sources.hpp"
 
 namespace tallymesh::tally::sync {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "tools/sync/commands/common.hpp"
-#include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/status/screens.hpp"
 
 namespace tallymesh::tally::sync {
 

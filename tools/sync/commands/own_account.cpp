@@ -2,7 +2,7 @@
 
 #include "tools/client/declaration.hpp"
 #include "tools/common/operations.hpp"
-#include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/status/screens.hpp"
 #include "tools/sync/copy_registration.hpp"
 
 #include <algorithm>

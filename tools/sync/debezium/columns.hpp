@@ -3,7 +3,7 @@
 // its connectors. Pure; any thread.
 #pragma once
 
-#include "tools/sync/machines/logged_change.hpp"
+#include "tools/sync/machines/streaming/logged_change.hpp"
 #include "tools/sync/model/binding.hpp"
 
 namespace tallymesh::tally::sync::debezium {

@@ -3,7 +3,7 @@
 // the outbox or the streamer. Pure; one thread.
 #pragma once
 
-#include "tools/sync/machines/held_rows.hpp"
+#include "tools/sync/machines/streaming/held_rows.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -7,7 +7,7 @@
 // the number of rows before and after each transaction. One thread.
 #pragma once
 
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 #include "tools/sync/outbox/entries.hpp"
 
 namespace tallymesh::tally::sync {

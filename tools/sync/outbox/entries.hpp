@@ -2,7 +2,7 @@
 // contain anything. One thread.
 #pragma once
 
-#include "tools/sync/machines/applier.hpp"
+#include "tools/sync/machines/applying/applier.hpp"
 #include "tools/sync/operation_text.hpp"
 #include "tools/sync/survey.hpp"
 

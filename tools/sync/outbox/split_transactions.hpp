@@ -5,7 +5,7 @@
 #pragma once
 
 #include "tools/sync/local_database.hpp"
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 
 namespace tallymesh::tally::sync {
 

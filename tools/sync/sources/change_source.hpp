@@ -4,7 +4,7 @@
 // thread.
 #pragma once
 
-#include "tools/sync/machines/held_rows.hpp"
+#include "tools/sync/machines/streaming/held_rows.hpp"
 #include "tools/sync/source.hpp"
 #include "tools/sync/survey.hpp"
 

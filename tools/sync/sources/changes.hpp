@@ -1,7 +1,7 @@
 // Turns the rows of a log and of snapshots into changes for the streamer. Pure; any thread.
 #pragma once
 
-#include "tools/sync/machines/held_rows.hpp"
+#include "tools/sync/machines/streaming/held_rows.hpp"
 #include "tools/sync/planning/plan.hpp"
 
 namespace tallymesh::tally::sync {

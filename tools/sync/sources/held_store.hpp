@@ -5,7 +5,7 @@
 #pragma once
 
 #include "tools/sync/erasure/erased_rows.hpp"
-#include "tools/sync/machines/held_rows.hpp"
+#include "tools/sync/machines/streaming/held_rows.hpp"
 #include "tools/sync/survey.hpp"
 
 namespace tallymesh::tally::sync {

@@ -3,7 +3,7 @@
 // Errors: unavailable. One thread.
 #pragma once
 
-#include "tools/sync/machines/logged_change.hpp"
+#include "tools/sync/machines/streaming/logged_change.hpp"
 
 #include <cstdio>
 #include <filesystem>

@@ -4,7 +4,7 @@
 // one that waits for the receipts.
 #pragma once
 
-#include "tools/sync/machines/streamer.hpp"
+#include "tools/sync/machines/streaming/streamer.hpp"
 #include "tools/sync/sources/change_source.hpp"
 #include "tools/sync/sources/held_store.hpp"
 #include "tools/sync/sources/spool.hpp"

@@ -1,4 +1,4 @@
--- What is done with tally_held, the rows of the transactions that wait in a log (L4). machines/held_rows.hpp explains the
+-- What is done with tally_held, the rows of the transactions that wait in a log (L4). machines/streaming/held_rows.hpp explains the
 -- columns. An operation changes the table in two steps: before it is sent, rows get the stage 'added' or 'removed'; once it
 -- is done, they are 'kept' or gone.
 

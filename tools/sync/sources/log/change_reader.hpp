@@ -1,7 +1,7 @@
 // Turns the messages of pgoutput into changes for the streamer. Pure; one thread.
 #pragma once
 
-#include "tools/sync/machines/pgoutput.hpp"
+#include "tools/sync/machines/streaming/pgoutput.hpp"
 #include "tools/sync/sources/changes.hpp"
 
 namespace tallymesh::tally::sync {

@@ -2,7 +2,7 @@
 // the database and the gateway. One thread.
 #pragma once
 
-#include "tools/sync/machines/log_position.hpp"
+#include "tools/sync/machines/streaming/log_position.hpp"
 #include "tools/sync/survey.hpp"
 #include "tools/tables/database/replication.hpp"
 

@@ -206,7 +206,7 @@ result<void> sender_driver::check_definitions(std::span<const outbox_row> rows) 
   return {};
 }
 
-/// End marks come first, because partners wait for them. See machines/sender.hpp for the rest.
+/// End marks come first, because partners wait for them. See the sender for the rest.
 result<void> sender_driver::read_turn(sending::window_read& window,
                                       const sending::read_window& request) {
   split_.reset();

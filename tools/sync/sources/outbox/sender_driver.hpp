@@ -2,7 +2,7 @@
 // interrupted anywhere. Only the holder of the database's lock may use it. One thread.
 #pragma once
 
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 #include "tools/sync/outbox/dependents.hpp"
 #include "tools/sync/outbox/split_transactions.hpp"
 #include "tools/sync/sources/outbox/truncate_watch.hpp"

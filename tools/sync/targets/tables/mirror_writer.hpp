@@ -1,7 +1,7 @@
 // Writes mirrors and tally_history, within a transaction. One thread.
 #pragma once
 
-#include "tools/sync/machines/applier.hpp"
+#include "tools/sync/machines/applying/applier.hpp"
 #include "tools/sync/survey.hpp"
 #include "tools/sync/target.hpp"
 #include "tools/sync/targets/tables/replica.hpp"

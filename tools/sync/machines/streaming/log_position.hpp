@@ -2,7 +2,7 @@
 // (L1 to L3 in RULES.md). Pure; any thread.
 #pragma once
 
-#include "tools/sync/machines/pgoutput.hpp"
+#include "tools/sync/machines/streaming/pgoutput.hpp"
 
 #include <map>
 #include <optional>

@@ -1,4 +1,4 @@
-#include "tools/sync/commands/held_decisions.hpp"
+#include "tools/sync/commands/status/held_decisions.hpp"
 
 #include "tools/sync/sources/held_store.hpp"
 

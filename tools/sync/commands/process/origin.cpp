@@ -1,7 +1,7 @@
-#include "tools/sync/commands/origin.hpp"
+#include "tools/sync/commands/process/origin.hpp"
 
-#include "tools/sync/commands/status.hpp"
-#include "tools/sync/commands/supervision.hpp"
+#include "tools/sync/commands/process/supervision.hpp"
+#include "tools/sync/commands/status/status.hpp"
 
 #include <thread>
 

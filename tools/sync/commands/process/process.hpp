@@ -2,7 +2,7 @@
 // blocks and compare tables. After an error all start again from what the database has stored.
 #pragma once
 
-#include "tools/sync/commands/status.hpp"
+#include "tools/sync/commands/status/status.hpp"
 
 namespace tallymesh::tally::sync {
 

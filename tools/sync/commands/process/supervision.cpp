@@ -1,8 +1,8 @@
-#include "tools/sync/commands/supervision.hpp"
+#include "tools/sync/commands/process/supervision.hpp"
 
 #include "messages/base/ascii.hpp"
 #include "messages/base/clock.hpp"
-#include "tools/sync/commands/status.hpp"
+#include "tools/sync/commands/status/status.hpp"
 #include "tools/sync/statement_watch.hpp"
 
 #include <atomic>

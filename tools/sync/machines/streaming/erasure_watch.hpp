@@ -4,7 +4,7 @@
 // a person. Pure; one thread.
 #pragma once
 
-#include "tools/sync/machines/logged_change.hpp"
+#include "tools/sync/machines/streaming/logged_change.hpp"
 
 #include <functional>
 

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "tools/sync/machines/holds.hpp"
-#include "tools/sync/machines/logged_change.hpp"
+#include "tools/sync/machines/streaming/logged_change.hpp"
 
 #include <functional>
 #include <span>

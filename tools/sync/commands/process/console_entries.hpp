@@ -2,7 +2,7 @@
 // there. `tally sync run` owns it. One thread.
 #pragma once
 
-#include "tools/sync/commands/status.hpp"
+#include "tools/sync/commands/status/status.hpp"
 
 namespace tallymesh::tally::sync {
 

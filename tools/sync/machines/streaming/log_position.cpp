@@ -1,4 +1,4 @@
-#include "tools/sync/machines/log_position.hpp"
+#include "tools/sync/machines/streaming/log_position.hpp"
 
 #include <sstream>
 

@@ -1,4 +1,4 @@
-#include "tools/sync/machines/batch_order.hpp"
+#include "tools/sync/machines/applying/batch_order.hpp"
 
 #include "messages/base/digest.hpp"
 

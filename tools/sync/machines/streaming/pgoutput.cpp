@@ -1,4 +1,4 @@
-#include "tools/sync/machines/pgoutput.hpp"
+#include "tools/sync/machines/streaming/pgoutput.hpp"
 
 #include <charconv>
 #include <cstdio>

@@ -1,8 +1,8 @@
-#include "tools/sync/commands/status.hpp"
+#include "tools/sync/commands/status/status.hpp"
 
 #include "messages/base/clock.hpp"
-#include "tools/sync/commands/held_decisions.hpp"
-#include "tools/sync/commands/supervision.hpp"
+#include "tools/sync/commands/process/supervision.hpp"
+#include "tools/sync/commands/status/held_decisions.hpp"
 #include "tools/sync/feed.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/planning/created_tables.hpp"

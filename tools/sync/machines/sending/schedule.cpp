@@ -1,4 +1,4 @@
-#include "tools/sync/machines/schedule.hpp"
+#include "tools/sync/machines/sending/schedule.hpp"
 
 #include <algorithm>
 #include <unordered_map>

@@ -9,7 +9,7 @@
 // released at once, with the values that its rows have at the height of that batch.
 #pragma once
 
-#include "tools/sync/machines/batch_order.hpp"
+#include "tools/sync/machines/applying/batch_order.hpp"
 #include "tools/sync/machines/brake.hpp"
 #include "tools/sync/machines/entry.hpp"
 #include "tools/sync/machines/inbox.hpp"

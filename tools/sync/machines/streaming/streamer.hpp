@@ -6,9 +6,9 @@
 #pragma once
 
 #include "tools/sync/machines/brake.hpp"
-#include "tools/sync/machines/erasure_watch.hpp"
-#include "tools/sync/machines/held_rows.hpp"
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
+#include "tools/sync/machines/streaming/erasure_watch.hpp"
+#include "tools/sync/machines/streaming/held_rows.hpp"
 
 #include <deque>
 

@@ -1,4 +1,4 @@
-#include "tools/sync/commands/screens.hpp"
+#include "tools/sync/commands/status/screens.hpp"
 
 #include "contracts/rows/digests.hpp"
 #include <iostream>

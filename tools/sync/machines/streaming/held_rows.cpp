@@ -1,4 +1,4 @@
-#include "tools/sync/machines/held_rows.hpp"
+#include "tools/sync/machines/streaming/held_rows.hpp"
 
 #include "messages/base/digest.hpp"
 #include "messages/encoding/encoding.hpp"

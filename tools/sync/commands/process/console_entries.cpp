@@ -1,8 +1,8 @@
-#include "tools/sync/commands/console_entries.hpp"
+#include "tools/sync/commands/process/console_entries.hpp"
 
 #include "contracts/rows/digests.hpp"
 #include "tools/client/declaration.hpp"
-#include "tools/sync/commands/held_decisions.hpp"
+#include "tools/sync/commands/status/held_decisions.hpp"
 
 namespace tallymesh::tally::sync {
 

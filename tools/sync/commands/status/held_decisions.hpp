@@ -3,7 +3,7 @@
 // tables. One thread.
 #pragma once
 
-#include "tools/sync/commands/status.hpp"
+#include "tools/sync/commands/status/status.hpp"
 
 namespace tallymesh::tally::sync {
 

@@ -1,6 +1,6 @@
-#include "tools/sync/commands/process_lock.hpp"
+#include "tools/sync/commands/process/process_lock.hpp"
 
-#include "tools/sync/commands/supervision.hpp"
+#include "tools/sync/commands/process/supervision.hpp"
 
 #include <fcntl.h>
 #include <sys/file.h>

@@ -14,7 +14,7 @@
 
 #include "tools/sync/machines/brake.hpp"
 #include "tools/sync/machines/inbox.hpp"
-#include "tools/sync/machines/schedule.hpp"
+#include "tools/sync/machines/sending/schedule.hpp"
 
 #include <span>
 #include <variant>

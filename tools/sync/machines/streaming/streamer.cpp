@@ -1,4 +1,4 @@
-#include "tools/sync/machines/streamer.hpp"
+#include "tools/sync/machines/streaming/streamer.hpp"
 
 #include "messages/base/digest.hpp"
 

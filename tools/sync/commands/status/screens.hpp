@@ -1,7 +1,7 @@
 // What the commands of `tally sync` print, for people or as JSON. Main thread.
 #pragma once
 
-#include "tools/sync/commands/status.hpp"
+#include "tools/sync/commands/status/status.hpp"
 #include "tools/sync/targets/tables/undo.hpp"
 #include "tools/sync/verification/repair.hpp"
 

@@ -1,4 +1,4 @@
-#include "tools/sync/machines/applier.hpp"
+#include "tools/sync/machines/applying/applier.hpp"
 
 #include "messages/base/digest.hpp"
 #include "messages/encoding/encoding.hpp"

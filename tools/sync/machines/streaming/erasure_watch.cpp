@@ -1,4 +1,4 @@
-#include "tools/sync/machines/erasure_watch.hpp"
+#include "tools/sync/machines/streaming/erasure_watch.hpp"
 
 namespace tallymesh::tally::sync::streaming {
 

@@ -1,4 +1,4 @@
-#include "tools/sync/machines/sender.hpp"
+#include "tools/sync/machines/sending/sender.hpp"
 
 #include <algorithm>
 
