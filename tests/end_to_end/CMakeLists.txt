@@ -303,6 +303,8 @@ if(DEFINED ENV{TALLYMESH_FULL_TESTS})
   endforeach()
   script_test(sync_erasure_spares_a_row_under_an_earlier_key ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/run $<TARGET_FILE_DIR:tallyd>
     --seed 477 --source log --targets mariadb --writers 1 --troubles erasure_in_a_gap,erasure_in_a_wait,locked_row --eraser sync --exports none)
+  script_test(sync_repair_follows_an_erasure ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/run $<TARGET_FILE_DIR:tallyd>
+    --seed 609 --source log --targets sqlite,sqlite-mirror --writers 1 --troubles erasure_in_a_gap,erasure_in_a_wait --eraser sync --exports topics)
 endif()
 script_test(sync_judge /usr/bin/python3 -BEs ${CMAKE_CURRENT_SOURCE_DIR}/sync/checker/judge_test.py)
 test_size(kills 10 10 100)

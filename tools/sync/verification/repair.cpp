@@ -92,6 +92,27 @@ result<void> add_rows_without_key(repair& out, const comparison& compared,
       });
 }
 
+/// R4.9: unless an open order has found its row, any local row that differs can be that one
+/// under another key. The process examines its orders only every few seconds, so a person must
+/// not be told to delete a row for one that has no problem.
+result<void> check_no_erased_row_is_sent(std::span<const erased_row> open,
+                                         const table_binding& binding) {
+  const auto lacks_row = [](const erased_row& order) {
+    return order.stage != erasure_stage::present;
+  };
+  if (std::ranges::none_of(open, lacks_row)) return {};
+  const bool needs_person = std::ranges::any_of(open, [&](const erased_row& order) {
+    return lacks_row(order) && !order.problem.empty();
+  });
+  return make_error(errc::conflict,
+                    "an erasure is open in " + binding.settings.local
+                        + ", and its row can be among those that differ; "
+                        + (needs_person
+                               ? "delete that row and let `tally sync run` confirm it, "
+                                 "or give that up with `verify --accept`"
+                               : "let `tally sync run` finish it, and try again"));
+}
+
 } // namespace
 
 repairing::inbox_state inbox_state_in(const text_row& row) {
@@ -116,16 +137,8 @@ result<repair> plan_repair(const comparison& compared, side source,
                                          : std::vector<erased_row>());
   for (const auto& found : compared.differences) {
     if (!takes_all && !selected.contains(found.key)) continue;
-    // R4.9: it can be the erased row under another key.
-    if (found.type != difference::kind::only_chain
-        && std::ranges::any_of(erasures, [](const erased_row& row) {
-             return row.stage != erasure_stage::present;
-           }))
-      return make_error(
-          errc::conflict,
-          "an erasure is open in " + binding.settings.local
-              + ", and its row can be among those that differ; delete that row and let `tally "
-                "sync run` confirm it, or give that up with `verify --accept`");
+    if (found.type != difference::kind::only_chain)
+      TALLYMESH_CHECK(check_no_erased_row_is_sent(erasures, binding));
     const bool is_logged = binding.is_logged(found.key); // L9
     const bool needs_snapshot = binding.rules.is_keyless || found.key.empty();
     if (is_logged && source == side::local && (!needs_snapshot || has_snapshots(planned))) {

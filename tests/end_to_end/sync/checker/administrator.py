@@ -95,7 +95,7 @@ class Administrator:
         self._tell_history(site, words)
         if has_erased_row and (words[0] == 'discard' or '--overwrite' in words):
             self.scenario.erasures.has_decided = True
-        result = site.sync(*words, *['--yes'] * ('--yes' not in words), must_succeed=False)
+        result = self._run(site, words)
         self.scenario.note(f'tally sync {" ".join(words)}: exit {result.returncode}, {result.stdout.strip().splitlines()[-1:]}')
         if result.returncode == 64:
             raise Violation(Violation.EQUAL, f'`status` advises a command line that is invalid: {result.stdout}')
@@ -108,6 +108,19 @@ class Administrator:
         if words[0] == 'discard':  # it can have taken back a repair whose deletes had paused
             self._forget_tries(lambda tried: site.file in tried and '--repair-from' in tried)
         return True
+
+    def _run(self, site, words):
+        """Runs the command again for as long as it asks for that."""
+        result = None
+
+        def is_final():
+            nonlocal result
+            result = site.sync(*words, *['--yes'] * ('--yes' not in words), must_succeed=False)
+            return 'finish it, and try again' not in result.stdout
+
+        if not self.scenario.wait_until(is_final):
+            raise Violation(Violation.BOUNDED, f'an erasure that needs no person does not end at {site.name}: {result.stdout}')
+        return result
 
     def _forget_tries(self, is_meant):
         for advice in [advice for advice in self.tries if is_meant(advice[1])]:
