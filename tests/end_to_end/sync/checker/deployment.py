@@ -181,6 +181,7 @@ class Reader(threading.Thread):
         self.database, self.judge, self.lock = site.database, Judge(history, site.name), lock
         self.query = ' union all '.join(f"select '{table}', id, amount, note, parent from {table}" for table in tables)
         self.failure, self.snapshots = None, 0
+        self.read_at_s = 0  # when the last judged snapshot began, by time.monotonic
         self.turn = threading.Lock()  # held from a snapshot to its judgement
         self._is_stopping = threading.Event()
 
@@ -214,11 +215,12 @@ class Reader(threading.Thread):
         while not self._is_stopping.wait(pause_s):
             began_s = time.thread_time()
             with self.turn:
+                read_at_s = time.monotonic()
                 snapshot = session(statement)
                 if snapshot != previous:
                     with self.lock:
                         self.judge.check(snapshot)
-            previous = snapshot
+            previous, self.read_at_s = snapshot, read_at_s
             self.snapshots += 1
             pause_s = 0.01 + 8 * (time.thread_time() - began_s)  # leaves the processor to the programs under test
 

@@ -450,13 +450,15 @@ def steady_writes(scenario):
         unseen += [(time.monotonic(), application.book()) for application in scenario.applications]
         time.sleep(0.02)  # sets the rate
         scenario.check_background()
+        # A reader of large tables pauses for seconds, so a site's lag is taken at the time of its snapshot.
+        read_at_s = {site.name: site.reader.read_at_s for site in scenario.sites}
         unseen = [(committed_s, transaction) for committed_s, transaction in unseen if scenario.lacking(transaction)]
-        now_s = time.monotonic()
-        lag_s = now_s - unseen[0][0] if unseen else 0
-        if now_s - began_s > 3 * MAX_STEADY_LAG_S and lag_s < MAX_STEADY_LAG_S:
+        lag_s, name = max(((read_at_s[name] - committed_s, name) for committed_s, transaction in unseen for name in scenario.lacking(transaction)),
+                          default=(0, None))
+        if min(read_at_s.values()) - began_s > 3 * MAX_STEADY_LAG_S and lag_s < MAX_STEADY_LAG_S:
             return
-        if now_s - began_s > scenario.options.patience:
-            raise Violation(Violation.PROGRESS, f'under steady writes the lag has grown to {lag_s:.1f} s, at {scenario.lacking(unseen[0][1])}')
+        if time.monotonic() - began_s > scenario.options.patience:
+            raise Violation(Violation.PROGRESS, f'under steady writes the lag has grown to {lag_s:.1f} s, at {name}')
 
 
 @trouble('huge', stage=MEASURES, weight=0.1)
