@@ -208,8 +208,20 @@ a_repeated_insert_and_delete_bring_no_erased_values_back() {
   once
   expect 0 "$tally" erase shop.items 2 --reason asked
   changes
-  once_any
+  once 1
   chain_gives "select count(*) from history(shop.items) where name = 'erased'" 0
+}
+
+scenario repeats_that_lead_a_row_back_are_reported sqlite
+repeats_that_lead_a_row_back_are_reported() {
+  share_topic 1
+  changes() { commit_ms=100 emit u 1 "$(named open)" && commit_ms=100 emit u 1 "$(named closed)"; }
+  changes
+  once
+  changes # the other server has them further back in its log
+  once 1
+  out_satisfies '.unverified.items | contains("gtid_mode=ON")'
+  items_are '1|closed'
 }
 
 # erase_and_fail_over GTID GTID

@@ -599,7 +599,8 @@ BOOST_FIXTURE_TEST_CASE(a_transaction_goes_on_only_while_the_digests_cover_it, o
 }
 
 struct without_gtids : one_partition {
-  std::uint64_t place = 0, written_ms = 1;
+  std::uint64_t place = 0;
+  global_id gtid{};
 
   /// At the next place. The row has one value; 0 stands for no row, and the key 0 for none.
   novelty write(std::uint64_t second, std::int64_t key, std::int64_t before, std::int64_t after,
@@ -612,12 +613,12 @@ struct without_gtids : one_partition {
         table_description{database_family::mysql, {}, {}, {}});
     if (key == 0) content.key.clear();
     if (after != 0) content.after = {{"value", after}};
-    if (before != 0) content.before_digest = short_digest(value_map{{"value", before}});
+    content.position.gtid = gtid;
     content.position.time_ms = 1000 * second;
     content.can_share_position = true;
     content.position.order = transaction.empty() ? 0 : place;
     content.transaction = std::move(transaction);
-    return add(written_ms, content);
+    return add(1, content);
   }
 };
 
@@ -636,13 +637,25 @@ BOOST_FIXTURE_TEST_CASE(without_gtids_a_repeat_from_another_server_is_not_new, w
   BOOST_TEST((write(4, 4, 0, 5) == novelty::doubtful));
 }
 
-BOOST_FIXTURE_TEST_CASE(without_gtids_a_circle_after_a_pause_is_in_doubt, without_gtids) {
-  for (const auto expected : {novelty::fresh, novelty::doubtful}) {
+BOOST_FIXTURE_TEST_CASE(without_gtids_changes_that_lead_a_row_back_are_in_doubt,
+                        without_gtids) {
+  for (const auto expected : {novelty::fresh, novelty::doubtful}) { // on two servers
     BOOST_TEST((write(1, 1, 5, 6) == expected));
     BOOST_TEST((write(1, 1, 6, 5) == expected));
-    written_ms += 10'000; // the connector moves to another server
   }
   BOOST_TEST((write(2, 1, 5, 6) == novelty::fresh));
+}
+
+BOOST_FIXTURE_TEST_CASE(a_connector_that_resumes_without_its_gtid_hides_no_repeat,
+                        without_gtids) {
+  gtid = {7, 1};
+  BOOST_TEST((write(1, 1, 0, 5) == novelty::fresh));
+  gtid = {};
+  BOOST_TEST((write(1, 2, 0, 5) == novelty::fresh)); // the rest of that transaction
+  gtid = {7, 2};
+  BOOST_TEST((write(1, 3, 0, 5) == novelty::fresh));
+  gtid = {};
+  BOOST_TEST((write(1, 3, 0, 5) == novelty::doubtful)); // on another server
 }
 
 BOOST_FIXTURE_TEST_CASE(without_gtids_a_slow_statement_hides_no_repeat, without_gtids) {
@@ -666,11 +679,8 @@ BOOST_FIXTURE_TEST_CASE(without_gtids_each_change_at_one_place_is_judged, withou
 }
 
 BOOST_FIXTURE_TEST_CASE(without_gtids_ordinary_work_raises_no_doubt, without_gtids) {
-  for (int round = 0; round < 3; ++round) {
-    const auto expected = round == 0 ? novelty::fresh : novelty::circular;
-    for (const auto& [before, after] : {std::pair(0, 5), {5, 6}, {6, 5}, {5, 0}})
-      BOOST_TEST((write(1, 1, before, after) == expected));
-  }
+  for (const auto& [before, after] : {std::pair(0, 5), {5, 6}, {6, 5}, {5, 0}})
+    BOOST_TEST((write(1, 1, before, after) == novelty::fresh));
   for (std::int64_t key = 2; key < 2000; ++key) { // every other one commits a second late
     BOOST_TEST_REQUIRE((write(3 + key / 25 - key % 2, key, 0, 5) == novelty::fresh));
     if (key % 333 != 0) continue;

@@ -294,13 +294,8 @@ void decoder::find_old_key(event& out) const {
 /// has not.
 void decoder::read_old_row(event& out) const {
   const auto* before = member(value_.payload, "before");
-  if (before == nullptr || !before->is_object()) return;
-  if (table_->family == database_family::mysql) {
-    if (out.position.gtid.source == 0)
-      out.before_digest =
-          short_digest(value_.row_at("/before", table_->columns, placeholders_));
+  if (before == nullptr || !before->is_object() || table_->family == database_family::mysql)
     return;
-  }
   out.before = value_.row_at("/before", table_->columns, placeholders_);
   const auto is_real = [&](const json::value& column) {
     const auto name = text_at(column, "field");

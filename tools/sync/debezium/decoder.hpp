@@ -68,8 +68,6 @@ struct event {
   value_map old_key{};          ///< if the key has changed
   value_map before{};           ///< R6.5: only if the database can defer keys
   bool is_before_whole = false; ///< else the producer may have made up all but its key
-  /// K2: the digest of the old row, only from MySQL without a GTID; otherwise 0.
-  std::uint64_t before_digest = 0;
   std::vector<std::string> key_order{};
   bool changes_key = false; ///< the delete of the old key, or the create of the new one
   /// Then: the payload of its key, and that of the other half if its header can be read.
@@ -83,8 +81,6 @@ struct event {
   std::map<std::string, std::uint64_t> counts{}; ///< of an end: its events, by collection
   std::string problem{};                         ///< why it is unreadable, with the remedy
   bool is_ours = false;                          ///< it has come from a chain
-
-  bool is_circular = false; ///< the merger sets it; see novelty
 
   bool is_in_log() const { return type < kind::read; }
   bool has_row() const { return type <= kind::update || type == kind::read; }

@@ -162,7 +162,6 @@ void merger::add_marker(partition_state& partition, const record& received,
 void merger::add_change(partition_state& partition, const record& received, event change) {
   const auto last = partition.read.last_change;
   const auto found = partition.repeats.judge(partition.read, received, change);
-  change.is_circular = found == novelty::circular;
   if (found == novelty::fresh_in_other_log) report_other_log(partition, last);
   count_event(change, received.written_ms);
   if (found < novelty::repeat)

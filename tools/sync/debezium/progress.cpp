@@ -47,13 +47,7 @@ bool is_after(const source_position& position, const source_position& last) {
   return position.row > last.row || position.order > last.order;
 }
 
-bool resumes_without_gtid(const source_position& position, const source_position& last) {
-  return position.gtid.source == 0 && last.gtid.source != 0 && position.major == last.major
-         && position.time_ms <= last.time_ms;
-}
-
 void advance(source_position& last, source_position position) {
-  if (resumes_without_gtid(position, last)) position.gtid = last.gtid;
   position.time_ms = std::max(position.time_ms, last.time_ms);
   if (position.gtid.source == last.gtid.source)
     position.gtid.number = std::max(position.gtid.number, last.gtid.number);

@@ -13,8 +13,6 @@ inline constexpr std::uint64_t window_ms = 5'000;
 std::strong_ordering compare_places(const source_position& left, const source_position& right);
 /// After a fail-over, the log can begin again; then only the time shows it.
 bool is_after(const source_position& position, const source_position& last);
-/// If MySQL's connector starts again within a transaction, it has not read the GTID.
-bool resumes_without_gtid(const source_position& position, const source_position& last);
 /// Keeps the highest time and GTID, and within one place the highest row and order.
 void advance(source_position& last, source_position position);
 

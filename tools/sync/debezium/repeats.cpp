@@ -44,9 +44,9 @@ repeat_filter::digests repeat_filter::digests_of(const record& received, const e
   const auto& position = content.position;
   // PostgreSQL's connector can name another last commit when it repeats a change.
   const bool has_file = is_of_mysql(content);
-  digests hashes{short_digest(content.key), short_digest(content.after)};
-  const auto effect =
-      combined({static_cast<std::uint64_t>(content.type), hashes.key, hashes.row});
+  digests hashes{short_digest(content.key)};
+  const auto effect = combined(
+      {static_cast<std::uint64_t>(content.type), hashes.key, short_digest(content.after)});
   const auto time = content.is_in_log() ? position.second() : position.time_ms;
   hashes.change = combined({position.log, has_file ? position.major : 0, position.minor,
                             position.row, time, effect});
@@ -55,8 +55,7 @@ repeat_filter::digests repeat_filter::digests_of(const record& received, const e
     hashes.instance = combined({hashes.change, number});
   if (position.gtid.source != 0)
     hashes.global = combined({position.gtid.source, position.gtid.number, effect});
-  else if (has_file && content.is_in_log())
-    hashes.effect = combined({time, effect});
+  if (has_file && content.is_in_log()) hashes.effect = combined({time, effect});
   return hashes;
 }
 
@@ -66,7 +65,7 @@ void repeat_filter::remember(const partition_progress& read, const record& recei
   seen_.insert(hashes.change);
   if (hashes.instance != 0) seen_.insert(hashes.instance);
   if (hashes.global != 0) seen_.insert(hashes.global);
-  latest_[hashes.key] = hashes;
+  latest_[hashes.key] = hashes.change;
 }
 
 /// It prefers the start of a place and of a GTID, or a new time for rows without these, because
@@ -165,7 +164,7 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
     forget_if_full(read, received, content);
     const auto hashes = digests_of(received, content);
     const auto last_second = read.last_change.second();
-    found = content.is_in_log()                ? judge_change(read, received, content, hashes)
+    found = content.is_in_log()                ? judge_change(read, content, hashes)
             : content.type == event_kind::read ? judge_row(read, received, content, hashes)
             : content.key.empty()              ? novelty::no_change
                                                : judge_tombstone(read, received, hashes);
@@ -197,22 +196,22 @@ novelty repeat_filter::judge(partition_progress& read, const record& received,
   return found;
 }
 
-/// `fresh` means only that no fail-over stands against it.
-novelty repeat_filter::rule_out_other_server(const partition_progress& read,
-                                             const record& received, const event& change,
+/// Whether a change of MySQL, which its place makes look new, could be a repeat from the log of
+/// another server. Even with GTIDs switched on, a change can lack one: a connector that starts
+/// again within a transaction has not read it.
+bool repeat_filter::can_be_from_other_server(const source_position& last, const event& change,
                                              const digests& hashes) {
-  const auto &position = change.position, &last = read.last_change;
+  const auto& position = change.position;
   const auto places = compare_places(position, last);
   if (position.gtid.source != 0 && last.gtid.source != 0)
-    return places <= 0 || is_new_by_gtid(last, position, hashes) ? novelty::fresh
-                                                                 : novelty::doubtful;
-  if (hashes.effect == 0) return novelty::fresh;
-  // It could also be from before the server had GTIDs. The repeat of `last` would then follow.
-  if (resumes_without_gtid(position, last)) return novelty::circular;
-  // All changes of a compressed transaction have one place.
+    return places > 0 && !is_new_by_gtid(last, position, hashes);
+  // All changes of a compressed transaction have one place, so one proof covers them.
   const bool needs_proof =
       places > 0 || (places == 0 && !is_place_new_ && !seen_.contains(hashes.change));
-  return needs_proof ? judge_without_gtid(read, received, change, hashes) : novelty::fresh;
+  if (hashes.effect == 0 || !needs_proof) return false;
+  is_place_new_ = is_new_by_effect(last, change, hashes);
+  if (is_place_new_) new_transaction_ = change.transaction;
+  return !is_place_new_;
 }
 
 /// For a change at a higher place than `last`, if both have a GTID.
@@ -232,47 +231,28 @@ bool repeat_filter::is_new_by_gtid(const source_position& last, const source_pos
 /// than all others, or the digests cover its second and lack it; and then the rest of its
 /// transaction is new too.
 ///
-/// Applications often switch a row back and forth within a second, or replace it twice. So a
-/// change of the last second also passes, unless it contradicts the last change of its key, or
-/// the connector has paused before it. A connector that keeps running writes the changes of one
-/// second within about a second, whereas one that moves to another server must start again.
-novelty repeat_filter::judge_without_gtid(const partition_progress& read,
-                                          const record& received, const event& change,
-                                          const digests& hashes) {
-  const auto second = change.position.second(), last_second = read.last_change.second();
+/// An application that gives a row the same values twice in a second writes exactly the events
+/// that a fail-over would repeat. Nothing tells the two apart, so these are in doubt too.
+bool repeat_filter::is_new_by_effect(const source_position& last, const event& change,
+                                     const digests& hashes) const {
+  const auto second = change.position.second();
   const bool continues = !change.transaction.empty() && change.transaction == new_transaction_
-                         && change.position.order > read.last_change.order;
-  is_place_new_ = second > last_second || continues || effects_.lacks(hashes.effect, second);
-  if (is_place_new_) {
-    new_transaction_ = change.transaction;
-    return novelty::fresh;
-  }
-  const auto latest = latest_.find(hashes.key);
-  const auto old_row =
-      change.type == event_kind::create ? short_digest(value_map()) : change.before_digest;
-  const bool contradicts =
-      old_row != 0 && latest != latest_.end() && latest->second.row != old_row;
-  constexpr std::uint64_t min_restart_ms = 2000;
-  const bool follows_pause = received.written_ms >= read.written_ms + min_restart_ms;
-  return change.key.empty() || second < last_second || contradicts || follows_pause
-                 || read.is_rewound
-             ? novelty::doubtful
-             : novelty::circular;
+                         && change.position.order > last.order;
+  return second > last.second() || continues || effects_.lacks(hashes.effect, second);
 }
 
-novelty repeat_filter::judge_change(partition_progress& read, const record& received,
-                                    const event& change, const digests& hashes) {
+novelty repeat_filter::judge_change(partition_progress& read, const event& change,
+                                    const digests& hashes) {
   const auto& position = change.position;
   auto& last = read.last_change;
   const auto places = compare_places(position, last);
   const bool is_later = position.time_ms > last.time_ms;
   const bool is_comparable = is_in_last_log(read, position);
-  const auto fresh = rule_out_other_server(read, received, change, hashes);
-  if (fresh == novelty::doubtful) return fresh;
+  if (can_be_from_other_server(last, change, hashes)) return novelty::doubtful;
   const bool is_next = places > 0 || is_later || is_next_in_place(position, last);
   if (is_comparable && places >= 0 && is_next) {
     advance(last, position);
-    return fresh;
+    return novelty::fresh;
   }
   if (is_later) {
     read.log_since_ms = last.time_ms + 1;
@@ -290,11 +270,11 @@ novelty repeat_filter::judge_change(partition_progress& read, const record& rece
     const auto latest = latest_.find(hashes.key);
     const bool is_same = !change.can_share_position || seen_.contains(hashes.instance)
                          || (!change.key.empty() && latest != latest_.end()
-                             && latest->second.change == hashes.change);
+                             && latest->second == hashes.change);
     return is_same ? novelty::repeat : novelty::doubtful;
   }
   const bool has_never_been_here = is_comparable && compare_places(position, floor_) > 0;
-  return has_never_been_here ? fresh : novelty::doubtful;
+  return has_never_been_here ? novelty::fresh : novelty::doubtful;
 }
 
 /// A connector never resumes a snapshot, but takes a new one. So only a batch that is written

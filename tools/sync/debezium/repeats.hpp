@@ -26,7 +26,6 @@ namespace tallymesh::tally::sync::debezium {
 enum class novelty {
   fresh,
   fresh_in_other_log, ///< changes before it may be missing, or may be gone from the database
-  circular, ///< it passes as new, but could be a repeat, so it must take no erased key
   doubtful,
   repeat,
   no_change, ///< such as the tombstone after a delete
@@ -59,42 +58,41 @@ public:
 
 private:
   struct digests {
-    std::uint64_t key = 0, row = 0;
+    std::uint64_t key = 0;
     std::uint64_t change = 0; ///< of its place, time, operation, key and row
     /// Also of what tells equal changes apart: the number in the transaction, or without a
     /// position the time at which it was made or written. 0 if there is no such thing.
     std::uint64_t instance = 0;
     std::uint64_t global = 0; ///< with the GTID instead of the place; 0 without one
-    std::uint64_t effect = 0; ///< without the place; only from MySQL, if it has no GTID
+    std::uint64_t effect = 0; ///< without the place; only from MySQL
   };
   static digests digests_of(const record& received, const event& content);
   void remember(const partition_progress& read, const record& received, const digests& hashes);
   void forget_if_full(const partition_progress& read, const record& received,
                       const event& content);
 
-  novelty rule_out_other_server(const partition_progress& read, const record& received,
-                                const event& change, const digests& hashes);
+  bool can_be_from_other_server(const source_position& last, const event& change,
+                                const digests& hashes);
   bool is_new_by_gtid(const source_position& last, const source_position& position,
                       const digests& hashes) const;
-  novelty judge_without_gtid(const partition_progress& read, const record& received,
-                             const event& change, const digests& hashes);
-  novelty judge_change(partition_progress& read, const record& received, const event& change,
-                       const digests& hashes);
+  bool is_new_by_effect(const source_position& last, const event& change,
+                        const digests& hashes) const;
+  novelty judge_change(partition_progress& read, const event& change, const digests& hashes);
   novelty judge_row(const partition_progress& read, const record& received, const event& row,
                     const digests& hashes) const;
   novelty judge_tombstone(const partition_progress& read, const record& received,
                           const digests& hashes) const;
 
   std::size_t capacity_;
-  std::unordered_set<std::uint64_t> seen_;            ///< changes and instances
-  std::unordered_map<std::uint64_t, digests> latest_; ///< by key, its last change
+  std::unordered_set<std::uint64_t> seen_;                  ///< changes and instances
+  std::unordered_map<std::uint64_t, std::uint64_t> latest_; ///< by key, its last change
   source_position floor_;                        ///< `seen_` has all changes at higher places
   std::optional<source_position> recalled_from_; ///< the floor, once it has recalled enough
   std::uint64_t first_whole_ms_; ///< `seen_` has all records that were written since
   /// The same for event::made_ns, because a broker can give a second copy a new time of
   /// writing.
   std::uint64_t first_whole_ns_, last_made_ns_ = 0;
-  // Only for MySQL without GTIDs:
+  // Only for MySQL, where a change or the one before it has no GTID:
   recent_effects effects_;
   std::string new_transaction_; ///< the last one that is known to be no repeat
   bool is_place_new_ = false;   ///< the same is known of the place of the last change

@@ -1,4 +1,4 @@
-"""Plays Debezium's connector for MySQL: it writes the application's transactions to a mock cluster of Kafka."""
+"""Plays Debezium's connector for MySQL with GTIDs: it writes the application's transactions to a mock cluster of Kafka."""
 import json
 import subprocess
 import time
@@ -78,7 +78,7 @@ class Connector:
         table, key, *move = row
         columns = CUSTOMER_COLUMNS if table == 'customers' else COLUMNS
         source = {'connector': 'mysql', 'name': 'erp', 'db': 'main', 'table': table, 'snapshot': snapshot, 'ts_ms': time_ms,
-                  'file': 'binlog.000001', 'pos': self.position, 'row': 0}
+                  'file': 'binlog.000001', 'pos': self.position, 'row': 0, 'gtid': transaction and transaction['id']}
         # Only the customers have old values, because a partition of the mock cluster is small.
         images = {'before': before, 'after': after} if table == 'customers' else {'after': after}
         schema = {'type': 'struct', 'fields': [{'type': 'struct', 'field': side, 'fields': columns} for side in images]}

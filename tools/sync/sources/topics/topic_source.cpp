@@ -663,7 +663,11 @@ private:
       return suspect(merged.table,
                      "it has events of the untested producer " + content.table->producer);
     if (!merged.may_be_repeat || bindings_[merged.table]->rules.is_keyless) return {};
-    return suspect(merged.table, "events were applied that could be repeats, or out of order");
+    const bool lacks_gtid = content.is_in_log() && content.position.gtid.source == 0
+                            && content.table->family == debezium::database_family::mysql;
+    return suspect(merged.table,
+                   std::string("events were applied that could be repeats, or out of order")
+                       + (lacks_gtid ? " (with gtid_mode=ON, MySQL tells them apart)" : ""));
   }
 
   /// K12. All else about the event is found out when it is read again.
@@ -828,9 +832,7 @@ private:
                                    ? change_without_key(merged)
                                    : std::optional(change_with_key(merged)));
     if (!change) return {};
-    if (merged.content.is_circular && change->is_insert)
-      change->request.expect = "not_erased"; // L7
-    note_moves(merged);                      // again, with the large columns of this event
+    note_moves(merged); // again, with the large columns of this event
     if (!lost_column.empty() && !change->problem)
       change->problem =
           error{errc::malformed,
