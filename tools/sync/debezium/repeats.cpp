@@ -203,8 +203,12 @@ bool repeat_filter::can_be_from_other_server(const source_position& last, const 
                                              const digests& hashes) {
   const auto& position = change.position;
   const auto places = compare_places(position, last);
-  if (position.gtid.source != 0 && last.gtid.source != 0)
-    return places > 0 && !is_new_by_gtid(last, position, hashes);
+  if (position.gtid.source != 0 && last.gtid.source != 0) {
+    if (places <= 0) return false;
+    if (!is_new_by_gtid(last, position, hashes)) return true;
+    new_transaction_ = change.transaction;
+    return false;
+  }
   // All changes of a compressed transaction have one place, so one proof covers them.
   const bool needs_proof =
       places > 0 || (places == 0 && !is_place_new_ && !seen_.contains(hashes.change));
@@ -268,9 +272,9 @@ novelty repeat_filter::judge_change(partition_progress& read, const event& chang
   if (seen_.contains(hashes.change)) {
     // One transaction can make the same change twice, but not twice in a row to one key.
     const auto latest = latest_.find(hashes.key);
-    const bool is_same = !change.can_share_position || seen_.contains(hashes.instance)
-                         || (!change.key.empty() && latest != latest_.end()
-                             && latest->second == hashes.change);
+    const bool is_same =
+        !change.can_share_position || seen_.contains(hashes.instance)
+        || (!change.key.empty() && latest != latest_.end() && latest->second == hashes.change);
     return is_same ? novelty::repeat : novelty::doubtful;
   }
   const bool has_never_been_here = is_comparable && compare_places(position, floor_) > 0;

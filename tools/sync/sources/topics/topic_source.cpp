@@ -665,9 +665,10 @@ private:
     if (!merged.may_be_repeat || bindings_[merged.table]->rules.is_keyless) return {};
     const bool lacks_gtid = content.is_in_log() && content.position.gtid.source == 0
                             && content.table->family == debezium::database_family::mysql;
-    return suspect(merged.table,
-                   std::string("events were applied that could be repeats, or out of order")
-                       + (lacks_gtid ? " (with gtid_mode=ON, MySQL tells them apart)" : ""));
+    return suspect(
+        merged.table,
+        std::string("events were applied that could be repeats, or out of order")
+            + (lacks_gtid ? " (they have no GTID; does MySQL have gtid_mode=ON?)" : ""));
   }
 
   /// K12. All else about the event is found out when it is read again.
