@@ -7,9 +7,15 @@ namespace tallymesh::tally::sync {
 std::string log_position::to_text() const {
   using pgoutput::lsn_text;
   using std::to_string;
-  return lsn_text(lsn) + ' ' + to_string(changes) + ' ' + lsn_text(last_commit.lsn) + ' '
-         + to_string(last_commit.time_us) + ' ' + lsn_text(snapshot_lsn) + ' ' + source.database
-         + ' ' + to_string(source.timeline) + ' ' + source.publications + ' ' + columns;
+  constexpr std::size_t usual_bytes = 128;
+  std::string text;
+  text.reserve(usual_bytes);
+  const auto add = [&](const auto&... words) { ((text.append(words) += ' '), ...); };
+  add(lsn_text(lsn), to_string(changes), lsn_text(last_commit.lsn),
+      to_string(last_commit.time_us), lsn_text(snapshot_lsn), source.database,
+      to_string(source.timeline), source.publications);
+  text += columns;
+  return text;
 }
 
 std::optional<log_position> log_position::from_text(const std::string& text) {

@@ -1,7 +1,7 @@
 #include "tools/sync/machines/streaming/pgoutput.hpp"
 
+#include <algorithm>
 #include <charconv>
-#include <cstdio>
 
 namespace tallymesh::tally::sync::pgoutput {
 
@@ -130,11 +130,14 @@ private:
 
 result<message> decode(std::string_view encoded) { return message_reader(encoded).run(); }
 
+/// Each transaction needs several, and snprintf would take longer than decoding it.
 std::string lsn_text(std::uint64_t lsn) {
-  char text[20];
-  std::snprintf(text, sizeof text, "%X/%X", static_cast<unsigned>(lsn >> 32),
-                static_cast<unsigned>(lsn));
-  return text;
+  char text[17];
+  auto* end = std::to_chars(text, text + 8, lsn >> 32, 16).ptr;
+  *end++ = '/';
+  end = std::to_chars(end, end + 8, lsn & UINT32_MAX, 16).ptr;
+  std::transform(text, end, text, [](char c) { return c >= 'a' ? c - 'a' + 'A' : c; });
+  return {text, end};
 }
 
 std::uint64_t lsn_in(std::string_view text) {
