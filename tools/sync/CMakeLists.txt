@@ -87,11 +87,12 @@ add_library(tallymesh_sync STATIC
   targets/tables/mirror_writer.cpp
   targets/tables/releases.cpp
   targets/tables/replica.cpp
+  targets/tables/row_sets.cpp
   targets/tables/row_writer.cpp
   targets/tables/undo.cpp
 )
 tallymesh_target(tallymesh_sync)
-target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka)
+target_link_libraries(tallymesh_sync PUBLIC tallymesh_sync_kafka Threads::Threads)
 
 # The sources, what sends their transactions, and what verifies their tables.
 add_library(tallymesh_sync_sources STATIC

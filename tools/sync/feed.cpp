@@ -32,15 +32,38 @@ result<block_run> change_feed::read(const std::set<std::string>& tables,
   constexpr std::size_t max_selected_tables = 64; // of the gateway
   const auto selected =
       tables.size() > max_selected_tables ? "" : join(tables, std::identity(), ",");
-  const bool continues = std::exchange(end_, {}) == after && selected == tables_;
+  std::optional<result<block_run>> early;
+  if (ahead_.valid()) early = ahead_.get();
+  auto run = early && asked_ahead_ == std::pair(selected, after)
+                 ? std::move(*early)
+                 : read_run(chain_.node, selected, after, wait);
+  // Few events mean no backlog. Very many are one large block, and two would need much memory.
+  constexpr std::size_t min_backlog_events = 1000, max_events_ahead = 20'000;
+  if (mode_ == reading::on_demand || !run || run->events.size() < min_backlog_events
+      || run->events.size() > max_events_ahead)
+    return run;
+  if (!second_node_) second_node_.emplace(chain_.node.target());
+  second_node_->read_after(chain_.node.min_height());
+  asked_ahead_ = {selected, run->end.id};
+  ahead_ = std::async(std::launch::async, [this] {
+    return read_run(*second_node_, asked_ahead_.first, asked_ahead_.second, 0ms);
+  });
+  return run;
+}
+
+/// `tables`: as the gateway takes them.
+result<block_run> change_feed::read_run(client::connection& node, const std::string& tables,
+                                        const std::string& after,
+                                        std::chrono::milliseconds wait) {
+  const bool continues = std::exchange(end_, {}) == after && tables == tables_;
   if (!continues) unfinished_.clear();
   if (!continues) next_ = after;
-  tables_ = selected;
+  tables_ = tables;
   for (;;) {
     TALLYMESH_TRY(
         auto page,
-        chain_.node.poll_events(
-            {.table = selected, .kinds = "change,erase,contract,block", .after = next_}, wait));
+        node.poll_events(
+            {.table = tables, .kinds = "change,erase,contract,block", .after = next_}, wait));
     for (auto& received : page.events) {
       TALLYMESH_TRY(auto event, event_of(std::move(received)));
       unfinished_.push_back(std::move(event));

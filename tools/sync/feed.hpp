@@ -1,9 +1,12 @@
 // Reads the events of the chain for targets. It cuts them into whole blocks, and knows what a
-// recovery of the mesh does to cursors. Errors are those of the gateway. One thread.
+// recovery of the mesh does to cursors. Errors are those of the gateway. One thread, and a
+// second one that can read ahead.
 #pragma once
 
 #include "tools/sync/chain.hpp"
 #include "tools/sync/target.hpp"
+
+#include <future>
 
 namespace tallymesh::tally::sync {
 
@@ -14,8 +17,12 @@ struct block_run {
 
 class change_feed {
 public:
+  /// With `ahead`, a backlog is read while the target writes the blocks before it. So events
+  /// can have been read before the call that returns them.
+  enum class reading { on_demand, ahead };
   /// `chain` must outlive it.
-  explicit change_feed(chain_view& chain) : chain_(chain) {}
+  explicit change_feed(chain_view& chain, reading mode = reading::on_demand)
+      : chain_(chain), mode_(mode) {}
 
   /// Gives the next blocks to these targets, with one request for all. Waits up to `wait` if
   /// there is none. Errors: also those of the targets.
@@ -25,13 +32,22 @@ public:
                          std::chrono::milliseconds wait);
 
 private:
+  result<block_run> read_run(client::connection& node, const std::string& tables,
+                             const std::string& after, std::chrono::milliseconds wait);
   result<chain_event> event_of(client::event received);
   void mark_delete_of(const chain_event& erasure);
 
   chain_view& chain_;
+  const reading mode_;
   /// Where the last run has ended, and what was read beyond that.
   std::string tables_, end_, next_;
   std::vector<chain_event> unfinished_;
+
+  std::optional<client::connection> second_node_;
+  std::pair<std::string, std::string>
+      asked_ahead_; ///< the tables, and the event before the run
+  /// Last, because its thread has all members but `chain_` to itself until it is ready.
+  std::future<result<block_run>> ahead_;
 };
 
 /// The tier of a party is in the first one while it is hosted, and in the second one if it has

@@ -246,7 +246,7 @@ result<void> local_database::append_to_inbox(std::span<const row_change> changes
                    number_cell(change.is_beyond_retry ? 1 : 0),
                    text_or_null(change.identity)});
   }
-  return sql().insert(
+  return sql().load(
       *session_,
       sql().table("tally_inbox")
           + " (chain_table, row_key, action, fields, was_erased, "

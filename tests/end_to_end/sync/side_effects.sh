@@ -109,6 +109,61 @@ a_set_gives_each_row_its_own_values() {
   ! is mariadb || db_gives 'select count(*), count(distinct note) from audit' '6|5'
 }
 
+# store_set TABLE COUNT ROW: in one operation. ROW is an object for jq, whose input is the number of the row from 0.
+store_set() {
+  expect 0 "$tally" call trade store --json "$(jq -nc "[range($2) | $3] | {table: \"$1\", fields: (.[0] | keys_unsorted), rows: map([.[]])}")"
+}
+# written_together TABLE: the rows of PostgreSQL show which statement has written them.
+written_together() { db_gives "select count(distinct (xmin::text, cmin::text)) from $1" 1; }
+
+scenario arrays_keep_the_values_of_each_type postgresql
+arrays_keep_the_values_of_each_type() {
+  db "create domain words as text; create type state as enum ('new', 'New', 'it''s');
+    create table copies (id varchar(8) primary key, body words, whole bigint, amount numeric(9,2), flag boolean, raw bytea, day date, moment timestamptz, state state)"
+  init 0 --receive copies=trade.copies
+  once
+  local shift row='{id: "k\"\(.)", body: [null, "NULL", "", " a ", "b\\\"c", "{d,e}", "f\u0000g", "\uffff0", "h\ni", "汉", "-", "+"][(. + SHIFT) % 12],
+    whole: (. - SHIFT), amount: "\(. + SHIFT).25", flag: ((. + SHIFT) % 2 == 0), raw: "5c0\(SHIFT)22", day: "2027-01-1\(SHIFT)",
+    moment: "2027-01-01T0\(SHIFT):00:00Z", state: ["new", "New", "it'"'"'s"][(. + SHIFT) % 3]}'
+  for shift in 0 1 2; do # inserts, and then updates of all fields
+    store_set copies 12 "${row//SHIFT/$shift}"
+    once
+    written_together copies
+    on 0 verify
+  done
+  db_gives 'select count(*) from tally_undo' 0
+}
+
+scenario a_value_that_a_set_would_round_is_rejected postgresql mariadb
+a_value_that_a_set_would_round_is_rejected() {
+  create_orders
+  init 0 --receive orders=trade.orders
+  store_set orders 12 '{id: "\(.)", amount: "1.50"}'
+  once
+  if is postgresql; then db 'alter table orders alter amount type decimal(9,1)'; else db 'alter table orders modify amount decimal(9,1)'; fi
+  store_set orders 12 '{id: "\(.)", amount: (if . == 7 then "2.55" else "2.50" end)}'
+  once 1
+  db_gives 'select distinct amount from orders' 1.5
+}
+
+scenario a_set_frees_unique_values_before_it_takes_them postgresql mariadb
+a_set_frees_unique_values_before_it_takes_them() {
+  create_items 'unique (name)'
+  init 0 --receive items=trade.items
+  store_set items 30 '{id: ., name: "n\(.)"}'
+  once
+  db 'update items set cost = 100 + id'
+  local id steps=()
+  for id in $(seq 0 11); do steps+=("$(store_step items "{\"id\":10$id,\"name\":\"n$id\"}")" "$(delete_step items "$id")"); done
+  transact "${steps[@]}"
+  once
+  ! is postgresql || written_together 'items where id >= 100'
+  on 0 verify
+  db 'delete from items where id >= 100'
+  on 0 undo --all --yes
+  db_gives 'select count(*) from items where cost = 100 + id' 30
+}
+
 scenario a_listed_trigger_fires sqlite
 a_listed_trigger_fires() {
   create_items

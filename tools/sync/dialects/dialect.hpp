@@ -53,6 +53,7 @@ struct database_traits {
   bool knows_transactions = true;      ///< triggers know which changes belong to one
   bool loads_in_one_statement = false; ///< a load of several would lock its rows (R8.5)
   bool can_skip_foreign_keys = false;  ///< for single statements; some of them can be invisible
+  bool has_exact_texts = false;        ///< a SELECT of a column loses nothing of its value
   bool captures_by_name = false;       ///< a trigger reads whichever column has a name now
 };
 
@@ -105,6 +106,10 @@ public:
   std::string key_list(const auto& keys) const;
   /// Undoes `storable` in a JSON text.
   virtual std::string restored(std::string_view json) const { return std::string(json); }
+  /// The same in a plain text.
+  virtual std::string restored_text(std::string_view content) const {
+    return std::string(content);
+  }
   /// An expression for a JSON object with these columns of `row`, which is a table's alias,
   /// "new" or "old". Numbers keep all their digits.
   virtual std::string row_json(const capture& source, const std::string& row) const = 0;
@@ -136,6 +141,15 @@ public:
                       std::span<const cell_row> rows, const std::string& ending = {}) const;
   /// A condition: the column has one of these integers or texts. There is at least one.
   virtual std::string is_any_of(const local_column& column, const cell_row& values) const;
+  /// Whether `rows_as_table` can have it.
+  virtual bool fits_in_array(const local_column&) const { return false; }
+  /// For FROM: a table `tally_new` with these rows, and with the names and types that these
+  /// columns have in `of_table`. Each column is one parameter.
+  virtual std::string rows_as_table(const local_table& /*of_table*/,
+                                    std::span<const local_column* const>,
+                                    std::span<const cell_row>) const {
+    return {};
+  }
   /// A condition for exactly these entries of the outbox. There is at least one, and none
   /// twice.
   virtual std::string has_number(std::span<const std::uint64_t> numbers) const;

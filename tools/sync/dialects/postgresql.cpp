@@ -24,6 +24,20 @@ std::string without_nul(std::string_view content) {
   return out;
 }
 
+/// Undoes without_nul. `nul`: how the text spells that character.
+std::string with_nul(std::string_view text, std::string_view nul) {
+  std::string out;
+  for (auto at = text.find(escape_mark); at != text.npos; at = text.find(escape_mark)) {
+    out += text.substr(0, at);
+    text.remove_prefix(at + escape_mark.size());
+    out += text.starts_with('0') ? nul : escape_mark;
+    text.remove_prefix(text.starts_with('0')           ? 1
+                       : text.starts_with(escape_mark) ? escape_mark.size()
+                                                       : 0);
+  }
+  return out += text;
+}
+
 /// `category`: pg_type.typcategory.
 column_kind kind_in_postgresql(std::string_view type, std::string_view category) {
   using enum column_kind;
@@ -61,7 +75,9 @@ foreign_key::action action_with_code(std::string_view code) {
 class postgresql_sql final : public dialect {
 public:
   postgresql_sql(std::vector<std::string> search_path, const std::string& user)
-      : dialect("postgresql", {.product = database::product::postgresql, .passes_keys = false}),
+      : dialect("postgresql", {.product = database::product::postgresql,
+                               .passes_keys = false,
+                               .has_exact_texts = true}),
         search_path_(std::move(search_path)), user_(identifier(user)) {
     for (const auto& name : service_tables)
       define(name, table(name));
@@ -96,16 +112,10 @@ public:
   std::string storable(std::string_view content) const override { return without_nul(content); }
 
   std::string restored(std::string_view json) const override {
-    std::string out;
-    for (auto at = json.find(escape_mark); at != json.npos; at = json.find(escape_mark)) {
-      out += json.substr(0, at);
-      json.remove_prefix(at + escape_mark.size());
-      out += json.starts_with('0') ? "\\u0000" : escape_mark;
-      json.remove_prefix(json.starts_with('0')           ? 1
-                         : json.starts_with(escape_mark) ? escape_mark.size()
-                                                         : 0);
-    }
-    return out += json;
+    return with_nul(json, "\\u0000");
+  }
+  std::string restored_text(std::string_view content) const override {
+    return with_nul(content, {"\0", 1});
   }
 
   std::string row_json(const capture& source, const std::string& row) const override {
@@ -131,6 +141,8 @@ public:
 
   result<void> load(database::session& session, const std::string& into,
                     std::span<const cell_row> rows) const override {
+    constexpr std::size_t min_copied_rows = 20; // COPY takes a second round trip
+    if (rows.size() < min_copied_rows) return insert(session, into, rows);
     std::string lines;
     for (const auto& row : rows) {
       for (const auto& each : row)
@@ -148,16 +160,27 @@ public:
 
   /// R5.1: IN would look its operator up in the search path. The array is one parameter.
   std::string is_any_of(const local_column& column, const cell_row& values) const override {
-    std::string array = "{";
-    for (const auto& value : values) {
-      array += array.size() > 1 ? ",\"" : "\"";
-      for (const char c :
-           value.type == database::cell_type::untyped ? value.text : storable(value.text))
-        array.append(c == '"' || c == '\\' ? 1 : 0, '\\') += c;
-      array += '"';
-    }
     return identifier(column.name) + " " + column.equals + " any ("
-           + database::bound_text(array + "}") + ")";
+           + bound_array(values, std::identity()) + ")";
+  }
+
+  /// Arrays cannot be nested, and unnest would take a composite value apart.
+  bool fits_in_array(const local_column& column) const override {
+    return column.kind != column_kind::other;
+  }
+  std::string rows_as_table(const local_table& of_table,
+                            std::span<const local_column* const> columns,
+                            std::span<const cell_row> rows) const override {
+    std::vector<std::string> arrays;
+    for (std::size_t i = 0; i < columns.size(); ++i) {
+      const auto cell_of = [i](const cell_row& row) -> auto& { return row[i]; };
+      arrays.push_back(fill("array_of_column", {{"array", bound_array(rows, cell_of)},
+                                                {"table", of_table.sql_name},
+                                                {"column", identifier(columns[i]->name)}}));
+    }
+    const auto name_of_column = [](const auto* column) { return identifier(column->name); };
+    return fill("arrays_as_table", {{"arrays", join(arrays, std::identity())},
+                                    {"columns", join(columns, name_of_column)}});
   }
 
   /// An upsert takes three times as long. A join with the values would depend on statistics,
@@ -674,6 +697,28 @@ private:
       all += " set extra_float_digits = 3";
     if (has(column_kind::other)) all += " set intervalstyle = 'postgres' set lc_monetary = 'C'";
     return all;
+  }
+
+  /// One parameter with a cell of each item.
+  static std::string bound_array(const auto& items, const auto& cell_of) {
+    using database::cell_type;
+    std::string array;
+    for (const auto& item : items) {
+      const database::cell& value = cell_of(item);
+      array += array.empty() ? '{' : ',';
+      if (value.type == cell_type::null) {
+        array += "NULL";
+        continue;
+      }
+      array += value.type == cell_type::bytes ? "\"\\\\x" : "\"";
+      for (const char c :
+           value.type == cell_type::untyped ? value.text : without_nul(value.text)) {
+        if (c == '"' || c == '\\') array += '\\';
+        array += c;
+      }
+      array += '"';
+    }
+    return database::bound_text(array += '}');
   }
 
   static void append_copied(std::string& line, const database::cell& value) {

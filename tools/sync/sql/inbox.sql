@@ -24,6 +24,11 @@ select 1 from {tally_inbox} where status = {status} limit 1
 -- name: inbox_rows_of_keys
 select {inbox_columns} from {tally_inbox} where row_key in {keys}
 
+-- name: matching_inbox_rows
+select {inbox_columns} from {tally_inbox} where {condition}
+-- name: matching_inbox_numbers
+select number, row_key from {tally_inbox} where {condition}
+
 -- name: inbox_rows_of_tables
 select {inbox_columns} from {tally_inbox} where chain_table in {targets}
 

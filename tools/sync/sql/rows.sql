@@ -12,6 +12,9 @@ select {readable}({row}) as row_json from {table} tally_row
 -- name: read_matching_rows
 {read_rows} where {condition} {lock}
 
+-- name: read_matching_columns
+select {columns} from {table} tally_row where {condition} {lock}
+
 -- name: read_row
 -- The database can take two keys of the chain for equal.
 {read_rows} where {condition} limit 2 {lock}

@@ -108,6 +108,19 @@ set local lock_timeout = '500ms'
 -- name: overriding
 overriding system value
 
+-- Sets of rows. The text of such a statement is the same for any number of rows. It is still planned each time: that costs a
+-- thousand rows next to nothing, whereas a kept plan would go on scanning a table that was empty when the plan was made.
+
+-- name: array_of_column
+-- The parameter gets its type from the column. R5.1: the name of a type could mean another user's, and so could a cast.
+pg_catalog.unnest(coalesce({array}, array[(null::{table}).{column}]))
+-- name: arrays_as_table
+rows from ({arrays}) tally_new ({columns})
+-- name: insert_set
+insert into {table} as tally_row ({columns}) {overriding} select * from {rows} returning {returned}
+-- name: update_set
+update {table} tally_row set {assignments} from {rows} where {joining} returning {returned}
+
 -- name: limit_idleness
 set idle_in_transaction_session_timeout = '30s';
 set idle_session_timeout = '60s';

@@ -52,6 +52,14 @@ applying::options options_of(const settings& file, const plan& planned) {
   return options;
 }
 
+/// The condition for rows of the inbox. With many keys, it is faster than dialect::key_list.
+sql_arguments has_row_key(const dialect& sql, const auto& keys) {
+  cell_row cells;
+  for (const row_key& key : keys)
+    cells.push_back(text_or_null(key.to_text()));
+  return {{"condition", sql.is_any_of({"row_key"}, cells)}};
+}
+
 /// What the table gets of this row of the chain.
 chain_row received_row(const table_binding& binding, const result<value_map>& values,
                        const std::vector<std::string>& anonymised) {
@@ -474,7 +482,7 @@ applier_driver::answer applier_driver::carry_out(const applying::read_inbox& req
     return {};
   };
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) {
-    return add(local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
+    return add(local_.select("matching_inbox_rows", has_row_key(local_.sql(), part)));
   }));
   TALLYMESH_CHECK(in_parts(request.links, [&](const auto& part) {
     return add(local_.select("inbox_rows_of_links", {{"links", local_.sql().text_list(part)}}));
@@ -619,9 +627,11 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
     const auto& table = key->table;
     TALLYMESH_TRY(const bool is_locked, replica_.is_locked(*plan_.follower_of(table)));
     for (; key != request.keys.end() && key->table == table; ++key)
-      if (is_locked)
+      if (is_locked) {
         found.rows[possible.keys.extract(*key).value()].state =
             applying::local_row::presence::locked;
+        possible.deleted.erase(*key);
+      }
   }
   TALLYMESH_TRY(auto rows_of_free_tables, lock_local_rows(local_, plan_, possible));
   found.rows.merge(rows_of_free_tables);
@@ -638,7 +648,7 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
   TALLYMESH_CHECK(add_unsent_entries(found.rows));
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
-                  local_.select("inbox_rows_of_keys", {{"keys", local_.sql().key_list(part)}}));
+                  local_.select("matching_inbox_numbers", has_row_key(local_.sql(), part)));
     for (const auto& row : rows)
       found.inbox[row.number("number")] = row_key::from_text(row["row_key"]);
     return {};

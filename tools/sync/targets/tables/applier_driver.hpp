@@ -135,7 +135,7 @@ private:
   const applying::options options_;
   local_database local_;
   chain_view chain_;
-  change_feed feed_{chain_};
+  change_feed feed_{chain_, change_feed::reading::ahead};
   replica replica_{local_, plan_};
   applying::applier machine_{options_};
   brake deletes_, uncommitted_deletes_;

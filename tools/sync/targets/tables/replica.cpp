@@ -341,9 +341,8 @@ result<void> replica::update(const local_table& table, const exact_row& values,
   return update_to(table, values, value_of, condition);
 }
 
-/// A join with a list of values would be shorter. But that needs the types and collations of
-/// the columns, and its plan depends on statistics, which are out of date after a load. In a
-/// CASE, the server reads each value as it would in an assignment.
+/// A join with a list of values would be shorter, but needs the types and collations of the
+/// columns. In a CASE, the server reads each value as it would in an assignment.
 result<void> replica::update_each(const local_table& table, std::span<const row_update> rows,
                                   const std::string& condition) {
   const auto choice_for = [&](const std::string& column) {
@@ -410,16 +409,18 @@ result<void> replica::remove_alone(const local_table& table, const std::string& 
   return removed;
 }
 
-result<void> replica::keep(const undo_copy& copy) {
-  const cell_row cells{text_or_null(copy.table),          text_or_null(name_of(copy.action)),
-                       text_or_null(exact_json(copy.id)), text_or_null(exact_json(copy.values)),
-                       number_cell(copy.height),          text_or_null(copy.cause.to_text()),
-                       text_or_null(copy.identity)};
-  return local.sql().insert(
+result<void> replica::keep(std::span<const undo_copy> copies) {
+  std::vector<cell_row> rows;
+  for (const auto& copy : copies)
+    rows.push_back({text_or_null(copy.table), text_or_null(name_of(copy.action)),
+                    text_or_null(exact_json(copy.id)), text_or_null(exact_json(copy.values)),
+                    number_cell(copy.height), text_or_null(copy.cause.to_text()),
+                    text_or_null(copy.identity)});
+  return local.sql().load(
       local.session(),
       local.sql().table("tally_undo")
           + " (local_table, action, row_id, old_row, height, row_key, row_identity)",
-      {&cells, 1});
+      rows);
 }
 
 /// Where the database does not check the key, the parent must not go before the commit.

@@ -118,7 +118,7 @@ public:
   result<void> probe_removal(const local_table& table, const std::string& condition);
   /// This one keeps them from removing other rows.
   result<void> remove_alone(const local_table& table, const std::string& condition);
-  result<void> keep(const undo_copy& copy);
+  result<void> keep(std::span<const undo_copy> copies);
 
   /// R2.4: the constraint that the selected row violates, and that the database has not
   /// checked. Empty if there is none. `changed`: these columns; null: all.

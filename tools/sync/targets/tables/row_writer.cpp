@@ -2,6 +2,7 @@
 
 #include "tools/sync/model/placeholder.hpp"
 #include "tools/sync/targets/tables/keyless.hpp"
+#include "tools/sync/targets/tables/row_sets.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -16,6 +17,9 @@ using applying::local_row, applying::row_write, applying::violation;
 /// Of triggers that answer each correction with another change.
 constexpr int max_corrections = 4;
 constexpr int max_cascade_depth = 16;
+constexpr std::size_t keys_at_once = 250;
+/// Fewer rows are written faster by statements that share one round trip.
+constexpr std::size_t min_array_rows = 10;
 
 error rejected(std::string why) { return make_error(errc::refused, std::move(why)); }
 
@@ -48,95 +52,6 @@ std::vector<database::cell> placeholders(const local_column& column, std::size_t
                            hash(digest_kind::record, as_bytes(digits)).hex().substr(0, 32)})
     all.push_back({cell_type::untyped, text});
   return all;
-}
-
-/// Whether the database finds a value of the column by the value that the chain has, or it is
-/// not in the key. Types of PostgreSQL's extensions, such as citext, have their own operators.
-bool is_exact_key(const field_binding& shared) {
-  using enum contracts::field_kind;
-  if (!shared.column.is_key) return true;
-  const auto& equals = shared.column.equals;
-  if (equals != "=" && !equals.starts_with("operator(pg_catalog.")) return false;
-  const auto kind = shared.field->kind;
-  return kind == int64
-             ? shared.column.kind == column_kind::number
-             : (kind == text || kind == uuid) && shared.column.kind == column_kind::text;
-}
-
-/// Whether one statement can select many of its rows. That would save nothing in SQLite, which
-/// has no round trips.
-bool can_select_sets(local_database& local, const table_binding& binding) {
-  return local.session().kind() != database::product::sqlite && binding.settings.map.empty()
-         && std::ranges::all_of(binding.fields, is_exact_key);
-}
-
-/// Selects the rows with these keys. A server plans a list much faster than alternatives.
-std::string has_any_key(const dialect& sql, const table_binding& binding,
-                        std::span<const value_map> keys) {
-  if (binding.rules.key.size() > 1)
-    return "("
-           + join(
-               keys, [&](const value_map& key) { return binding.key_condition(sql, key); },
-               " or ")
-           + ")";
-  const auto& shared = *binding.columns().front();
-  cell_row cells;
-  for (const auto& key : keys)
-    cells.push_back(cell_for(shared, key));
-  return sql.is_any_of(shared.column, cells);
-}
-
-/// Adds the rows that it finds by these keys to `rows`. Errors: also refused, if the database
-/// takes two keys for the same.
-///
-/// A collation can ignore case or trailing spaces. If the query returns 'a', it may have done
-/// so for 'A' too. So a key is absent only if a query for it has returned nothing at all.
-result<void> read_set(local_database& local, const table_binding& binding,
-                      std::set<row_key> keys, const std::string& lock,
-                      std::map<row_key, local_row>& rows) {
-  while (!keys.empty()) {
-    std::vector<value_map> values;
-    for (const auto& key : keys)
-      values.push_back(key_values(*binding.declared, key).value());
-    TALLYMESH_TRY(
-        const auto found,
-        local.select("read_matching_rows",
-                     binding.arguments(
-                         local.sql(), {{"condition", has_any_key(local.sql(), binding, values)},
-                                       {"lock", lock}})));
-    if (found.empty()) break;
-    for (const auto& text : found) {
-      auto image = binding.read(text["row_json"]);
-      if (keys.erase(image.key) == 0) return rejected("a key is ambiguous");
-      rows[image.key] = {local_row::presence::present, std::move(image.values)};
-    }
-  }
-  return {};
-}
-
-/// Reads many rows with few queries, where that finds exactly the same. Leaves out the other
-/// keys.
-result<std::map<row_key, local_row>> read_together(local_database& local, const plan& planned,
-                                                   const std::vector<row_key>& keys,
-                                                   const std::string& lock) {
-  constexpr std::size_t keys_at_once = 250;
-  std::map<row_key, local_row> rows;
-  std::map<const table_binding*, std::vector<row_key>> by_table;
-  for (const auto& key : keys) {
-    const auto* binding = planned.receiver_of(key.table);
-    if (binding == nullptr || !can_select_sets(local, *binding)
-        || !key_values(*binding->declared, key))
-      continue;
-    rows[key] = {};
-    if (!binding->rules.is_keyless) by_table[binding].push_back(key);
-  }
-  for (const auto& [table, all] : by_table) {
-    const auto read_part = [&, binding = table](const auto& part) {
-      return read_set(local, *binding, {part.begin(), part.end()}, lock, rows);
-    };
-    TALLYMESH_CHECK(in_parts(all, read_part, keys_at_once));
-  }
-  return rows;
 }
 
 class row_writer {
@@ -382,14 +297,18 @@ private:
 
   /// Blames the rows for which `work` is refused. It must be idempotent.
   result<void> for_each_goal(const std::function<result<void>(goal&)>& work) {
-    TALLYMESH_TRY(const auto failure, replica_.attempt([&]() -> result<void> {
-      for (auto& row : goals_) {
-        TALLYMESH_CHECK(work(row));
-      }
-      return {};
-    }));
+    const auto attempt_on = [&](std::size_t first, std::size_t end) {
+      return replica_.attempt([&]() -> result<void> {
+        copies_.clear();
+        for (auto i = first; i < end; ++i) {
+          TALLYMESH_CHECK(work(goals_[i]));
+        }
+        return replica_.keep(std::exchange(copies_, {}));
+      });
+    };
+    TALLYMESH_TRY(const auto failure, attempt_on(0, goals_.size()));
     for (std::size_t i = 0; failure && i < goals_.size(); ++i) {
-      TALLYMESH_TRY(auto reason, replica_.attempt([&] { return work(goals_[i]); }));
+      TALLYMESH_TRY(auto reason, attempt_on(i, i + 1));
       if (!reason) continue;
       auto found = violation_for(std::move(*reason));
       if (found.cause == violation::kind::rejected) found.cause = violation::kind::referenced;
@@ -417,7 +336,60 @@ private:
   // --- Before the writes: copies for undo, and cascades that a person has confirmed
 
   result<void> prepare_all() {
+    std::map<const table_binding*, std::vector<goal*>> removed;
+    for (auto& row : goals_)
+      if (is(row, row_write::kind::remove) && can_select_sets(local_, *row.binding))
+        removed[row.binding].push_back(&row);
+    for (const auto& [binding, rows] : removed)
+      if (rows.size() > 1) { // after a failure, `prepare` reads each by itself
+        const auto read_part = [&](const auto& part) {
+          return read_old_rows({part.begin(), part.end()});
+        };
+        TALLYMESH_CHECK(replica_.attempt(
+            [&, &all = rows] { return in_parts(all, read_part, keys_at_once); }));
+      }
     return for_each_goal(std::bind_front(&row_writer::prepare, this));
+  }
+
+  /// They are of one table. Leaves out a key that the database spells differently, or has
+  /// twice.
+  result<void> read_old_rows(std::span<goal* const> rows) {
+    const auto& binding = *rows.front()->binding;
+    const auto& table = replica_.table_of(binding);
+    const auto keys = keys_of(rows);
+    auto key_fields = binding.columns();
+    std::erase_if(key_fields, [](const auto* shared) { return !shared->column.is_key; });
+    TALLYMESH_TRY(auto found, replica_.read(table, has_any_key(local_.sql(), binding, keys)));
+    std::multimap<std::vector<std::string>, exact_row*> by_key; // as it is stored
+    for (auto& old : found) {
+      std::vector<std::string> key;
+      for (const auto* shared : key_fields)
+        if (const auto& part = old[shared->column.name];
+            part.type != database::cell_type::bytes)
+          key.push_back(part.text);
+      by_key.emplace(std::move(key), &old);
+    }
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      std::vector<std::string> key;
+      for (const auto* shared : key_fields)
+        key.push_back(local_.sql().storable(cell_for(*shared, keys[i]).text));
+      if (by_key.count(key) == 1) rows[i]->old_row = std::move(*by_key.find(key)->second);
+    }
+    return {};
+  }
+
+  static std::vector<value_map> keys_of(std::span<goal* const> rows) {
+    std::vector<value_map> keys;
+    for (const auto* row : rows)
+      keys.push_back(key_values(*row->binding->declared, row->key).value());
+    return keys;
+  }
+
+  /// At the latest when the attempt of `for_each_goal` ends.
+  result<void> keep(undo_copy copy) {
+    copies_.push_back(std::move(copy));
+    return copies_.size() < keys_at_once ? result<void>()
+                                         : replica_.keep(std::exchange(copies_, {}));
   }
 
   result<void> prepare(goal& row) {
@@ -426,9 +398,12 @@ private:
         (is(row, row_write::kind::remove) || is_displaced(row)) && !row.write->has_moved;
     const bool is_copied = is_lost || !row.write->copied.empty();
     if (is(row, row_write::kind::clear) || (!is_copied && keys_into(row).empty())) return {};
-    TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
-    if (found.size() != 1) return rejected("the row cannot be read");
-    row.old_row = std::move(found.front());
+    // A second attempt must lock the row again, unless it was locked for its delete.
+    if (row.old_row.empty() || !is(row, row_write::kind::remove)) {
+      TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
+      if (found.size() != 1) return rejected("the row cannot be read");
+      row.old_row = std::move(found.front());
+    }
     if (row.write->cascades && !row.write->has_moved) {
       TALLYMESH_CHECK(cascade(row, table_of(row), row.binding->table.sql_name, row.old_row, 0));
     }
@@ -445,13 +420,12 @@ private:
       if (row.write->copied.contains(shared->field->name))
         copied.push_back(shared->column.name);
     }
-    return replica_.keep({row.binding->settings.local,
-                          is_lost                      ? undo_copy::kind::remove
-                          : row.write->copies_in_doubt ? undo_copy::kind::anonymise
-                                                       : undo_copy::kind::update,
-                          part_of(row.old_row, id),
-                          is_lost ? row.old_row : part_of(row.old_row, copied), row.key,
-                          row.write->has_left ? 0 : height_, row.write->identity});
+    return keep({row.binding->settings.local,
+                 is_lost                      ? undo_copy::kind::remove
+                 : row.write->copies_in_doubt ? undo_copy::kind::anonymise
+                                              : undo_copy::kind::update,
+                 part_of(row.old_row, id), is_lost ? row.old_row : part_of(row.old_row, copied),
+                 row.key, row.write->has_left ? 0 : height_, row.write->identity});
   }
 
   /// R6.3, R6.9: for a row whose key another one takes.
@@ -569,10 +543,10 @@ private:
         TALLYMESH_CHECK(cascade(root, child, key.child_table, row, depth + 1));
       }
       if (is(root, row_write::kind::erase) && deletes) continue; // R4.2
-      TALLYMESH_CHECK(replica_.keep(
-          {child.name, deletes ? undo_copy::kind::remove : undo_copy::kind::update,
-           part_of(row, child.key), deletes ? row : part_of(row, columns), root.key, height_,
-           root.write->identity}));
+      TALLYMESH_CHECK(
+          keep({child.name, deletes ? undo_copy::kind::remove : undo_copy::kind::update,
+                part_of(row, child.key), deletes ? row : part_of(row, columns), root.key,
+                height_, root.write->identity}));
     }
     return deletes ? replica_.remove(child, condition)
                    : replica_.update(child, nulls, condition);
@@ -650,29 +624,67 @@ private:
     return false;
   }
 
+  /// Whether a write to this table can neither need nor change any other row, except by a
+  /// unique value. Then its rows can go in any order that frees such values before it takes
+  /// them.
+  bool is_independent(const table_binding& binding) const {
+    const auto& name = binding.table.sql_name;
+    const auto concerns_table = [&](const foreign_key& key) {
+      return key.parent_table == name || key.child_table == name;
+    };
+    return !fires_triggers_ && can_select_sets(local_, binding)
+           && (replica_.skips_foreign_keys()
+               || std::ranges::none_of(replica_.foreign_keys(), concerns_table));
+  }
+
+  /// The deletes of independent tables go first, and their inserts last.
+  result<void> write_sets(const std::vector<std::size_t>& rows) {
+    std::map<const table_binding*, bool> independent;
+    std::map<const table_binding*, std::vector<goal*>> deletes, inserts;
+    std::vector<goal*> in_order;
+    for (const auto i : rows) {
+      auto& row = goals_[i];
+      if (!independent.contains(row.binding))
+        independent[row.binding] = is_independent(*row.binding);
+      if (independent.at(row.binding) && row.exists && !row.values && !row.write->cascades)
+        deletes[row.binding].push_back(&row);
+      else if (independent.at(row.binding) && !row.exists && is_plain(row))
+        inserts[row.binding].push_back(&row);
+      else
+        in_order.push_back(&row);
+    }
+    const auto delete_part = [&](const auto& part) {
+      return delete_set({part.begin(), part.end()});
+    };
+    for (const auto& [binding, set] : deletes) {
+      TALLYMESH_CHECK(in_parts(set, delete_part, keys_at_once));
+    }
+    TALLYMESH_CHECK(write_in_order(in_order));
+    for (const auto& [binding, set] : inserts) {
+      TALLYMESH_CHECK(insert_set(set));
+    }
+    return replica_.collect_writes(false);
+  }
+
   /// Updates are put off, so that those of the same columns can share a statement. But none is
   /// overtaken by a delete, or by an insert that may need its old unique value. Triggers can
-  /// read other rows, so with them only neighbours are joined.
-  result<void> write_sets(const std::vector<std::size_t>& rows) {
-    std::map<std::pair<const table_binding*, field_names>, std::vector<const goal*>> updates;
+  /// read other rows, so with them only neighbours are joined. Leaves writes collected.
+  result<void> write_in_order(std::span<goal* const> rows) {
+    std::map<std::pair<const table_binding*, field_names>, std::vector<goal*>> updates;
     const auto frees_unique_value = [&](const auto& set) {
       return writes_column(*set.second.front(), &local_column::is_unique);
     };
     const auto write_updates = [&]() -> result<void> {
-      constexpr std::size_t rows_at_once = 50; // each is compared with the keys of all others
-      TALLYMESH_CHECK(replica_.collect_writes(true));
       for (const auto& [columns, same] : std::exchange(updates, {})) {
-        const auto update_part = [&](const auto& part) {
-          return update_set({part.begin(), part.end()});
-        };
-        TALLYMESH_CHECK(in_parts(same, update_part, rows_at_once));
+        TALLYMESH_CHECK(update_set(same));
       }
-      return replica_.collect_writes(false);
+      return {};
     };
-    for (const auto i : rows) {
-      auto& row = goals_[i];
+    for (auto* next : rows) {
+      auto& row = *next;
       if (!is_plain(row)) {
         TALLYMESH_CHECK(write_updates());
+        TALLYMESH_CHECK(replica_.collect_writes(false));
         TALLYMESH_CHECK(write(row));
         continue;
       }
@@ -694,19 +706,72 @@ private:
     return write_updates();
   }
 
-  /// They are of one table, and have the same outdated fields.
-  result<void> update_set(std::span<const goal* const> rows) {
+  // Each of these sets has rows of one table.
+
+  result<void> delete_set(std::span<goal* const> rows) {
     const auto& first = *rows.front();
+    const auto condition = has_any_key(local_.sql(), *first.binding, keys_of(rows));
+    for (auto* row : rows)
+      row->exists = false;
+    TALLYMESH_CHECK(replica_.probe_removal(table_of(first), condition));
+    return replica_.remove_alone(table_of(first), condition);
+  }
+
+  result<void> insert_set(std::span<goal* const> rows) {
+    for (auto* row : rows)
+      row->exists = true;
+    // An array has only the shared columns.
+    const auto is_new = [](const goal* row) {
+      return is(*row, row_write::kind::insert) && row->carried.empty();
+    };
+    TALLYMESH_TRY(const bool is_written, std::ranges::all_of(rows, is_new)
+                                             ? write_arrays(rows, array_writer::action::insert)
+                                             : false);
+    if (is_written) return {};
+    TALLYMESH_CHECK(replica_.collect_writes(true));
+    for (const auto* row : rows) {
+      TALLYMESH_CHECK(replica_.insert(table_of(*row), whole_row(*row)));
+    }
+    return {};
+  }
+
+  /// They have the same outdated fields.
+  result<void> update_set(std::span<goal* const> rows) {
+    constexpr std::size_t rows_at_once = 50; // each is compared with the keys of all others
+    TALLYMESH_TRY(const bool is_written, write_arrays(rows, array_writer::action::update));
+    if (is_written) return {};
+    const auto& first = *rows.front();
+    TALLYMESH_CHECK(replica_.collect_writes(true));
     if (rows.size() == 1)
       return replica_.update(table_of(first), outdated_cells(first), first.condition);
-    std::vector<replica::row_update> updates;
-    std::vector<value_map> keys;
+    const auto update_part = [&](const auto& part) {
+      std::vector<replica::row_update> updates;
+      for (const auto* row : part)
+        updates.push_back({row->condition, outdated_cells(*row)});
+      const auto keys = keys_of({part.begin(), part.end()});
+      return replica_.update_each(table_of(first), updates,
+                                  has_any_key(local_.sql(), *first.binding, keys));
+    };
+    return in_parts(rows, update_part, rows_at_once);
+  }
+
+  /// False, without any effect, if arrays cannot write them or are not worth it.
+  result<bool> write_arrays(std::span<goal* const> rows, array_writer::action kind) {
+    const auto& first = *rows.front();
+    auto writer = rows.size() < min_array_rows
+                      ? std::nullopt
+                      : array_writer::make(local_, *first.binding, kind, first.outdated);
+    if (!writer) return false;
+    TALLYMESH_CHECK(replica_.collect_writes(false));
     for (const auto* row : rows) {
-      updates.push_back({row->condition, outdated_cells(*row)});
-      keys.push_back(key_values(*row->binding->declared, row->key).value());
+      TALLYMESH_CHECK(writer->add(row->key, *row->values));
     }
-    return replica_.update_each(table_of(first), updates,
-                                has_any_key(local_.sql(), *first.binding, keys));
+    TALLYMESH_TRY(auto stored, writer->finish());
+    // Otherwise they are read back: a trigger or a foreign key can still change them, and no
+    // index keeps a second row from taking a declared key (R7.10).
+    if (is_independent(*first.binding) && !first.binding->rules.has_declared_key)
+      written_rows_.merge(stored);
+    return true;
   }
 
   /// Errors: also refused, if a row needs a correction or a violation must be blamed on one.
@@ -717,8 +782,10 @@ private:
     if (goals_.size() > written || !violations_.empty()) return rejected("it has side effects");
     std::vector<row_key> keys;
     for (const auto& row : goals_)
-      if (table_ == nullptr) keys.push_back(row.key);
-    TALLYMESH_TRY(written_rows_, read_together(local_, plan_, keys, ""));
+      if (table_ == nullptr && !written_rows_.contains(row.key)) keys.push_back(row.key);
+    std::ranges::sort(keys);
+    TALLYMESH_TRY(auto read_back, read_together(local_, plan_, keys, ""));
+    written_rows_.merge(read_back);
     for (auto& row : goals_) {
       TALLYMESH_TRY(auto problem, deviation(row));
       if (!problem.empty()) return rejected(std::move(problem));
@@ -1158,7 +1225,8 @@ private:
   std::deque<goal> goals_;
   std::map<std::pair<const captured_table*, row_key>, std::size_t> places_; ///< in `goals_`
   std::set<row_key> deleted_, cleared_;
-  std::map<row_key, local_row> written_rows_;
+  local_rows written_rows_;
+  std::vector<undo_copy> copies_;                               ///< see `keep`
   std::map<std::string, followed_table> followed_;              ///< by name
   std::map<const field_binding*, std::uint64_t> greatest_keys_; ///< of serial columns
   std::size_t placeholder_serial_ = 0, cascaded_ = 0;
@@ -1195,10 +1263,13 @@ result<std::map<row_key, local_row>> lock_local_rows(local_database& local, cons
   TALLYMESH_TRY(const auto failure, local.attempt([&]() -> result<void> {
     std::vector<row_key> kept;
     std::ranges::set_difference(request.keys, request.deleted, std::back_inserter(kept));
-    if (auto found = read_together(local, planned, kept, for_update))
-      rows = std::move(*found);
-    else
-      return not_locked(found.error());
+    auto found = read_together(local, planned, kept, for_update);
+    if (!found) return not_locked(found.error());
+    rows = std::move(*found);
+    found = read_together(local, planned, {request.deleted.begin(), request.deleted.end()},
+                          for_delete);
+    if (!found) return not_locked(found.error());
+    rows.merge(*found);
     for (const auto& key : request.keys)
       if (!rows.contains(key)) {
         TALLYMESH_CHECK(lock(key));

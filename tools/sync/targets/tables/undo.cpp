@@ -97,7 +97,7 @@ private:
       if (present.at(name).type != database::cell_type::null)
         overwritten.values[name] = present.at(name);
     if (!overwritten.values.empty()) {
-      TALLYMESH_CHECK(replica_.keep(overwritten));
+      TALLYMESH_CHECK(replica_.keep({&overwritten, 1}));
     }
     return replica_.update(table, values, condition);
   }
