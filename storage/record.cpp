@@ -116,6 +116,19 @@ static void pack_part(encoding_writer& out, const change& part) {
   out(shortened);
 }
 
+/// `content`: the encoding and its directory.
+static bytes pack_content(block_height height, std::size_t receipts, std::size_t changes,
+                          std::int64_t time_ms, bytes_view content) {
+  bytes header;
+  put_integer(header, static_cast<std::uint32_t>(receipts));
+  put_integer(header, static_cast<std::uint32_t>(changes));
+  put_integer(header, static_cast<std::uint64_t>(time_ms));
+  const auto key = height_key(height);
+  auto value = seal_record(execution_kind, key, header);
+  put_compressed(value, execution_kind, key, content, execution_piece_bytes);
+  return value;
+}
+
 bytes pack(const execution& execution, first_values form) {
   constexpr std::size_t usual_receipt_bytes = 160, usual_change_bytes = 320;
   encoding_writer out, directory;
@@ -142,14 +155,40 @@ bytes pack(const execution& execution, first_values form) {
   add(execution.changes);
   out(execution.previous, execution.usage, execution.resume_after_ms, execution.salt);
   out.raw(directory.written());
-  bytes header;
-  put_integer(header, static_cast<std::uint32_t>(execution.receipts.size()));
-  put_integer(header, static_cast<std::uint32_t>(execution.changes.size()));
-  put_integer(header, static_cast<std::uint64_t>(execution.time_ms));
-  const auto key = height_key(execution.height);
-  auto value = seal_record(execution_kind, key, header);
-  put_compressed(value, execution_kind, key, out.written(), execution_piece_bytes);
-  return value;
+  return pack_content(execution.height, execution.receipts.size(), execution.changes.size(),
+                      execution.time_ms, out.written());
+}
+
+bytes execution_view::with_parts(const std::map<std::uint32_t, receipt>& receipts,
+                                 const std::map<std::uint32_t, change>& changes) const {
+  const auto content = content_.read(0, content_.size());
+  const auto encoding = bytes_view(content).first(encoded_bytes());
+  encoding_writer out, directory;
+  out.reserve(content.size());
+  const auto* entry = content.data() + encoding.size();
+  std::size_t copied = 0; // `out` has the old encoding up to here
+  const auto copy_up_to = [&](std::size_t offset) {
+    if (offset < copied || offset > encoding.size())
+      fail_damaged(execution_kind, height_key(height_), "its directory is not in order");
+    out.raw(encoding.subspan(copied, offset - copied));
+    copied = offset;
+  };
+  const auto add = [&](part_kind kind, const auto& replacements) {
+    auto next = replacements.begin();
+    for (std::uint32_t index = 0; index <= count(kind); ++index, entry += part_entry_bytes) {
+      copy_up_to(read_little_endian<std::uint32_t>(entry));
+      directory.length(out.size());
+      directory(read_little_endian<std::uint32_t>(entry + 4));
+      if (next == replacements.end() || next->first != index) continue;
+      out(next++->second);
+      copied = read_little_endian<std::uint32_t>(entry + part_entry_bytes);
+    }
+  };
+  add(part_kind::receipt, receipts);
+  add(part_kind::change, changes);
+  copy_up_to(encoding.size());
+  out.raw(directory.written());
+  return pack_content(height_, counts_[0], counts_[1], time_ms_, out.written());
 }
 
 execution_view::execution_view(block_height height, bytes_view value)
@@ -195,7 +234,7 @@ change execution_view::change_at(std::uint32_t index) const {
                                part(part_kind::change, index));
 }
 
-receipt execution_view::receipt_of(std::uint32_t position) const {
+std::uint32_t execution_view::receipt_index_of(std::uint32_t position) const {
   std::uint32_t first = 0, last = counts_[0]; // receipts are in the order of positions
   while (first < last) {
     const auto middle = first + (last - first) / 2;
@@ -205,7 +244,7 @@ receipt execution_view::receipt_of(std::uint32_t position) const {
       last = middle;
   }
   if (first < counts_[0] && place_of(part_kind::receipt, first).position == position)
-    return receipt_at(first);
+    return first;
   fail_damaged(execution_kind, height_key(height_),
                "a change without the receipt of its operation");
 }

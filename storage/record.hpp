@@ -7,6 +7,7 @@
 #include "messages/results/receipt.hpp"
 
 #include <concepts>
+#include <map>
 
 namespace tallymesh::storage {
 
@@ -182,7 +183,15 @@ public:
   receipt receipt_at(std::uint32_t index) const;
   change change_at(std::uint32_t index) const;
   /// The receipt of the operation at `position` in the block.
-  receipt receipt_of(std::uint32_t position) const;
+  receipt receipt_of(std::uint32_t position) const {
+    return receipt_at(receipt_index_of(position));
+  }
+  std::uint32_t receipt_index_of(std::uint32_t position) const;
+
+  /// The packed execution with other receipts and changes at these indexes. They must have the
+  /// same positions, and no first values. The bytes of all other parts are copied as they are.
+  bytes with_parts(const std::map<std::uint32_t, receipt>& receipts,
+                   const std::map<std::uint32_t, change>& changes) const;
 
 private:
   struct place {

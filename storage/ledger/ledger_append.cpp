@@ -533,6 +533,11 @@ result<bool> ledger::append(std::span<const ledger_commit> commits,
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.append(commits[i], packed[i]);
     has_added_run = all.finish(is_searched);
+    // While any table adds runs, the ledger is never idle enough for `merge_runs`.
+    constexpr std::size_t drained_entries = 4000;
+    if (const auto space =
+            has_added_run ? runs::first_without_filters(t, run_pages) : std::nullopt)
+      runs::keyspace_writer(t, *space).drain(drained_entries);
   }));
   if (commits.back().handover) TALLYMESH_CHECK(sync());
   return has_added_run;

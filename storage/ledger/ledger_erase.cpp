@@ -115,63 +115,90 @@ struct ledger_edits {
 };
 
 /// The execution that is being erased. It can contain several changes of the row.
+///
+/// A block can have thousands of changes, and an erasure usually concerns one. So only the
+/// parts that it asks for are decoded, hashed and encoded again. The others keep their bytes,
+/// which the checksums of their pieces have guarded. The block's digest stays, because an
+/// erased part has the digests of what it has lost.
 class execution_editor {
 public:
   execution_editor(const transaction& t, ledger_edits& out) : t_(t), out_(out) {}
 
-  execution& at(block_height height) {
-    if (execution_.height != height) {
-      finish();
-      load(height);
-    }
-    return execution_;
-  }
   /// False if the node lacks the block.
   bool can_load(block_height height) {
-    return unless_lacking([&] { at(height); });
+    if (height == height_) return true;
+    finish();
+    return unless_lacking([&] { load(height); });
   }
-  block_height height() const { return execution_.height; }
+  block_height height() const { return height_; }
   bool has_loaded(std::size_t max_bytes) const {
     return loaded_bytes_ > max_bytes || archive_read::is_full(t_);
   }
-  change packed_change(std::uint32_t index) const { return packed_->change_at(index); }
-  void touched() { changed_ = true; }
-  /// Call it before the result of the receipt is erased.
-  void forget_sources(const receipt& executed) {
-    append_source_keys(executed, out_.source_keys);
+  /// As it was loaded.
+  const execution_view& packed() const { return *packed_; }
+
+  /// The first call decodes all changes, since a search goes on with thousands of rows.
+  std::optional<std::uint32_t> last_change_of(const history_cursor& row) {
+    if (last_changes_.empty())
+      for (std::uint32_t index = 0; index < packed_->count(part_kind::change); ++index) {
+        auto found = packed_->change_at(index);
+        last_changes_[{std::move(found.table), std::move(found.key)}] = index;
+      }
+    const auto found = last_changes_.find({row.table, row.key});
+    return found == last_changes_.end() ? std::nullopt : std::optional(found->second);
   }
-  /// Erasing does not change the digest. If it is different, the record is damaged, and nothing
-  /// is written.
+
+  /// Erases its rows, and the events of its operation, which can have the same data. Returns
+  /// the receipt of that operation.
+  const receipt& erase_change(std::uint32_t index) {
+    auto erased = packed_->change_at(index);
+    // First values look erased once the second change is, but unused pages can still have them.
+    const bool had_first_values = has_first_values(erased);
+    first_values_reader(t_).complete({&erased, 1});
+    auto& origin = receipt_to_erase(erased.position);
+    const bool rows_went = erase_rows(erased), events_went = erase_events(origin);
+    changes_[index] = std::move(erased);
+    has_changed_ = has_changed_ || rows_went || events_went || had_first_values;
+    return origin;
+  }
+  void conceal_result_at(std::uint32_t position) {
+    if (conceal_result(receipt_to_erase(position).events)) has_changed_ = true;
+  }
+
   void finish() {
-    if (!std::exchange(changed_, false)) return;
-    const auto key = height_key(execution_.height);
-    const auto block = find_block_record(t_, execution_.height, block_part::block);
-    if (!block || to_block(key, *block).execution != execution_digest(execution_))
-      fail_damaged(execution_kind, key, "it does not match its digest");
-    out_.executions[execution_.height] =
-        pack(execution_, execution_.height > archived_height(t_) ? first_values::omitted
-                                                                 : first_values::included);
+    if (std::exchange(has_changed_, false))
+      out_.executions[height_] = packed_->with_parts(receipts_, changes_);
+    receipts_.clear();
+    changes_.clear();
+    last_changes_.clear();
+    height_ = 0;
   }
 
 private:
   void load(block_height height) {
-    const auto key = height_key(height);
     const auto value = find_block_record(t_, height, block_part::execution);
-    if (!value) fail_damaged(execution_kind, key, "a change names it and it is not there");
-    execution_ = unpack(t_, height, packed_.emplace(height, *value));
-    loaded_bytes_ += packed_->encoded_bytes();
-    for (const auto& each : execution_.changes)
-      if (has_first_values(each)) loaded_bytes_ += each.after->size();
-    if (execution_.height != height)
-      fail_damaged(execution_kind, key, "it is of another height");
+    if (!value)
+      fail_damaged(execution_kind, height_key(height), "a change names it and it is not there");
+    loaded_bytes_ += packed_.emplace(height, *value).encoded_bytes();
+    height_ = height;
+  }
+
+  receipt& receipt_to_erase(std::uint32_t position) {
+    const auto index = packed_->receipt_index_of(position);
+    if (!receipts_.contains(index))
+      append_source_keys(receipts_[index] = packed_->receipt_at(index), out_.source_keys);
+    return receipts_.at(index);
   }
 
   const transaction& t_;
   ledger_edits& out_;
+  block_height height_ = 0; ///< none is loaded
   std::optional<execution_view> packed_;
-  execution execution_;
+  std::map<std::uint32_t, receipt> receipts_; ///< by index
+  std::map<std::uint32_t, change> changes_;
+  std::map<std::pair<std::string, bytes>, std::uint32_t> last_changes_; ///< by table and key
   std::size_t loaded_bytes_ = 0;
-  bool changed_ = false;
+  bool has_changed_ = false;
 };
 
 receipt& receipt_of(execution& x, std::uint32_t position) {
@@ -197,13 +224,11 @@ change_place search_before(const transaction& t, std::string_view table, block_h
   return {field_reader{at.key().subspan(sizeof number)}.integer<block_height>(), any_change};
 }
 
-std::optional<change_place> change_in(const execution& block, const history_cursor& row,
+std::optional<change_place> change_in(execution_editor& block, const history_cursor& row,
                                       change_place place) {
   if (place.index != any_change) return place;
-  for (auto index = static_cast<std::uint32_t>(block.changes.size()); index-- > 0;)
-    if (block.changes[index].key == row.key && block.changes[index].table == row.table)
-      return change_place{place.height, index};
-  return std::nullopt;
+  const auto index = block.last_change_of(row);
+  return index ? std::optional(change_place{place.height, *index}) : std::nullopt;
 }
 
 /// Height 0 if it never existed. An order can name any key below the floor of a table (S42.5).
@@ -219,22 +244,12 @@ change_place last_change(const transaction& t, const history_cursor& row) {
 /// Returns the place of the previous change.
 change_place erase_change(execution_editor& now, const history_cursor& row, change_place place,
                           erased_page& page) {
-  auto& block = now.at(place.height);
-  if (place.index >= block.changes.size())
-    fail_damaged(execution_kind, height_key(place.height), "a change is missing");
-  auto& found = block.changes[place.index];
+  const auto found = now.packed().change_at(place.index);
   if (found.table != row.table || found.key != row.key || !(found.previous < place))
     fail_damaged(execution_kind, height_key(place.height),
                  "the history of a row leads to another row");
   if (!row.through.covers(place, found)) return found.previous;
-  auto& origin = receipt_of(block, found.position); // events can contain the same data
-  now.forget_sources(origin);
-  const bool rows_went = erase_rows(found), events_went = erase_events(origin);
-  // First values look erased once the second change is, but unused pages can still have them.
-  if (rows_went || events_went || has_first_values(now.packed_change(place.index))) {
-    now.touched();
-    page.changed = true;
-  }
+  const auto& origin = now.erase_change(place.index);
   page.origins.push_back(
       {place.height, found.position, origin.lane, origin.seq, origin.author, origin.id});
   return found.previous;
@@ -253,8 +268,7 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
     const auto [place, row] = *pending.begin();
     if (place.height != now.height() && now.has_loaded(max_bytes)) break;
     pending.erase(pending.begin());
-    const auto found = now.can_load(place.height) ? change_in(now.at(place.height), *row, place)
-                                                  : std::nullopt;
+    const auto found = now.can_load(place.height) ? change_in(now, *row, place) : std::nullopt;
     const auto previous = found ? erase_change(now, *row, *found, page)
                                 : search_before(t, row->table, place.height);
     const auto& reach = row->through.reach;
@@ -262,6 +276,7 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
       pending.emplace(previous, row);
   }
   now.finish();
+  page.changed = !edited.executions.empty();
   for (const auto& [place, row] : pending)
     page.rest.push_back({row->table, row->key, row->through, place});
   return page;
@@ -294,10 +309,7 @@ bool conceal_results(const transaction& t, std::span<const history_cursor> rows_
   for (auto& [place, key] : pending) {
     if (place.first != now.height() && now.has_loaded(max_bytes)) break;
     edited.source_keys.push_back(std::move(key));
-    if (!now.can_load(place.first)) continue;
-    auto& executed = receipt_of(now.at(place.first), place.second);
-    now.forget_sources(executed);
-    if (conceal_result(executed.events)) now.touched();
+    if (now.can_load(place.first)) now.conceal_result_at(place.second);
   }
   now.finish();
   return !pending.empty();

@@ -174,6 +174,16 @@ std::optional<keyspace> first_with_runs(const transaction& tx, database pages) {
   return at.seek({}) ? keyspace_of_list(pages, at.key()) : std::nullopt;
 }
 
+std::optional<keyspace> first_without_filters(const transaction& tx, database pages) {
+  cursor at(tx, pages);
+  for (bool more = at.seek({}); more; more = at.next()) {
+    const auto space = keyspace_of_list(pages, at.key());
+    if (!space) break;
+    if (!keyspace_reader(tx, *space).runs_.front().keys) return space;
+  }
+  return std::nullopt;
+}
+
 std::uint64_t count_entries(const transaction& tx, database pages) {
   std::uint64_t total = 0;
   cursor at(tx, pages);

@@ -58,6 +58,7 @@ protected:
   std::vector<run> runs_; ///< the oldest first
 
   friend std::uint64_t count_entries(const transaction& tx, database pages);
+  friend std::optional<keyspace> first_without_filters(const transaction& tx, database pages);
 };
 
 /// Only one for each keyspace at a time. Its changes are complete after `finish` or `drain`.
@@ -97,6 +98,8 @@ private:
 
 /// The first keyspace that has runs; none if there is none.
 std::optional<keyspace> first_with_runs(const transaction& tx, database pages);
+/// The first that has runs from before a restart, all of which each read by key must search.
+std::optional<keyspace> first_without_filters(const transaction& tx, database pages);
 /// In the runs of all keyspaces.
 std::uint64_t count_entries(const transaction& tx, database pages);
 

@@ -177,6 +177,27 @@ BOOST_AUTO_TEST_CASE(reads_give_the_rows_of_a_map_however_far_the_runs_are_merge
   }
 }
 
+BOOST_AUTO_TEST_CASE(the_runs_that_a_restart_finds_are_merged_while_another_table_is_busy) {
+  filled_ledger filled;
+  const auto write_other_table = [&](int rows, int stride, int first) {
+    std::vector<step> steps;
+    for (int i = 0; i < rows; ++i)
+      steps.push_back({"a.other", std::to_string(1'000'000 + stride * i + first), "a"});
+    auto commit = filled.expected.commit(steps);
+    commit.indexes.clear();
+    return filled.append(commit);
+  };
+  write_other_table(table_rows, 10, 0);
+  filled.change(20);
+  BOOST_TEST(filled.store->unmerged_entries().value() > 1000u);
+  filled.reopen();
+
+  for (int block = 1; block <= 3; ++block)
+    BOOST_TEST(write_other_table(100, 3000, block));
+
+  BOOST_TEST(filled.store->unmerged_entries().value() == 300u);
+}
+
 BOOST_AUTO_TEST_CASE(neither_a_sorted_load_nor_an_index_that_writes_search_gets_runs) {
   filled_ledger filled;
   BOOST_TEST(!filled.has_runs());
