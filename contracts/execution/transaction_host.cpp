@@ -81,12 +81,18 @@ result<std::optional<shared_bytes>, refusal> transaction_host::get(std::string_v
   return std::optional(shared_bytes(encode(row)));
 }
 
+/// A range begins with a search in each sorted run of its table. One with many scattered writes
+/// has about a dozen, each half as costly as a lookup. Gas must be the same at nodes that have
+/// merged theirs, so each range of a contract pays for that many.
+static constexpr std::uint64_t run_searches_gas = 12 * prices.look_up / 2;
+
 result<std::vector<value_map>, refusal>
 transaction_host::find(std::string_view table, const value_map& where, page requested) {
   TALLYMESH_TRY(const auto definition, readable(table));
   const auto actor = reading();
   TALLYMESH_TRY(const auto choice,
                 index_for(*definition, where, is_own(*definition) ? nullptr : &actor));
+  TALLYMESH_CHECK(tx_.charge(run_searches_gas));
   TALLYMESH_TRY(auto rows, choice.index
                                ? tx_.find(definition->full_name, *choice.index, choice.prefix,
                                           requested.limit, requested.descending)
@@ -104,6 +110,7 @@ result<std::vector<value_map>, refusal> transaction_host::range(std::string_view
   TALLYMESH_TRY(auto first, transaction::encode_prefix(*definition, definition->key, from));
   TALLYMESH_TRY(auto last, transaction::encode_prefix(*definition, definition->key, to));
   const key_range run{std::move(first), keys_with(std::move(last)).to, requested.descending};
+  TALLYMESH_CHECK(tx_.charge(run_searches_gas));
   TALLYMESH_TRY(auto rows, tx_.range(*definition, run, requested.limit));
   note_rows_read(tx_, *definition, rows);
   return visible(*definition, std::move(rows));
