@@ -9,6 +9,9 @@ namespace tallymesh::contracts {
 
 constexpr std::string_view progress_table = "mesh.progress";
 
+/// A voter asks when it has stored a step, and again if the next block has none (S33.7).
+constexpr int max_requests_for_step = 2;
+
 /// A step ends when it has found so many rows that do not fit, since each is recorded.
 constexpr std::size_t max_step_misfits = 256;
 

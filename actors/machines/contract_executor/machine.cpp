@@ -223,7 +223,7 @@ private:
              || gas + quotas::storing_gas(written(), size_bytes, granted.rows) <= granted.gas;
     });
     const auto answer_bytes = prepay_answers();
-    // A quorum has asked for a step or an activation, so the last voter does not pay for all of
+    // A step is work for the whole mesh, so the voter whose request runs it does not pay for
     // it. Steps pace themselves (S33.7, S42.3).
     if (operation.contract == "mesh" && answer.changes > 0
         && (operation.action == "advance" || operation.action == "retire")) {

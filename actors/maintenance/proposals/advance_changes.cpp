@@ -30,45 +30,60 @@ static result<bool> has_resolved_misfits(const node::context& context,
   return has_resolved;
 }
 
-static result<std::vector<owed>> next_steps(const node::context& context, std::size_t limit,
-                                            std::optional<std::int64_t>& resume_at_ms) {
-  resume_at_ms.reset();
-  if (limit == 0) return std::vector<owed>();
-  const auto rules = context.in_force.look();
-  const auto& progress = *rules->find_table(contracts::progress_table);
-  std::vector<owed> all;
-  TALLYMESH_TRY(const auto changes, context.ledger->tables.rows("mesh.changes", {}, limit));
-  for (const auto& each : changes) {
-    const std::string id(contracts::row_view(each.row).text("proposal"));
-    TALLYMESH_TRY(
-        const auto stored,
-        context.ledger->tables.row(progress.full_name, *contracts::key_of(progress, {id})));
-    const auto state = contracts::stored_row(*stored.row);
-    if (contracts::text_in(state, "phase") == contracts::lifecycle::waiting_phase) {
-      TALLYMESH_TRY(const bool is_due, has_resolved_misfits(context, *rules, state));
-      resume_at_ms = node::now().monotonic_ms + misfit_check_interval_ms;
-      if (!is_due) continue;
+namespace {
+
+/// S33.7. A request reaches the second block after the step that has caused it, because the
+/// leader proposes the first one at once. So if a voter asked only after each step, every other
+/// block would have none. It therefore asks once more after a block without a step. From then
+/// on, two requests are on their way at a time, and each block gets one.
+struct step_requests {
+  std::optional<std::int64_t> resume_at_ms;
+  bool awaits_block = false; ///< the last block that it has seen had a step
+
+  result<std::vector<owed>> look(const node::context& context, std::size_t limit) {
+    resume_at_ms.reset();
+    awaits_block = false;
+    if (limit == 0) return std::vector<owed>();
+    const auto rules = context.in_force.look();
+    const auto& progress = *rules->find_table(contracts::progress_table);
+    std::vector<owed> all;
+    TALLYMESH_TRY(const auto head, context.ledger->head());
+    TALLYMESH_TRY(const auto changes, context.ledger->tables.rows("mesh.changes", {}, limit));
+    for (const auto& each : changes) {
+      const std::string id(contracts::row_view(each.row).text("proposal"));
+      TALLYMESH_TRY(
+          const auto stored,
+          context.ledger->tables.row(progress.full_name, *contracts::key_of(progress, {id})));
+      const auto state = contracts::stored_row(*stored.row);
+      if (contracts::text_in(state, "phase") == contracts::lifecycle::waiting_phase) {
+        TALLYMESH_TRY(const bool is_due, has_resolved_misfits(context, *rules, state));
+        resume_at_ms = node::now().monotonic_ms + misfit_check_interval_ms;
+        if (!is_due) continue;
+      }
+      const auto step = contracts::number_in(state, "step");
+      const bool is_second =
+          static_cast<block_height>(contracts::number_in(state, "height")) < head.height;
+      awaits_block = awaits_block || !is_second;
+      // Another epoch can have another quorum, so the voters ask again.
+      all.push_back({"mesh", "advance", contracts::make_row({{"proposal", id}, {"step", step}}),
+                     id + " step " + std::to_string(step) + (is_second ? " again" : "")
+                         + " epoch " + std::to_string(context.epoch()->members.epoch)});
     }
-    const auto step = contracts::number_in(state, "step");
-    // Another epoch can have another quorum, so the voters ask again.
-    all.push_back({"mesh", "advance", contracts::make_row({{"proposal", id}, {"step", step}}),
-                   id + " step " + std::to_string(step) + " epoch "
-                       + std::to_string(context.epoch()->members.epoch)});
+    return all;
   }
-  return all;
-}
+};
+
+} // namespace
 
 duty advance_changes() {
-  const auto resume_at_ms = std::make_shared<std::optional<std::int64_t>>();
+  const auto requests = std::make_shared<step_requests>();
   return {.name = "changes of contracts",
           .tables = {std::string(contracts::progress_table)},
-          .look =
-              [resume_at_ms](const node::context& context, std::size_t limit) {
-                return next_steps(context, limit, *resume_at_ms);
-              },
-          .resume_at_ms = [resume_at_ms] { return *resume_at_ms; },
+          .look = std::bind_front(&step_requests::look, requests),
+          .resume_at_ms = [requests] { return requests->resume_at_ms; },
           .is_for = [](const contracts::mesh_facts::party& x) { return x.votes(); },
-          .has_local_work = true}; // so that a former voter stops checking
+          .has_local_work = true, // so that a former voter stops checking
+          .has_work_in = [requests](const execution&) { return requests->awaits_block; }};
 }
 
 } // namespace tallymesh::maintenance

@@ -141,9 +141,9 @@ void try_steps(findings& into, const candidate& x, const contracts::contract_ent
                contracts::transaction& tx, const storage::ledger_view& ledger,
                const verification_environment& env, std::uint64_t& gas_left) {
   using enum contracts::change_phase;
-  // As `tally bench large` has measured it: a step takes a round of agreement, and three times
-  // its execution with storing. Rewriting a row takes a third longer than checking it.
-  constexpr double agreement_s = 0.1, work_factor = 3, finishing_factor = 1.3;
+  // As `tally bench large` has measured it: a step takes a block, and three times its execution
+  // with storing. Rewriting a row takes a third longer than checking it.
+  constexpr double agreement_s = 0.06, work_factor = 3, finishing_factor = 1.3;
   double all_s = 0;
   std::uint64_t checked_rows = 0;
   for (const auto& plan : contracts::plans_for(changing.change->before->declared,

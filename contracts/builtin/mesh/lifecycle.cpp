@@ -486,6 +486,7 @@ public:
                                         {"phase_ms", tx_.facts().time_ms},
                                         {"rows", std::int64_t{0}}}),
                               value()));
+    TALLYMESH_CHECK(save({{"ready", value()}})); // its number can have been that of a gate
     return continue_after("", false);
   }
 
@@ -540,7 +541,6 @@ private:
   result<void, refusal> save_step(std::int64_t next_step, value_map fields, value cursor) {
     put(fields, "cursor", std::move(cursor));
     put(fields, "height", signed_height(tx_));
-    put(fields, "ready", value());
     put(fields, "step", next_step);
     put(fields, "time_ms", tx_.facts().time_ms);
     return save(std::move(fields));
@@ -779,9 +779,14 @@ result<void, refusal> withdraw(transaction& tx, const value_map& arguments) {
   return close(tx, proposal, {"withdrawn", "withdrawn"});
 }
 
-/// A step runs when a quorum has asked for it. An honest voter asks when it has stored the
-/// previous one, so steps never pile up before other operations, whatever faulty nodes do.
+/// S33.7. Any voter's request runs the next step, unless its block has one already. If a step
+/// had to wait for the requests that the previous one has caused, each would cost two blocks
+/// and a round trip. But the pace must still be that of the honest machines, or faulty nodes
+/// could pile up steps before other operations. So every fourth step is a gate: it runs only
+/// when a quorum has stored the previous gate, which their requests show by naming a later
+/// step. These come in while the steps between run, so a healthy mesh finds the gate open.
 result<void, refusal> advance(transaction& tx, const value_map& arguments) {
+  constexpr std::int64_t gate_steps = 4;
   const auto& author = tx.facts().author;
   const auto& mesh = tx.rules().mesh();
   if (author.account != node_account || !is_voter(mesh, author.party))
@@ -789,28 +794,31 @@ result<void, refusal> advance(transaction& tx, const value_map& arguments) {
   const auto& id = text_in(arguments, "proposal");
   TALLYMESH_TRY(const auto progress, row_of(tx, progress_table, id));
   if (!progress) return refuse(outcome::not_found, "proposal");
-  // The voters beyond the quorum come late.
-  if (text_in(*progress, "phase") == "done"
-      || number_in(arguments, "step") < number_in(*progress, "step"))
-    return {};
-  if (number_in(arguments, "step") > number_in(*progress, "step")
-      || number_in(*progress, "height") == signed_height(tx))
-    return refuse(outcome::wrong_state, "step");
+  if (text_in(*progress, "phase") == "done") return {};
+  const auto step = number_in(*progress, "step"), asked = number_in(arguments, "step");
+  if (asked > step) return refuse(outcome::wrong_state, "step");
+  const auto gate = (step + gate_steps - 1) / gate_steps * gate_steps;
   const auto names = names_in(text_in(*progress, "ready"));
   TALLYMESH_CHECK(tx.charge_party_searches(names.size()));
-  std::set<std::string_view> ready{author.party};
+  std::set<std::string_view> ready;
   std::ranges::copy_if(names, std::inserter(ready, ready.end()),
                        [&](std::string_view each) { return is_voter(mesh, each); });
-  if (ready.size() < mesh.quorum()) {
+  const bool joins = asked > gate - gate_steps && ready.size() < mesh.quorum()
+                     && ready.insert(author.party).second;
+  const bool runs = number_in(*progress, "height") != signed_height(tx)
+                    && (step < gate || ready.size() >= mesh.quorum());
+  if (joins || (runs && step == gate)) {
     std::string list;
     for (const auto each : ready)
       list.append(list.empty() ? "" : ",").append(each);
-    return tx.put(progress_table, make_row({{"proposal", id}, {"ready", std::move(list)}}));
+    auto kept = runs && step == gate ? value() : value(std::move(list));
+    TALLYMESH_CHECK(tx.put(progress_table, {{"proposal", id}, {"ready", std::move(kept)}}));
   }
+  if (!runs) return {};
   TALLYMESH_CHECK(tx.allow_long_work());
   const transaction::separate_gas budget(tx, tx.gas_of_activation());
-  TALLYMESH_CHECK(
-      tx.expect_answers(&mesh_facts::party::votes, 0)); // they ask for the next step
+  for (int request = 0; request < max_requests_for_step; ++request)
+    TALLYMESH_CHECK(tx.expect_answers(&mesh_facts::party::votes, 0));
   TALLYMESH_TRY(const auto proposal, row_of(tx, "mesh.proposals", id));
   return stepwise_change(tx, *proposal).step(*progress);
 }

@@ -99,7 +99,7 @@ return {
                  first_misfit = optional(row_key), -- it has none before this key
                  deletes_misfits = optional(name), -- of this party, as the voters have decided
                  table = optional(long), cursor = optional(row_key), rows = natural,
-                 step = natural, ready = optional(voters), -- that have asked for this step
+                 step = natural, ready = optional(voters), -- that have kept up with the steps
                  height = natural, phase_ms = int64, time_ms = int64 },
       read   = anyone,
       hide   = { cursor = {}, first_misfit = {} },

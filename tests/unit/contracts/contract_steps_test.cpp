@@ -552,7 +552,7 @@ BOOST_AUTO_TEST_CASE(rows_that_the_next_version_refers_to_stay) {
   check_indexes();
 }
 
-BOOST_AUTO_TEST_CASE(a_step_needs_a_quorum_of_voters_and_a_block_of_its_own) {
+BOOST_AUTO_TEST_CASE(the_first_step_needs_a_quorum_of_voters_and_a_block_of_its_own) {
   approve(with_unique);
   const auto advance = [&](std::string_view account, std::string_view node, std::int64_t step) {
     return act(account, node, "advance", {{"proposal", proposal}, {"step", step}});
@@ -567,7 +567,31 @@ BOOST_AUTO_TEST_CASE(a_step_needs_a_quorum_of_voters_and_a_block_of_its_own) {
   advance("node", "west", 0);
   BOOST_TEST(steps() == 1);
   BOOST_TEST(advance("node", "desk", 0) == "done");
-  BOOST_TEST(advance("node", "desk", 1) == "wrong_state step");
+  BOOST_TEST(advance("node", "desk", 1) == "done");
+  BOOST_TEST(steps() == 1);
+}
+
+BOOST_AUTO_TEST_CASE(steps_run_without_a_round_trip_but_not_far_ahead_of_a_quorum) {
+  for (std::int64_t id = 1; id <= first_rows; ++id) { // for more than five steps
+    put({{"ballast", ballast}, {"group", 0L}, {"id", -id}, {"serial", -id}});
+    if (id % 100 == 0) end_block();
+  }
+  approve(with_unique);
+  const auto steps = [&] { return number_in(row("mesh.progress", proposal), "step"); };
+  const auto ask = [&](std::initializer_list<std::string_view> nodes, std::int64_t step) {
+    for (const auto node : nodes)
+      act("node", node, "advance", {{"proposal", proposal}, {"step", step}});
+    end_block();
+  };
+  ask({"hq", "coop", "east", "west"}, 0);
+
+  for (int block = 0; block < 6; ++block)
+    ask({"desk"}, steps());
+  BOOST_TEST(steps() == 4);
+  ask({"hq", "coop", "east"}, 0); // they have not stored the first step
+  BOOST_TEST(steps() == 4);
+  ask({"hq", "coop", "east"}, 1);
+  BOOST_TEST(steps() == 5);
 }
 
 BOOST_AUTO_TEST_SUITE_END()

@@ -627,11 +627,12 @@ BOOST_AUTO_TEST_CASE(of_steps) {
       return mesh.make("mesh.advance", make_row({{"proposal", id}, {"step", step}}), "node");
     };
     std::int64_t step = 0;
-    for (; mesh.rules().find_entry("attack")->change; ++step) {
-      for (std::size_t i = 1; i < mesh.rules().mesh().quorum(); ++i)
-        mesh.apply(i, ask(step));
-      if (step % 8 == 0) report(change, check_price(mesh, 0, ask(step), change));
-      BOOST_TEST_REQUIRE((mesh.apply(0, ask(step)).result == outcome::done));
+    for (std::size_t turn = 0; mesh.rules().find_entry("attack")->change; ++turn) {
+      const auto node = turn % mesh.rules().mesh().quorum();
+      const bool is_step = mesh.measure(node, ask(step), 0).result.gas > min_gas_for_long_work;
+      if (is_step && step % 8 == 0) report(change, check_price(mesh, node, ask(step), change));
+      BOOST_TEST_REQUIRE((mesh.apply(node, ask(step)).result == outcome::done));
+      step += is_step;
     }
     BOOST_TEST(step > 1, change);
   }
