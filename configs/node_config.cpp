@@ -236,7 +236,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   auto mempool = root.table("mempool", {"queue_bytes", "queue_operations"});
   auto consensus = root.table("consensus", {"delta_ms"});
   auto log = root.table("log", {"level", "format", "file"});
-  auto erasure = root.table("erasure", {"rewrite_interval_ms"});
+  auto erasure = root.table("erasure", {"deadline_ms"});
   auto archive = root.table("archive", {"url", "endpoint", "region", "credentials_file",
                                         "ca_file", "live_days", "segment_bytes"});
   auto audit = root.table(
@@ -254,7 +254,7 @@ result<node_config> parse_node(std::string_view text, const std::filesystem::pat
   read_mempool(mempool, out.mempool);
   read_duration(consensus, "delta_ms", out.consensus.delta, 10, 60'000);
   read_log(log, out.log);
-  read_duration(erasure, "rewrite_interval_ms", out.erasure.rewrite_interval, 0, 2'592'000'000);
+  read_duration(erasure, "deadline_ms", out.erasure.deadline, 0, 2'592'000'000);
   read_archive(archive, out.archive);
   read_audit(audit, out.audit);
   read_operators(root, out);
@@ -480,7 +480,7 @@ std::vector<config_value> values_of(const node_config& config) {
   add("log.level", name_in(log_levels, config.log.level));
   add("log.format", name_in(log_formats, config.log.format));
   add("log.file", config.log.file.empty() ? "standard error" : config.log.file.string());
-  add("erasure.rewrite_interval_ms", number(config.erasure.rewrite_interval.count()));
+  add("erasure.deadline_ms", number(config.erasure.deadline.count()));
   const auto& place = config.archive.place;
   add("archive.url",
       place.url.empty() ? (config.data_directory / "archive").string() : place.url);

@@ -69,7 +69,7 @@ struct log_config {
 };
 
 struct erasure_config {
-  milliseconds rewrite_interval{1000}; ///< from the end of one rewrite to the next one
+  milliseconds deadline{3'600'000}; ///< for an erasure that waits to share a rewrite
 };
 
 struct archive_config {

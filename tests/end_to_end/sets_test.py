@@ -20,8 +20,6 @@ def setUpModule():
     scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory()))
     mesh = Mesh(options.programs, scratch / "mesh")
     mesh.tally("init", mesh.directory, "--nodes", "hq:level1,coop:level2,platform:level3,service:service", "--contract", HERE / "sets.lua")
-    for config in mesh.directory.glob("*/node.toml"):
-        config.write_text(config.read_text() + "\n[erasure]\nrewrite_interval_ms = 1000\n")
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", "120")
 

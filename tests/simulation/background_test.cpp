@@ -19,6 +19,7 @@ using namespace tallymesh::background;
 namespace {
 
 constexpr std::int64_t tick_ms = 50, faults_end_ms = 60'000, deadline_ms = 1'200'000;
+constexpr std::int64_t day_ms = 86'400'000;
 constexpr block_height rows = 12, segment_blocks = 5;
 
 /// The block at height h changes the row h % rows, and can order to erase it.
@@ -196,7 +197,7 @@ private:
     node.history = {};
   }
   void restart_maintenance(node_model& node) {
-    node.maintenance.emplace(maintenance_model{machine(1000, ++starts_ << 32)});
+    node.maintenance.emplace(maintenance_model{machine(60'000, ++starts_ << 32)});
   }
   static void rewire(node_model& node) {
     node.archiver.told.reset();
@@ -488,6 +489,52 @@ BOOST_AUTO_TEST_CASE(s41_5_without_this_rule_a_mesh_that_has_grown_is_stuck) {
   while (seed < 100 && world(seed, false).run() != "the work never ends")
     ++seed;
   BOOST_TEST(seed < 100u);
+}
+
+/// A node whose ledger takes `pass_ms` to rewrite, and that erases a row every `interval_ms`.
+struct frequent_erasures {
+  std::int64_t passes = 0, max_wait_ms = 0;
+
+  frequent_erasures(std::int64_t pass_ms, std::int64_t interval_ms, std::int64_t deadline) {
+    machine decides(deadline, 1);
+    block_height copied_through = 0, clean_through = 0;
+    std::optional<std::int64_t> pass_ends_ms;
+    for (std::int64_t now_ms = 0; now_ms < day_ms; now_ms += 1000) {
+      const auto erased = static_cast<block_height>(now_ms / interval_ms);
+      if (pass_ends_ms && now_ms >= *pass_ends_ms) {
+        pass_ends_ms.reset();
+        clean_through = copied_through;
+        decides.handle(rewrite_ended{});
+      }
+      stores_read stores{.now_ms = now_ms,
+                         .erased_through = erased,
+                         .is_awaited = decides.cleared_through() < erased,
+                         .is_archive_current = true};
+      if (clean_through < erased) stores.with_erased = {store::ledger};
+      if (!decides.handle(stores).empty()) {
+        ++passes;
+        pass_ends_ms = now_ms + pass_ms;
+        copied_through = erased;
+      }
+      const auto oldest = static_cast<std::int64_t>(decides.cleared_through()) + 1;
+      max_wait_ms = std::max(max_wait_ms, now_ms - oldest * interval_ms);
+    }
+  }
+};
+
+BOOST_AUTO_TEST_CASE(frequent_erasures_share_their_rewrites) {
+  const frequent_erasures day(60'000, 10'000, 3'600'000);
+  BOOST_TEST(day.passes * 60'000 < day_ms / 19);
+}
+
+BOOST_AUTO_TEST_CASE(erasures_that_share_a_rewrite_meet_their_deadline) {
+  const frequent_erasures day(600'000, 10'000, 3'600'000);
+  BOOST_TEST(day.max_wait_ms <= 3'600'000);
+  BOOST_TEST(day.passes * 600'000 < day_ms / 3);
+}
+
+BOOST_AUTO_TEST_CASE(a_rare_erasure_waits_only_for_its_own_rewrite) {
+  BOOST_TEST(frequent_erasures(60'000, 3'600'000, day_ms).max_wait_ms <= 60'000);
 }
 
 } // namespace background_tests

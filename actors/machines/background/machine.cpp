@@ -8,8 +8,9 @@ static constexpr std::int64_t round_pause_ms = 250; ///< collects orders for the
 static constexpr std::int64_t archive_retry_ms = 500, space_retry_ms = 5000;
 /// While orders keep coming, a rewrite waits for this many rounds, so that it covers a burst.
 static constexpr int max_rounds_before_rewrite = 3;
-/// A rewrite that no confirmation needs waits this many times as long as the last one took.
-static constexpr std::int64_t idle_factor = 20;
+/// The pause after a pass is so many times as long as the pass. Its first second costs only a
+/// second, so that a small mesh confirms quickly.
+static constexpr std::int64_t pause_factor = 20, cheap_pass_ms = 1000;
 
 std::vector<effect> machine::handle(const event& happened) {
   std::visit([this](const auto& each) { on(each); }, happened);
@@ -101,13 +102,7 @@ void machine::rewrite(const stores_read& stores) {
   const auto cleared_before = cleared_through_;
   if (pass_)
     std::erase_if(pass_->left, [&](store x) { return !stores.with_erased.contains(x); });
-  if (pass_ && pass_->left.empty()) {
-    cleared_through_ = pass_->covers;
-    rewrite_at_ms_ = now_ms_ + rewrite_interval_ms_;
-    idle_until_ms_ = now_ms_ + idle_factor * (now_ms_ - pass_->began_ms);
-    pass_.reset();
-    wake_at_ms_ = now_ms_;
-  }
+  if (pass_ && pass_->left.empty()) end_pass();
   if (stores.with_erased.empty()) cleared_through_ = archived_through_;
   if (cleared_through_ != cleared_before) rounds_ = 0;
   // The archive comes first, because the ledger's file has the keys of replaced segments.
@@ -123,9 +118,27 @@ bool machine::may_begin_pass(const stores_read& stores) {
   if (stores.with_erased.empty() || awaits_archive_ || is_erasing_) return false;
   if (stores.has_orders && !is_round_stuck_ && rounds_ < max_rounds_before_rewrite)
     return false;
-  // Any writer can cause a rewrite by a refused operation (S33.8), so those get little time.
-  return has_come(stores.is_awaited ? rewrite_at_ms_
-                                    : std::max(rewrite_at_ms_, idle_until_ms_));
+  return has_come(stores.is_awaited ? awaited_pass_at_ms_ : idle_pass_at_ms_);
+}
+
+/// A pass copies the whole files, whether one row was erased or a million. With a large ledger
+/// and an erasure every minute, a node would never stop copying. So each pass must be paid for
+/// with a pause, in which erasures gather for the next one. One pass can be had on credit: a
+/// lone erasure then waits for nothing, and neither does the rest of a burst that the first
+/// pass has just missed.
+///
+/// The erasures that this pass has missed were ordered from about its beginning on. So the
+/// pause also ends when their deadline still leaves time for two passes of this length.
+void machine::end_pass() {
+  const auto began_ms = pass_->began_ms, took_ms = now_ms_ - began_ms;
+  awaited_pass_at_ms_ = std::min(paid_at_ms_, began_ms + deadline_ms_ - 2 * took_ms);
+  paid_at_ms_ = now_ms_ + std::max(cheap_pass_ms, pause_factor * (took_ms - cheap_pass_ms))
+                + std::clamp<std::int64_t>(paid_at_ms_ - began_ms, 0, deadline_ms_);
+  // Any writer can cause a pass by a refused operation (S33.8), so those get no credit.
+  idle_pass_at_ms_ = std::max(paid_at_ms_, now_ms_ + pause_factor * took_ms);
+  cleared_through_ = pass_->covers;
+  pass_.reset();
+  wake_at_ms_ = now_ms_;
 }
 
 } // namespace tallymesh::background

@@ -74,10 +74,10 @@ using effect = std::variant<erase_round, repeat_erasures, rewrite_store, update_
 
 class machine {
 public:
-  /// `rewrite_interval_ms`: from the end of one rewrite for erasures to the next one.
+  /// `deadline_ms`: how long an erasure may take, if it waits to share a rewrite with others.
   /// `first_ticket`: above all those of earlier machines, which the archiver can still name.
-  machine(std::int64_t rewrite_interval_ms, std::uint64_t first_ticket)
-      : rewrite_interval_ms_(rewrite_interval_ms), next_ticket_(first_ticket) {}
+  machine(std::int64_t deadline_ms, std::uint64_t first_ticket)
+      : deadline_ms_(deadline_ms), next_ticket_(first_ticket) {}
 
   std::vector<effect> handle(const event& happened);
   /// When it needs the next `stores_read` at the latest; none if it waits for other events.
@@ -111,10 +111,11 @@ private:
   void follow_archive(const stores_read& stores);
   void rewrite(const stores_read& stores);
   bool may_begin_pass(const stores_read& stores);
+  void end_pass();
   /// Otherwise it asks to be woken then.
   bool has_come(std::int64_t at_ms);
 
-  const std::int64_t rewrite_interval_ms_;
+  const std::int64_t deadline_ms_;
   std::vector<effect> out_;
   std::int64_t now_ms_ = 0;
   std::optional<std::int64_t> wake_at_ms_;
@@ -128,7 +129,9 @@ private:
   bool awaits_archive_ = false;
   std::optional<pass> pass_;
   std::optional<rewrite_store> rewriting_;
-  std::int64_t round_at_ms_ = 0, rewrite_at_ms_ = 0, idle_until_ms_ = 0, convert_at_ms_ = 0;
+  std::int64_t round_at_ms_ = 0, rewrite_at_ms_ = 0, convert_at_ms_ = 0;
+  // See end_pass.
+  std::int64_t paid_at_ms_ = 0, awaited_pass_at_ms_ = 0, idle_pass_at_ms_ = 0;
 
   std::optional<archive_changed> archive_; ///< none until the archiver has told
   block_height given_up_ = 0;

@@ -105,7 +105,7 @@ constexpr wording wordings[] = {
      "`tally erase --certificate {operation}` says why"},
     {"erasure_rows", "is erasing the history of rows: {rows} left"},
     {"erasure_waits", "collects erasures for the next rewrite of its files",
-     "it confirms them afterwards; `erasure.rewrite_interval_ms` sets the pause"},
+     "it confirms them afterwards; `erasure.deadline_ms` limits the pause"},
     {"erasure_rewrites",
      "is rewriting a file to remove erased data: {percent}% copied (files left: {files})"},
     {"erasure_awaits_backup", "confirms erasures when its running backup has ended",

@@ -19,7 +19,7 @@ class background_driver {
 public:
   explicit background_driver(node::context& context)
       : context_(context),
-        machine_(context.config.erasure.rewrite_interval.count(),
+        machine_(context.config.erasure.deadline.count(),
                  static_cast<std::uint64_t>(
                      std::chrono::steady_clock::now().time_since_epoch().count())) {}
 

@@ -38,7 +38,7 @@ return {
 std::string shortened_settings(std::uint64_t daily_rows) {
   const auto segment_bytes = std::clamp<std::uint64_t>(1000 * daily_rows, 4096, 64 << 20);
   return "\n[archive]\nsegment_bytes = " + std::to_string(segment_bytes)
-         + "\n\n[erasure]\nrewrite_interval_ms = 0\n";
+         + "\n\n[erasure]\ndeadline_ms = 0\n";
 }
 
 class daily_files {
