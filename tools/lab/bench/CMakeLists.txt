@@ -1,8 +1,8 @@
 add_library(tallymesh_bench STATIC command.cpp generator.cpp host.cpp lmdb.cpp records.cpp tallymesh.cpp workloads.cpp
-  large/large.cpp large/steady_writes.cpp large/subscribers.cpp debezium.cpp etcd.cpp postgres.cpp sync.cpp large/concurrent_index.cpp
+  large/large.cpp large/steady_writes.cpp large/subscribers.cpp debezium.cpp etcd.cpp mariadb.cpp postgres.cpp sync.cpp large/postgres_tasks.cpp
   history/aging_mesh.cpp history/join.cpp history/years.cpp)
 tallymesh_target(tallymesh_bench)
-target_link_libraries(tallymesh_bench PRIVATE tallymesh_chart tallymesh_faults_real tallymesh_network_cases tallymesh_common
+target_link_libraries(tallymesh_bench PRIVATE tallymesh_chart tallymesh_faults_real tallymesh_network_cases tallymesh_common tallymesh_database
   lmdb::lmdb PkgConfig::libpq PkgConfig::nghttp2)
 
 # The workload `orders` runs the contract of the library.

@@ -85,9 +85,11 @@ comparison compare(const options& parameters, const workload& workload, const st
 comparison compare_sync(const options& parameters) {
   const bool is_debezium = parameters.against == "debezium";
   comparison out{"sync", "", {{"tallymesh"}, {is_debezium ? "debezium" : "postgres"}}};
+  for (const auto& build : split(parameters.against))
+    if (is_mesh(build)) out.systems.push_back({build});
   for (std::uint64_t run = 0; run < parameters.runs; ++run) {
-    auto [own, theirs] =
-        (is_debezium ? measure_against_debezium : measure_sync)(parameters, parameters.sync);
+    auto [own, theirs] = is_debezium ? measure_against_debezium(parameters, parameters.sync)
+                                     : measure_sync(parameters, parameters.sync, true);
     settings load = parameters;
     load.operations = parameters.table_rows > 0 ? parameters.table_rows : sync_rows;
     load.table_rows = 0;
@@ -97,6 +99,11 @@ comparison compare_sync(const options& parameters) {
           load.operations / measure("tallymesh", bulk, load, 0)["operations_per_s"];
     out.systems[0].runs.push_back(std::move(own));
     out.systems[1].runs.push_back(std::move(theirs));
+    for (auto& build : std::span(out.systems).subspan(2)) {
+      settings other = parameters;
+      other.programs = fs::absolute(build.system);
+      build.runs.push_back(measure_sync(other, parameters.sync, false).first);
+    }
   }
   for (auto& each : out.systems)
     each.median = median_of(each.runs);
@@ -129,7 +136,9 @@ void print(const comparison& measured) {
       {"paced_per_s", "  at changes/s"},
       {"single_per_s", "changes/s, 1 in a transaction"},
       {"grouped_per_s", "changes/s, 100 in a transaction"},
-      {"scattered_per_s", "scattered updates/s, from a backlog"},
+      {"scattered_inserts_per_s", "scattered inserts/s, from a backlog"},
+      {"scattered_updates_per_s", "scattered updates/s, from a backlog"},
+      {"scattered_deletes_per_s", "scattered deletes/s, from a backlog"},
       {"large_update_s", "one UPDATE of a fifth of the rows, s"},
       {"pgbench_per_s", "pgbench transactions/s"},
       {"pgbench_server_us", "  processor time of its server, µs"},
@@ -218,7 +227,8 @@ void check_debezium_options(const options& parameters) {
 
 void check_options(const options& parameters) {
   for (const auto& name : parameters.workloads)
-    if ((name == "network" || (name != "sync" && workload_named(name).is_mesh_only))
+    if ((name == "network"
+         || (name != "sync" && name != "large" && workload_named(name).is_mesh_only))
         && parameters.nodes < 4)
       fail(name + " needs four nodes");
   if (parameters.delay_ms > 0
@@ -243,12 +253,15 @@ void check_options(const options& parameters) {
 }
 
 void check_large_options(const options& parameters) {
-  if (parameters.workloads.size() > 1 || !parameters.against.empty()
-      || parameters.rates != "max" || parameters.runs > 1
+  if (parameters.workloads.size() > 1 || parameters.rates != "max"
+      || !std::ranges::all_of(
+          split(parameters.against),
+          [](const auto& name) { return is_mesh(name) || name == "postgres"; })
       || parameters.operations + parameters.clients + parameters.request_rows > 0
-      || parameters.delay_ms > 0 || !parameters.svg.empty())
-    fail("large runs alone, and has the options --rows, --tasks, --index, --seconds, --nodes "
-         "and --programs");
+      || !parameters.svg.empty())
+    fail("large runs alone, against postgres or other builds, and has the options --rows, "
+         "--tasks, "
+         "--index, --seconds, --nodes, --delay-ms, --runs and --programs");
   if (parameters.table_rows > 0 && parameters.table_rows < 100)
     fail("large needs at least 100 rows");
   if (parameters.indexed_field != "province" && parameters.indexed_field != "phone")
@@ -277,6 +290,8 @@ public:
     });
   }
 
+  void add_heading(const std::string& text) { out_ << "== " << text << std::endl; }
+
 private:
   void print_line(const std::string& name,
                   const std::function<std::string(const label&)>& text) {
@@ -294,11 +309,13 @@ private:
 
 exit_code run_large(const options& parameters, const invocation& args) {
   check_large_options(parameters);
-  const large_settings large{parameters.programs, parameters.indexed_field, parameters.nodes,
-                             parameters.table_rows > 0 ? parameters.table_rows : 1'000'000,
-                             parameters.seconds};
+  large_settings large{
+      parameters.programs, parameters.indexed_field,
+      parameters.nodes,    parameters.table_rows > 0 ? parameters.table_rows : 1'000'000,
+      parameters.seconds,  parameters.delay_ms};
   line_table table(args, "task", 8,
                    {{"seconds", "seconds"},
+                    {"rows_per_s", "rows/s"},
                     {"in_force_s", "in force, s"},
                     {"estimated_s", "estimate, s"},
                     {"writes", "writes"},
@@ -306,17 +323,37 @@ exit_code run_large(const options& parameters, const invocation& args) {
                     {"p99_ms", "p99, ms"},
                     {"max_ms", "longest, ms"},
                     {"disk_mib", "MiB/node"}});
-  json::array results;
+  const auto systems = split("tallymesh," + parameters.against);
+  std::map<std::pair<std::string, std::string>, std::vector<figures>>
+      runs; // by system and task
   bool has_refused = false;
-  measure_large(large, split(parameters.tasks),
-                [&](const std::string& task, const figures& measured) {
-                  table.add(task, measured);
-                  has_refused |= measured.contains("refused") && measured.at("refused") > 0;
-                  auto entry = as_json(measured);
-                  entry["task"] = task;
-                  entry["rows"] = large.rows;
-                  results.push_back(std::move(entry));
-                });
+  for (std::uint64_t run = 1; run <= parameters.runs; ++run)
+    for (const auto& system : systems) {
+      if (systems.size() * parameters.runs > 1)
+        table.add_heading("run " + std::to_string(run) + ", " + system);
+      large.programs = system == systems.front() ? parameters.programs : system;
+      const auto report = [&](const std::string& task, const figures& measured) {
+        table.add(task, measured);
+        has_refused |= measured.contains("refused") && measured.at("refused") > 0;
+        runs[{system, task}].push_back(measured);
+      };
+      (is_mesh(system) ? measure_large : measure_large_postgres)(large, split(parameters.tasks),
+                                                                 report);
+    }
+  json::array results;
+  for (const auto& system : systems) {
+    if (parameters.runs > 1) table.add_heading("medians, " + system);
+    for (const auto& task : split(std::string("load,") + all_large_tasks)) {
+      if (!runs.contains({system, task})) continue;
+      const auto median = median_of(runs.at({system, task}));
+      if (parameters.runs > 1) table.add(task, median);
+      auto entry = as_json(median);
+      entry["system"] = system;
+      entry["task"] = task;
+      entry["rows"] = large.rows;
+      results.push_back(std::move(entry));
+    }
+  }
   if (args.json()) print_json(results);
   return has_refused ? exit_code::differs : exit_code::ok;
 }
@@ -449,12 +486,12 @@ exit_code run(options parameters, const invocation& args) {
   for (const std::string name : {"large", "years", "join", "network", "sync"})
     if (parameters.parties > 0 && std::ranges::count(parameters.workloads, name) > 0)
       fail("--parties does not apply to " + name);
-  if (std::ranges::count(parameters.workloads, "large") > 0) return run_large(parameters, args);
   if (std::ranges::count(parameters.workloads, "years") > 0) return run_years(parameters, args);
   if (std::ranges::count(parameters.workloads, "join") > 0) return run_join(parameters, args);
   check_options(parameters);
   for (const auto& system : split(parameters.against))
     if (is_mesh(system)) require_optimised(system);
+  if (std::ranges::count(parameters.workloads, "large") > 0) return run_large(parameters, args);
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
     ::setrlimit(RLIMIT_NOFILE, &files);
@@ -499,7 +536,8 @@ void tallymesh::tally::add_bench(command& program) {
        "tally bench single --rate max,25%,50%,75% --svg single.svg",
        "tally bench random --against lmdb", "tally bench network --cases steady,dead,far",
        "tally bench orders --nodes 32 --rate 1,100,max", "tally bench large --rows 10000000",
-       "tally bench large --tasks postgres,index --index phone -o json",
+       "tally bench sync --own-table --against ../other/build/release/bin",
+       "tally bench large --tasks index --index phone --against postgres -o json",
        "tally bench years --svg years.svg", "tally bench join --rows 100000"});
   added.optional_arguments(
       "WORKLOAD", parameters->workloads,
@@ -536,6 +574,8 @@ void tallymesh::tally::add_bench(command& program) {
                "One-way delay between nodes; 0: 20 with network, otherwise none", 0, 300);
   added.flag("--own-table", parameters->sync.has_own_table,
              "sync: into a table of the application, as after `join`, instead of a mirror");
+  added.flag("--mariadb", parameters->sync.targets_mariadb,
+             "sync: into a table of the application in MariaDB, whose triggers keep a log");
   added.flag("--triggers", parameters->sync.uses_triggers,
              "For sync: capture with triggers, instead of reading the log");
   added.flag("--no-pgbench", parameters->sync.skips_pgbench,

@@ -1,6 +1,7 @@
 // `tally bench sync`: from a table in one PostgreSQL server to a table in another one, through
 // the mesh and through logical replication. Both have the same rows, key and index.
 #include "tools/lab/bench/debezium.hpp"
+#include "tools/lab/bench/mariadb.hpp"
 #include "tools/lab/bench/postgres.hpp"
 #include "tools/lab/bench/workloads.hpp"
 
@@ -30,16 +31,36 @@ void create_calls(PGconn* server, const std::string& table) {
           + table + " (province)");
 }
 
+/// The application logs each change by a trigger, which also fires for those of the chain.
+void create_calls(mariadb_server& server) {
+  server.first_value("create table through_mesh (id varchar(64) primary key, province "
+                     "varchar(64), caller text, callee text, seconds bigint, place text, "
+                     "index (province)) collate utf8mb4_nopad_bin");
+  server.first_value("create table call_log (number serial, id varchar(64), action text)");
+  for (const std::string action : {"insert", "update", "delete"})
+    server.first_value("create trigger log_" + action + " after " + action
+                       + " on through_mesh for each row insert into call_log (id, action) "
+                       + (action == "delete" ? "values (old.id, '" : "values (new.id, '")
+                       + action + "')");
+}
+
+/// Runs a statement, and returns its first value.
+using server_query = std::function<std::string(const std::string& sql)>;
+server_query query_of(PGconn* server) {
+  return [server](const std::string& sql) { return first_value(server, sql); };
+}
+
 /// The values of the row with the number `i`.
-constexpr auto call_values =
-    "lpad(i::text, 18, '0'), (11 + i % 31)::text, (13000000000 + i * 7919 % 999999999)::text, "
+const std::string other_call_values =
+    "(11 + i % 31)::text, (13000000000 + i * 7919 % 999999999)::text, "
     "(15000000000 + i * 104729 % 999999999)::text, 1 + i % 3600, md5(i::text)";
+const std::string call_values = "lpad(i::text, 18, '0'), " + other_call_values;
 
 /// One table, and the way of its rows to the other server. Rows arrive in their order.
 class route {
 public:
-  route(PGconn* source, PGconn* target, std::string table)
-      : source_(source), target_(target), table_(std::move(table)) {}
+  route(PGconn* source, server_query target, std::string table)
+      : source_(source), target_(std::move(target)), table_(std::move(table)) {}
 
   void insert(std::uint64_t rows) {
     first_value(source_, "insert into " + table_ + " select " + call_values
@@ -61,8 +82,7 @@ public:
 
   std::uint64_t arrived() const {
     check_interrupt();
-    return std::strtoull(first_value(target_, "select max(id) from " + table_).c_str(), nullptr,
-                         10);
+    return std::strtoull(target_("select max(id) from " + table_).c_str(), nullptr, 10);
   }
 
   void wait_for_all() const {
@@ -117,39 +137,56 @@ public:
                     out);
     out["single_per_s"] = changes_per_s(parameters.seconds, [&] { insert_singly(500); });
     out["grouped_per_s"] = changes_per_s(parameters.seconds, [&] { insert(100); });
-    if (first_value(target_, "select count(*) from " + table_) != std::to_string(written_))
+    if (target_("select count(*) from " + table_) != std::to_string(written_))
       fail(table_ + " lacks rows");
   }
 
-  /// Of the first `rows` rows. `backlog` gets a function that writes the changes. It must let
-  /// the target apply them only afterwards.
-  void measure_updates(std::uint64_t rows,
-                       const std::function<void(std::function<void()>)>& backlog,
-                       figures& out) {
+  /// Gets a function that writes changes. It must let the target apply them only afterwards.
+  using backlog_maker = std::function<void(std::function<void()>)>;
+
+  /// Inserts, updates and deletes at random places among the first `rows` rows.
+  void measure_scattered(std::uint64_t rows, const backlog_maker& backlog, figures& out) {
     constexpr std::uint64_t per_transaction = 100;
-    const auto updates =
+    const auto count =
         std::min<std::uint64_t>(rows / 2, 50'000) / per_transaction * per_transaction;
-    backlog([&] {
-      for (std::uint64_t first = 0; first < updates; first += per_transaction)
-        first_value(source_, "update " + table_
-                                 + " set seconds = seconds + 1 where id = any (array(select "
-                                   "lpad((1 + i * 2654435761 % "
-                                 + std::to_string(rows)
-                                 + ")::text, 18, '0') from generate_series("
-                                 + std::to_string(first) + "::bigint, "
-                                 + std::to_string(first + per_transaction - 1) + ") i))");
-      insert(1);
-    });
-    auto start = now_s();
-    wait_until(
-        "the updates of " + table_,
-        [&] {
-          std::this_thread::sleep_for(std::chrono::milliseconds(5)); // polling interval
-          return arrived() == written_;
-        },
-        900);
-    out["scattered_per_s"] = updates / (now_s() - start);
-    start = now_s();
+    // `statement` has the numbers of its rows in `numbers`.
+    const auto rows_per_s = [&](const std::string& statement, std::uint64_t changes,
+                                std::uint64_t extra_rows_afterwards) {
+      backlog([&] {
+        for (std::uint64_t first = 0; first < changes; first += per_transaction)
+          first_value(source_,
+                      "with numbers as (select 1 + k * 2654435761 % " + std::to_string(rows)
+                          + " as i from generate_series(" + std::to_string(first) + "::bigint, "
+                          + std::to_string(first + per_transaction - 1) + ") k) " + statement);
+        insert(1);
+        extra_rows_ = extra_rows_afterwards;
+      });
+      const auto start = now_s();
+      wait_until(
+          "the backlog of " + table_, [&] { return arrived() == written_; }, 900);
+      return changes / (now_s() - start);
+    };
+    const std::string of_new_rows = "lpad((i / 10)::text, 17, '0') || chr(33 + (i % 10)::int)";
+    // Fewer rows come and go, because earlier releases delete slowly.
+    const auto new_rows = count / 2 / per_transaction * per_transaction;
+    out["scattered_inserts_per_s"] =
+        rows_per_s("insert into " + table_ + " select " + of_new_rows + ", " + other_call_values
+                       + " from numbers",
+                   new_rows, new_rows);
+    out["scattered_updates_per_s"] =
+        rows_per_s("update " + table_
+                       + " set seconds = seconds + 1 where id = any (array(select "
+                         "lpad(i::text, 18, '0') from numbers))",
+                   count, new_rows);
+    out["scattered_deletes_per_s"] =
+        rows_per_s("delete from " + table_ + " where id = any (array(select " + of_new_rows
+                       + " from numbers))",
+                   new_rows, 0);
+  }
+
+  /// One statement changes a fifth of the first `rows` rows.
+  void measure_large_update(std::uint64_t rows, figures& out) {
+    const auto start = now_s();
     first_value(source_, "update " + table_ + " set seconds = seconds + 1 where id <= lpad('"
                              + std::to_string(rows / 5) + "', 18, '0')");
     const auto last = "select seconds from " + table_ + " where id = lpad('"
@@ -159,16 +196,15 @@ public:
         "the update of " + table_,
         [&] {
           std::this_thread::sleep_for(std::chrono::milliseconds(10)); // polling interval
-          return first_value(target_, last) == expected;
+          return target_(last) == expected;
         },
         1800);
     out["large_update_s"] = now_s() - start;
     const auto total = "select sum(seconds) from " + table_;
-    if (first_value(target_, total) != first_value(source_, total))
-      fail(table_ + " lacks updates");
+    if (target_(total) != first_value(source_, total)) fail(table_ + " lacks updates");
   }
 
-  std::uint64_t written() const { return written_; }
+  std::uint64_t source_rows() const { return written_ + extra_rows_; }
 
   /// While nothing reads the changes.
   void measure_insert(figures& out) {
@@ -179,9 +215,10 @@ public:
   }
 
 private:
-  PGconn *source_, *target_;
+  PGconn* source_;
+  server_query target_;
   std::string table_;
-  std::uint64_t written_ = 0;
+  std::uint64_t written_ = 0, extra_rows_ = 0; ///< with ascending keys, and between these
 };
 
 /// As a mirror is loaded: from a client, with the key, and the index afterwards.
@@ -315,15 +352,18 @@ std::pair<std::string, std::string> start_source_and_target(workspace& servers) 
   return {start_server(servers, "source"), start_server(servers, "target")};
 }
 
-/// `words`: the options of `init` that name the table.
+/// `words`: the options of `init` that name the table. `table_lines`: more settings for it.
 pid_t start_sync(const settings& parameters, mesh_database& mesh, workspace& space,
-                 const std::string& address, std::uint64_t node,
-                 std::vector<std::string> words) {
+                 const std::string& database, std::uint64_t node,
+                 std::vector<std::string> words, const std::string& table_lines = {}) {
   const auto tally = fs::path(parameters.programs) / "tally";
-  words.insert(words.begin(),
-               {tally, "sync", "init", "sync.toml", "--db", "postgresql://" + address, "--mesh",
-                mesh.directory(), "--node", "n" + std::to_string(node)});
+  words.insert(words.begin(), {tally, "sync", "init", "sync.toml", "--db", database, "--mesh",
+                               mesh.directory(), "--node", "n" + std::to_string(node)});
   space.run(words);
+  auto file = read_text(space / "sync.toml");
+  const auto brake = file.find("max_deletes = "); // would pause the scattered deletes
+  file.replace(brake, file.find('\n', brake) - brake, "max_deletes = 1000000");
+  std::ofstream(space / "sync.toml") << file << table_lines;
   return space.start({tally, "sync", "run", "sync.toml"});
 }
 
@@ -364,7 +404,7 @@ std::pair<figures, figures> measure_against_debezium(const settings& parameters,
     figures measured;
     for (auto* server : {source.get(), target.get()})
       create_calls(server, table);
-    route way(source.get(), target.get(), table);
+    route way(source.get(), query_of(target.get()), table);
     way.insert(rows);
     const auto start = now_s();
     start_route();
@@ -382,9 +422,9 @@ std::pair<figures, figures> measure_against_debezium(const settings& parameters,
     pid_t sender = 0;
     ours = measure_route("through_mesh", [&] {
       sender = start_sync(
-          parameters, *mesh, capturing, from, 0,
+          parameters, *mesh, capturing, "postgresql://" + from, 0,
           {"--capture", "through_mesh=bench.calls", "--log", "--on-conflict", "local"});
-      start_sync(parameters, *mesh, receiving, to, parameters.nodes - 1,
+      start_sync(parameters, *mesh, receiving, "postgresql://" + to, parameters.nodes - 1,
                  {"--receive", "through_mesh=bench.calls"});
     });
     ours["sync_memory_mib"] =
@@ -404,7 +444,7 @@ std::pair<figures, figures> measure_against_debezium(const settings& parameters,
 }
 
 std::pair<figures, figures> measure_sync(const settings& parameters,
-                                         const sync_options& options) {
+                                         const sync_options& options, bool has_baseline) {
   const auto rows = parameters.table_rows > 0 ? parameters.table_rows : sync_rows;
   const auto mesh = start_mesh(parameters.programs, parameters.nodes, request_kind::store);
   workspace servers(SIGQUIT, true), capturing, mirroring;
@@ -413,8 +453,15 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   const auto source = connect_postgres(from), target = connect_postgres(to);
   const auto tally = fs::path(parameters.programs) / "tally";
   figures ours, theirs;
-  route synced(source.get(), target.get(), "through_mesh"),
-      replicated(source.get(), target.get(), "replicated");
+  workspace other_servers(SIGKILL, true);
+  std::optional<mariadb_server> mariadb;
+  if (options.targets_mariadb) create_calls(mariadb.emplace(other_servers));
+  const bool has_own_table = options.has_own_table || mariadb;
+  route synced(source.get(),
+               mariadb ? std::bind_front(&mariadb_server::first_value, &*mariadb)
+                       : query_of(target.get()),
+               "through_mesh"),
+      replicated(source.get(), query_of(target.get()), "replicated");
 
   std::cerr << "loading " << rows << " rows\n";
   create_calls(source.get(), "through_mesh");
@@ -423,7 +470,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   std::vector<std::string> capture{"--capture", "through_mesh=bench.calls"};
   if (!options.uses_triggers)
     capture.insert(capture.end(), {"--log", "--on-conflict", "local"});
-  const auto sender = start_sync(parameters, *mesh, capturing, from, 0, capture);
+  const auto sender =
+      start_sync(parameters, *mesh, capturing, "postgresql://" + from, 0, capture);
   wait_until(
       "the first load",
       [&] {
@@ -434,18 +482,20 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   ours["capture_load_s"] = now_s() - start;
   first_value(source.get(), "vacuum analyze"); // not during the next measurements
   first_value(source.get(), "checkpoint");
-  theirs["load_s"] = seconds_of_copy(source.get(), target.get());
-  if (options.has_own_table) create_calls(target.get(), "through_mesh");
+  if (has_baseline) theirs["load_s"] = seconds_of_copy(source.get(), target.get());
+  if (has_own_table) create_calls(target.get(), "through_mesh");
   start = now_s();
   const auto mirror = start_sync(
-      parameters, *mesh, mirroring, to, parameters.nodes - 1,
-      options.has_own_table ? std::vector<std::string>{"--receive", "through_mesh=bench.calls"}
-                            : std::vector<std::string>{"--mirror", "bench.calls=through_mesh"});
+      parameters, *mesh, mirroring, mariadb ? mariadb->address() : "postgresql://" + to,
+      parameters.nodes - 1,
+      has_own_table ? std::vector<std::string>{"--receive", "through_mesh=bench.calls"}
+                    : std::vector<std::string>{"--mirror", "bench.calls=through_mesh"},
+      mariadb ? R"(triggers = ["log_insert", "log_update", "log_delete"])" : "");
   wait_until(
       "the mirror",
       [&] {
         std::this_thread::sleep_for(std::chrono::milliseconds(10)); // polling interval
-        if (options.has_own_table) return synced.arrived() == rows;
+        if (has_own_table) return synced.arrived() == rows;
         return first_value(
                    target.get(),
                    "select count(*) from pg_index where indrelid = to_regclass('through_mesh')")
@@ -462,16 +512,18 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
         "the backlog",
         [&] {
           std::this_thread::sleep_for(std::chrono::milliseconds(50)); // polling interval
-          return mesh->count_rows() == synced.written();
+          return mesh->count_rows() == synced.source_rows();
         },
         900);
     ::kill(mirror, SIGCONT);
   };
-  synced.measure_updates(rows, without_receiver, ours);
+  synced.measure_scattered(rows, without_receiver, ours);
+  synced.measure_large_update(rows, ours);
   synced.measure(parameters, ours);
   capturing.stop(sender);
   synced.measure_insert(ours);
   capturing.run({tally, "sync", "remove", "sync.toml", "--force"});
+  if (!has_baseline) return {ours, theirs};
 
   for (auto* server : {source.get(), target.get()})
     create_calls(server, "replicated");
@@ -499,7 +551,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
     write();
     first_value(target.get(), "commit");
   };
-  replicated.measure_updates(rows, behind_lock, theirs);
+  replicated.measure_scattered(rows, behind_lock, theirs);
+  replicated.measure_large_update(rows, theirs);
   replicated.measure(parameters, theirs);
   first_value(target.get(), "drop subscription calls");
   replicated.measure_insert(theirs);

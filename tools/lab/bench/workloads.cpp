@@ -83,8 +83,7 @@ std::unique_ptr<database> start(const std::string& system, request_kind kind,
   // As many members as tolerate the same number of failures.
   if (system == "etcd") return start_etcd((parameters.nodes - 1) / 3 * 2 + 1);
   if (system == "lmdb") return start_lmdb(parameters.nodes);
-  std::optional<faults::line_quality> line;
-  if (parameters.delay_ms > 0) line = delayed_line(parameters.delay_ms);
+  const auto line = line_with_delay(parameters.delay_ms);
   if (system == unencrypted_mesh)
     return start_mesh(parameters.programs, parameters.nodes, request_kind::store, line,
                       parameters.parties);

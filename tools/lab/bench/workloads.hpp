@@ -36,6 +36,11 @@ constexpr char unencrypted_mesh[] = "unencrypted";
 /// The system beside which the workload `upload` runs.
 constexpr char unobserved_mesh[] = "no observers";
 
+/// None for 0, so that the nodes need no proxy.
+inline std::optional<faults::line_quality> line_with_delay(std::uint64_t delay_ms) {
+  return delay_ms > 0 ? std::optional(delayed_line(delay_ms)) : std::nullopt;
+}
+
 bool supports(const std::string& system, const workload& workload);
 /// `rate`: operations a second; 0 for a closed loop.
 figures measure(const std::string& system, const workload& workload, const settings& parameters,
@@ -48,13 +53,15 @@ figures measure_network(const std::string& system, const network_case& tested,
 constexpr std::uint64_t sync_rows = 1'000'000; ///< by default
 struct sync_options {
   bool skips_pgbench = false, uses_triggers = false, has_own_table = false;
-  std::string kafka_home; ///< has the folders kafka and plugins
+  bool targets_mariadb = false; ///< a table of the application, which has triggers
+  std::string kafka_home;       ///< has the folders kafka and plugins
 };
 
-/// `tally sync` between two PostgreSQL servers. Returns its figures, and those of PostgreSQL's
-/// own means: logical replication, COPY, and a table without triggers.
+/// `tally sync` from one PostgreSQL server to another. Returns its figures, and with
+/// `has_baseline` those of PostgreSQL's own means: logical replication, COPY, and a table
+/// without triggers.
 std::pair<figures, figures> measure_sync(const settings& parameters,
-                                         const sync_options& options);
+                                         const sync_options& options, bool has_baseline);
 
 /// The same way into a table of the application, and beside it through Debezium, Kafka and
 /// Debezium's JDBC sink.

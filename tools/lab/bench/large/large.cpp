@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cmath>
+#include <future>
 #include <iostream>
 
 namespace tallymesh::tally::bench {
@@ -18,7 +19,7 @@ using namespace std::chrono_literals;
 
 const table_name subscriber_table{"crm", "subscribers"};
 constexpr char subscriber_table_name[] = "crm.subscribers";
-constexpr std::uint64_t max_erased_rows = 1000, sampled_rows = 1000;
+constexpr std::uint64_t sampled_rows = 1000;
 constexpr double task_limit_s = 24 * 3600;
 /// At each node: stores, index and migration, and a copy for an erasure or a backup.
 constexpr std::uint64_t disk_bytes_per_row = 1100;
@@ -45,7 +46,8 @@ class large_mesh {
 public:
   explicit large_mesh(const large_settings& parameters)
       : parameters_(parameters),
-        mesh_(start_mesh(parameters.programs, parameters.nodes, request_kind::store)),
+        mesh_(start_mesh(parameters.programs, parameters.nodes, request_kind::store,
+                         line_with_delay(parameters.delay_ms))),
         gateways_(value_of(find_gateways({.mesh = mesh_->directory()}))),
         clients_(clients_of(gateways_, {.timeout = 120s})),
         readers_(clients_of(
@@ -84,7 +86,7 @@ public:
     writes_->stop();
     if (parameters_.nodes > 1)
       run_tally("checking the nodes", {"compare", "--timeout", "3600"});
-    const auto expected = parameters_.rows + inserted_ - erased_;
+    const auto expected = parameters_.rows + inserted_ - erased_.size();
     const auto tables = value_of(clients_[0].tables());
     std::uint64_t found = 0;
     for (const auto& each : tables)
@@ -96,10 +98,11 @@ public:
 private:
   figures run(const std::string& task) {
     if (task == "idle") {
-      const auto end_s = now_s() + parameters_.idle_s;
+      const auto end_s = now_s() + parameters_.seconds;
       wait_until(
           "the time without a task", [&] { return now_s() >= end_s; }, INFINITY);
     }
+    if (task == "updates" || task == "reads") return update_or_read(task == "updates");
     if (task == "erase") erase();
     if (task == "compare") run_tally(task, {"compare", "--timeout", "3600"});
     if (task == "backup")
@@ -212,17 +215,33 @@ private:
     return out;
   }
 
-  /// Even rows, spread over the table. The steady writes change odd ones.
-  std::string erased_key(std::uint64_t i) const {
-    return subscriber(i * (parameters_.rows / 2) / erased_ * 2).id;
+  figures update_or_read(bool updates) {
+    std::vector<client::connection> clients;
+    for (std::size_t i = 0; i < busy_clients; ++i)
+      clients.emplace_back(gateways_[i % gateways_.size()].target);
+    const auto read = [&](std::size_t client, std::uint64_t number) -> std::size_t {
+      const auto key = key_to_read(number, parameters_.rows);
+      if (!value_of(clients[client].find_row(subscriber_table_name, {key})))
+        fail("row " + key + " is missing");
+      return 1;
+    };
+    const auto update = [&](std::size_t client, std::uint64_t number) {
+      json::array rows;
+      for (const auto& key : keys_to_update(client, busy_clients, number, parameters_.rows))
+        rows.push_back(json::array{key, number});
+      succeeded(clients[client],
+                client::operation::store_rows(subscriber_table, {"id", "balance"}, rows));
+      return rows.size();
+    };
+    return rows_per_second(parameters_.seconds, updates ? busy_request(update) : read);
   }
 
   void erase() {
-    erased_ = std::min(max_erased_rows, parameters_.rows / 10);
-    const auto orders =
-        submit_all("ordering erasures", {"crm", "erase"}, true, erased_, [&](std::uint64_t i) {
-          return R"({"table":"subscribers","key":[")" + erased_key(i)
-                 + R"("],"reason":"asked"})";
+    for (const auto& key : keys_to_erase(parameters_.rows))
+      erased_.push_back(key);
+    const auto orders = submit_all(
+        "ordering erasures", {"crm", "erase"}, true, erased_.size(), [&](std::uint64_t i) {
+          return R"({"table":"subscribers","key":[")" + erased_[i] + R"("],"reason":"asked"})";
         });
     erasure_id_ = orders.first_stored.at(0);
     follow("erase", 100ms, [&]() -> std::optional<std::string> {
@@ -280,8 +299,8 @@ private:
   }
 
   void check_erased_rows() {
-    for (std::uint64_t i = 0; i < erased_; ++i)
-      if (find(erased_key(i))) fail("row " + erased_key(i) + " was not erased");
+    for (const auto& key : erased_)
+      if (find(key)) fail("row " + key + " was not erased");
     run_tally("checking a certificate", {"erase", "--certificate", erasure_id_});
   }
 
@@ -294,24 +313,35 @@ private:
   workspace space_; ///< for commands and the backup
   subscriber_contract contract_;
   std::string erasure_id_;
-  std::uint64_t erased_ = 0, reads_ = 0;
+  std::vector<std::string> erased_; ///< keys
+  std::uint64_t reads_ = 0;
   std::atomic<std::uint64_t> inserted_ = 0;
   std::optional<steady_writes> writes_; ///< last, because its threads use the others
 };
 
 } // namespace
 
+figures rows_per_second(double seconds, const busy_request& send) {
+  const auto start_s = now_s();
+  std::atomic<std::uint64_t> requests = 0, rows = 0;
+  std::vector<std::future<void>> clients;
+  for (std::size_t client = 0; client < busy_clients; ++client)
+    clients.push_back(std::async(std::launch::async, [&, client] {
+      while (now_s() < start_s + seconds)
+        rows += send(client, requests++);
+    }));
+  for (auto& client : clients)
+    client.get();
+  return {{"rows_per_s", rows / (now_s() - start_s)}};
+}
+
 void measure_large(const large_settings& parameters, const std::vector<std::string>& tasks,
-                   const std::function<void(const std::string&, const figures&)>& report) {
+                   const task_report& report) {
   check_free_space(parameters);
   std::optional<large_mesh> mesh;
   for (const auto& task : split(all_large_tasks)) {
     if (std::ranges::count(tasks, task) == 0 || (task == "compare" && parameters.nodes == 1))
       continue;
-    if (task == "postgres") {
-      report(task, measure_concurrent_index(parameters));
-      continue;
-    }
     if (!mesh) report("load", mesh.emplace(parameters).load());
     report(task, mesh->measure(task));
   }

@@ -27,6 +27,26 @@ subscriber_write::subscriber_write(std::uint64_t number, std::uint64_t rows)
 
 bool is_inserted_key(const std::string& id) { return id.find('-') != id.npos; }
 
+std::set<std::string> keys_to_update(std::size_t client, std::size_t clients,
+                                     std::uint64_t request, std::uint64_t rows) {
+  std::set<std::string> keys;
+  for (auto i = 1000 * request; i < 1000 * (request + 1); ++i)
+    keys.insert(subscriber(2 * (scramble(i) % (rows / 2 / clients) * clients + client)).id);
+  return keys;
+}
+
+std::string key_to_read(std::uint64_t request, std::uint64_t rows) {
+  return subscriber(scramble(request) % rows).id;
+}
+
+std::set<std::string> keys_to_erase(std::uint64_t rows) {
+  const auto count = std::min<std::uint64_t>(1000, rows / 10);
+  std::set<std::string> keys;
+  for (std::uint64_t i = 0; i < count; ++i)
+    keys.insert(subscriber(i * (rows / 2) / count * 2).id);
+  return keys;
+}
+
 std::string subscriber_contract::source() const {
   std::string text = R"(local everyone = { "level1" }
 return {

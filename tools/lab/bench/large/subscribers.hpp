@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <set>
 #include <string>
 
 namespace tallymesh::tally::bench {
@@ -28,6 +29,15 @@ struct subscriber_write {
   subscriber row;
 };
 bool is_inserted_key(const std::string& id);
+
+// `rows`: how many were loaded.
+
+/// Up to 1,000 even rows at random places. No other client gets any of them.
+std::set<std::string> keys_to_update(std::size_t client, std::size_t clients,
+                                     std::uint64_t request, std::uint64_t rows);
+std::string key_to_read(std::uint64_t request, std::uint64_t rows);
+/// Up to 1,000 even rows, spread over the table.
+std::set<std::string> keys_to_erase(std::uint64_t rows);
 
 /// A version of the contract `crm`. All writes fit all versions.
 struct subscriber_contract {
