@@ -512,6 +512,8 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
         "the backlog",
         [&] {
           std::this_thread::sleep_for(std::chrono::milliseconds(50)); // polling interval
+          if (read_text(capturing / "log").find("a decision is needed") != std::string::npos)
+            fail("the sender of the backlog waits for a person");
           return mesh->count_rows() == synced.source_rows();
         },
         900);

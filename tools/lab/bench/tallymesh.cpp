@@ -29,7 +29,7 @@ return {
   contract = "bench", version = 1, signed = is_signed,
   tables = {
     calls = { key = { "id" }, fields = call(stored_number), index = { {"province"} },
-              read = everyone, store = everyone, erase = everyone },
+              read = everyone, store = everyone, delete = everyone, erase = everyone },
   },
   actions = {
     charge = { may = everyone, params = call(number), run = function(ctx, p)
