@@ -27,6 +27,15 @@ result<void> change_feed::deliver(std::span<target* const> targets,
   return {};
 }
 
+/// Reading ahead keeps two runs in memory. Few events mean that there is no backlog, and very
+/// many that blocks are large. The parts of a large transaction gain nothing: they only wait in
+/// the inbox, and are fetched again at its end.
+static bool is_worth_reading_ahead(std::span<const chain_event> events) {
+  const auto is_part = [](const chain_event& event) { return event.part_of.has_value(); };
+  return events.size() >= 1000 && events.size() <= 20'000
+         && std::ranges::none_of(events, is_part);
+}
+
 result<block_run> change_feed::read(const std::set<std::string>& tables,
                                     const std::string& after, std::chrono::milliseconds wait) {
   constexpr std::size_t max_selected_tables = 64; // of the gateway
@@ -37,11 +46,7 @@ result<block_run> change_feed::read(const std::set<std::string>& tables,
   auto run = early && asked_ahead_ == std::pair(selected, after)
                  ? std::move(*early)
                  : read_run(chain_.node, selected, after, wait);
-  // Few events mean no backlog. Very many are one large block, and two would need much memory.
-  constexpr std::size_t min_backlog_events = 1000, max_events_ahead = 20'000;
-  if (mode_ == reading::on_demand || !run || run->events.size() < min_backlog_events
-      || run->events.size() > max_events_ahead)
-    return run;
+  if (mode_ == reading::on_demand || !run || !is_worth_reading_ahead(run->events)) return run;
   if (!second_node_) second_node_.emplace(chain_.node.target());
   second_node_->read_after(chain_.node.min_height());
   asked_ahead_ = {selected, run->end.id};
@@ -64,6 +69,7 @@ result<block_run> change_feed::read_run(client::connection& node, const std::str
         auto page,
         node.poll_events(
             {.table = tables, .kinds = "change,erase,contract,block", .after = next_}, wait));
+    unfinished_.reserve(unfinished_.size() + page.events.size());
     for (auto& received : page.events) {
       TALLYMESH_TRY(auto event, event_of(std::move(received)));
       unfinished_.push_back(std::move(event));
@@ -72,9 +78,11 @@ result<block_run> change_feed::read_run(client::connection& node, const std::str
     const auto end =
         std::ranges::upper_bound(unfinished_, page.height, {}, &chain_event::height);
     if (end == unfinished_.begin() && !unfinished_.empty()) continue;
-    block_run run{{std::make_move_iterator(unfinished_.begin()), std::make_move_iterator(end)},
-                  {next_, page.height}};
-    unfinished_.erase(unfinished_.begin(), end);
+    // The run takes the vector itself, because a second one of that size is much memory.
+    std::vector<chain_event> rest(std::make_move_iterator(end),
+                                  std::make_move_iterator(unfinished_.end()));
+    unfinished_.erase(end, unfinished_.end());
+    block_run run{std::exchange(unfinished_, std::move(rest)), {next_, page.height}};
     if (event_place::from_id(next_).number != 0)
       run.end.id = run.events.empty() ? after : run.events.back().id;
     end_ = run.end.id;
