@@ -233,6 +233,28 @@ foreign_keys_act_in_a_delete_trigger() {
   db_gives 'select id from folders union all select folder from files' -1 -1
 }
 
+# Such a table has no triggers of ours, so its own delete is not among the captured changes.
+scenario a_table_that_only_receives_may_log_its_deletes
+a_table_that_only_receives_may_log_its_deletes() {
+  create_items
+  db 'create table audit (item int); create table notes (item int); insert into notes values (2)'
+  create_trigger audit_item 'after delete' items 'insert into audit values (old.id)'
+  create_trigger drop_notes 'after delete' items 'delete from notes where item = old.id'
+  if is postgresql; then db 'alter table items enable always trigger audit_item, enable always trigger drop_notes'; fi
+  init 0 --receive items=trade.items --allow-trigger items=audit_item --allow-trigger items=drop_notes
+  put items '{"id":1}'
+  put items '{"id":2}'
+  once
+  delete items 1
+  once
+  db_gives 'select id from items' 2
+  db_gives 'select item from audit' 1
+  delete items 2
+  on 1 run --once
+  status_says 'a trigger would delete 1 other rows'
+  db_gives 'select item from notes' 2
+}
+
 # None of these errors is a violated constraint.
 scenario any_error_of_the_table_rejects_only_its_row
 any_error_of_the_table_rejects_only_its_row() {

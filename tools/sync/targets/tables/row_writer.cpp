@@ -859,11 +859,12 @@ private:
     row.exists = row.values.has_value();
     row.followers.clear();
     if (!fires_triggers_) return {};
-    TALLYMESH_TRY(const auto shared_deletes, note_side_effects(row.cause));
-    if (deleted_after - deleted_before > shared_deletes) // R2.5
+    TALLYMESH_TRY(auto known_deletes, note_side_effects(row.cause));
+    if (!row.binding->settings.sends()) ++known_deletes; // nothing has captured this one
+    if (deleted_after - deleted_before > known_deletes)  // R2.5
       blame(row, violation{violation::kind::referenced,
                            "a trigger would delete "
-                               + grouped(deleted_after - deleted_before - shared_deletes)
+                               + grouped(deleted_after - deleted_before - known_deletes)
                                + " other rows, which undo cannot restore"});
     return {};
   }
