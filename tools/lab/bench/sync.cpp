@@ -201,7 +201,9 @@ public:
         1800);
     out["large_update_s"] = now_s() - start;
     const auto total = "select sum(seconds) from " + table_;
-    if (target_(total) != first_value(source_, total)) fail(table_ + " lacks updates");
+    const auto at_source = first_value(source_, total);
+    if (const auto at_target = target_(total); at_target != at_source)
+      fail(table_ + " lacks updates: `" + total + "` gives " + at_target + " for " + at_source);
   }
 
   std::uint64_t source_rows() const { return written_ + extra_rows_; }
@@ -352,10 +354,10 @@ std::pair<std::string, std::string> start_source_and_target(workspace& servers) 
   return {start_server(servers, "source"), start_server(servers, "target")};
 }
 
-/// `words`: the options of `init` that name the table. `table_lines`: more settings for it.
+/// `words`: the options of `init` that name the table.
 pid_t start_sync(const settings& parameters, mesh_database& mesh, workspace& space,
                  const std::string& database, std::uint64_t node,
-                 std::vector<std::string> words, const std::string& table_lines = {}) {
+                 std::vector<std::string> words) {
   const auto tally = fs::path(parameters.programs) / "tally";
   words.insert(words.begin(), {tally, "sync", "init", "sync.toml", "--db", database, "--mesh",
                                mesh.directory(), "--node", "n" + std::to_string(node)});
@@ -363,7 +365,7 @@ pid_t start_sync(const settings& parameters, mesh_database& mesh, workspace& spa
   auto file = read_text(space / "sync.toml");
   const auto brake = file.find("max_deletes = "); // would pause the scattered deletes
   file.replace(brake, file.find('\n', brake) - brake, "max_deletes = 1000000");
-  std::ofstream(space / "sync.toml") << file << table_lines;
+  std::ofstream(space / "sync.toml") << file;
   return space.start({tally, "sync", "run", "sync.toml"});
 }
 
@@ -484,13 +486,14 @@ std::pair<figures, figures> measure_sync(const settings& parameters,
   first_value(source.get(), "checkpoint");
   if (has_baseline) theirs["load_s"] = seconds_of_copy(source.get(), target.get());
   if (has_own_table) create_calls(target.get(), "through_mesh");
+  std::vector<std::string> receiving{"--mirror", "bench.calls=through_mesh"};
+  if (has_own_table) receiving = {"--receive", "through_mesh=bench.calls"};
+  for (const auto& action : split(mariadb ? "insert,update,delete" : ""))
+    receiving.push_back("--allow-trigger=through_mesh=log_" + action);
   start = now_s();
-  const auto mirror = start_sync(
-      parameters, *mesh, mirroring, mariadb ? mariadb->address() : "postgresql://" + to,
-      parameters.nodes - 1,
-      has_own_table ? std::vector<std::string>{"--receive", "through_mesh=bench.calls"}
-                    : std::vector<std::string>{"--mirror", "bench.calls=through_mesh"},
-      mariadb ? R"(triggers = ["log_insert", "log_update", "log_delete"])" : "");
+  const auto mirror = start_sync(parameters, *mesh, mirroring,
+                                 mariadb ? mariadb->address() : "postgresql://" + to,
+                                 parameters.nodes - 1, receiving);
   wait_until(
       "the mirror",
       [&] {
