@@ -8,8 +8,8 @@ static constexpr std::int64_t round_pause_ms = 250; ///< collects orders for the
 static constexpr std::int64_t archive_retry_ms = 500, space_retry_ms = 5000;
 /// While orders keep coming, a rewrite waits for this many rounds, so that it covers a burst.
 static constexpr int max_rounds_before_rewrite = 3;
-/// The pause after a pass is so many times as long as the pass. Its first second costs only a
-/// second, so that a small mesh confirms quickly.
+/// The pause after a pass is `pause_factor` times the pass's length beyond `cheap_pass_ms`, and
+/// at least `cheap_pass_ms`. So a small mesh confirms quickly.
 static constexpr std::int64_t pause_factor = 20, cheap_pass_ms = 1000;
 
 std::vector<effect> machine::handle(const event& happened) {

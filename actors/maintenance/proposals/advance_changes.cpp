@@ -9,7 +9,7 @@
 namespace tallymesh::maintenance {
 
 /// A write to any table can resolve a misfit, for example by adding the row that it refers to.
-static constexpr std::int64_t misfit_check_interval_ms = 1000;
+static constexpr std::int64_t invalid_row_check_interval_ms = 1000;
 
 /// Tries the step without storing it, so that a change that waits adds nothing to the chain.
 static result<bool> has_resolved_misfits(const node::context& context,
@@ -57,7 +57,7 @@ struct step_requests {
       const auto state = contracts::stored_row(*stored.row);
       if (contracts::text_in(state, "phase") == contracts::lifecycle::waiting_phase) {
         TALLYMESH_TRY(const bool is_due, has_resolved_misfits(context, *rules, state));
-        resume_at_ms = node::now().monotonic_ms + misfit_check_interval_ms;
+        resume_at_ms = node::now().monotonic_ms + invalid_row_check_interval_ms;
         if (!is_due) continue;
       }
       const auto step = contracts::number_in(state, "step");
