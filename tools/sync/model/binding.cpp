@@ -418,6 +418,7 @@ void table_binding::complete(entry& change) const {
 value_map table_binding::project(const value_map& row) const {
   const auto opaque = opaque_fields(*declared, account, row);
   value_map shared;
+  shared.reserve(fields.size());
   for (const auto& binding : fields) {
     const auto& name = binding.field->name;
     const auto* content = find(row, name);

@@ -192,7 +192,7 @@ void applier::on(batch_received batch) {
   for (const auto& key : asked.keys)
     ++asked.counted[key.table];
   for (const auto& change : batch_.input.changes) {
-    asked.keys.insert(change.key);
+    asked.keys.insert(asked.keys.end(), change.key);
     asked.links.insert(change.parents.begin(), change.parents.end());
     if (change.action == change_action::remove) ++asked.counted[change.key.table];
   }
@@ -353,7 +353,7 @@ void applier::fold(row_change later, std::optional<batch_order::transaction_id> 
   if (id) {
     row.transactions.push_back(*id);
     auto& changes = batch_.transactions.changes_of(*id);
-    changes.rows.insert(later.key);
+    changes.rows.insert(changes.rows.end(), later.key);
     changes.needs.merge(later.parents); // R7.2
     if (is_missing(later))
       changes.provides.insert(later.identities.begin(), later.identities.end());
@@ -525,7 +525,7 @@ void applier::lock() {
         found != batch_.local.end() && found->second.state != local_row::presence::locked)
       continue;
     if (row.held && !is_cleared(row.change, *row.held)) continue;
-    request.keys.insert(key);
+    request.keys.insert(request.keys.end(), key);
     if (row.change.is_delete() || row.fetched.state >= chain_row::presence::deleted
         || row.change.action == change_action::withdraw || row.change.was_erased
         || row.change.was_deleted || row.change.has_left || !row.change.origin.empty())
@@ -552,14 +552,14 @@ void applier::on(rows_locked answer) {
   if (has_locked && ++batch_.lock_attempts < max_lock_attempts) return lock();
   plan_all();
 
-  std::map<std::size_t, const row_write*> ordered;
-  for (const auto& [key, row] : batch_.tasks)
+  std::map<std::size_t, row_write*> ordered;
+  for (auto& [key, row] : batch_.tasks)
     if (row.write) ordered.emplace(row.order, &*row.write);
   if (ordered.empty()) return finish();
   write_rows request;
   request.writes.reserve(ordered.size());
-  for (const auto& [order, write] : ordered)
-    request.writes.push_back(*write);
+  for (const auto& [order, write] : ordered) // from here on, a task needs only the action
+    request.writes.push_back(std::exchange(*write, {.action = write->action}));
   batch_.now = phase::writing;
   effects_.emplace_back(std::move(request));
 }

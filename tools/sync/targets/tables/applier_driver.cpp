@@ -634,7 +634,8 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
       }
   }
   TALLYMESH_TRY(auto rows_of_free_tables, lock_local_rows(local_, plan_, possible));
-  found.rows.merge(rows_of_free_tables);
+  rows_of_free_tables.merge(found.rows); // the few into the many
+  found.rows = std::move(rows_of_free_tables);
   TALLYMESH_TRY(const auto unsent, unsent_among(local_, plan_, batch_.height, possible.keys));
   batch_.was_locked = false;
   for (auto& [key, row] : found.rows) {
@@ -646,6 +647,11 @@ applier_driver::answer applier_driver::carry_out(const applying::lock_rows& requ
     }
   }
   TALLYMESH_CHECK(add_unsent_entries(found.rows));
+  // The inbox is mostly empty, which is quicker to find out than looking up many keys.
+  constexpr std::size_t few_keys = 20;
+  TALLYMESH_TRY(const bool may_have_rows,
+                request.keys.size() <= few_keys ? true : local_.exists("has_inbox_rows"));
+  if (!may_have_rows) return found;
   TALLYMESH_CHECK(in_parts(request.keys, [&](const auto& part) -> result<void> {
     TALLYMESH_TRY(const auto rows,
                   local_.select("matching_inbox_numbers", has_row_key(local_.sql(), part)));

@@ -237,42 +237,39 @@ result<void> applier_driver::load_local_tables(const sync_state& state,
 /// table.
 result<void> applier_driver::insert_missing_rows(const table_binding& binding,
                                                  const progress_report& count) {
-  constexpr std::size_t rows_at_once = 500;
+  constexpr std::size_t rows_at_once = 1000;
   sent_rows local{row_counts(binding)};
   if (binding.rules.is_keyless) {
     TALLYMESH_TRY(local, read_sent_rows(binding, local_, local_height_));
   }
+  const auto insert_part = [&](const auto& part) -> result<void> {
+    applying::batch_received batch;
+    batch.changes.reserve(part.size());
+    for (const auto& stored : part) {
+      TALLYMESH_TRY(const auto row, decode<value_map>(stored.row));
+      row_key name{binding.settings.chain, to_hex(stored.key)};
+      if (!binding.has_constants(row, false) || binding.is_logged(name)
+          || (binding.rules.is_keyless
+              && (local.open.contains(name) || local.counts.take(row))))
+        continue;
+      batch.changes.push_back(
+          {.key = std::move(name),
+           .action = binding.decryption_problem(row).empty() ? change_action::upsert
+                                                             : change_action::refresh,
+           .values = binding.project(row),
+           .identities = ids_of(binding.identities, row),
+           .anonymised = {stored.anonymised.begin(), stored.anonymised.end()}});
+    }
+    for (;;) {
+      const auto done = apply(batch, at_cursor());
+      if (!done && done.error().code != errc::overloaded) return done.error();
+      if (!count(done ? part.size() : 0)) return load_stopped();
+      if (done) return {};
+    }
+  };
   TALLYMESH_CHECK(read_snapshot(
-      chain_.node, binding.settings.chain, local_height_, [&](const table_page& page) {
-        return in_parts(
-            page.rows,
-            [&](const auto& part) -> result<void> {
-              applying::batch_received batch;
-              for (const auto& stored : part) {
-                const auto& [key, encoded] = static_cast<const keyed_row&>(stored);
-                TALLYMESH_TRY(const auto row, decode<value_map>(encoded));
-                const row_key name{binding.settings.chain, to_hex(key)};
-                if (!binding.has_constants(row, false) || binding.is_logged(name)
-                    || (binding.rules.is_keyless
-                        && (local.open.contains(name) || local.counts.take(row))))
-                  continue;
-                batch.changes.push_back(
-                    {.key = name,
-                     .action = binding.decryption_problem(row).empty() ? change_action::upsert
-                                                                       : change_action::refresh,
-                     .values = binding.project(row),
-                     .identities = ids_of(binding.identities, row),
-                     .anonymised = {stored.anonymised.begin(), stored.anonymised.end()}});
-              }
-              for (;;) {
-                const auto done = apply(batch, at_cursor());
-                if (!done && done.error().code != errc::overloaded) return done.error();
-                if (!count(done ? part.size() : 0)) return load_stopped();
-                if (done) return {};
-              }
-            },
-            rows_at_once);
-      }));
+      chain_.node, binding.settings.chain, local_height_,
+      [&](const table_page& page) { return in_parts(page.rows, insert_part, rows_at_once); }));
   return {};
 }
 

@@ -428,6 +428,16 @@ std::string replica::parent_lock() const {
   return skips_foreign_keys_ ? local.sql().fill("lock_parent") : "";
 }
 
+bool replica::is_unchecked(const foreign_key& key, const local_table& table) const {
+  return key.child_table == table.sql_name && (skips_foreign_keys_ || key.is_deferrable);
+}
+
+bool replica::has_unchecked_constraints(const local_table& table) const {
+  return !table.deferred_constraints.empty()
+         || std::ranges::any_of(keys_,
+                                [&](const auto& key) { return is_unchecked(key, table); });
+}
+
 result<std::string> replica::violated_constraint(const local_table& table,
                                                  const std::string& condition,
                                                  const exact_row* changed) {
@@ -435,9 +445,7 @@ result<std::string> replica::violated_constraint(const local_table& table,
     const auto is_changed = [&](const auto& part) {
       return changed == nullptr || changed->contains(part.child);
     };
-    if (key.child_table != table.sql_name || !(skips_foreign_keys_ || key.is_deferrable)
-        || std::ranges::none_of(key.parts, is_changed))
-      continue;
+    if (!is_unchecked(key, table) || std::ranges::none_of(key.parts, is_changed)) continue;
     const auto has_value = [](const auto& part) {
       return identifier(part.child) + " is not null";
     };
@@ -471,9 +479,7 @@ result<std::string> replica::missing_parent(const local_table& table, const exac
            + local.sql().parameter(row.at(part.child));
   };
   for (const auto& key : foreign_keys()) {
-    if (key.child_table != table.sql_name || !(skips_foreign_keys_ || key.is_deferrable)
-        || !std::ranges::all_of(key.parts, has_value))
-      continue;
+    if (!is_unchecked(key, table) || !std::ranges::all_of(key.parts, has_value)) continue;
     TALLYMESH_TRY(
         const bool has_parent,
         local.exists("find_parent", {{"parent", key.parent},

@@ -120,6 +120,8 @@ public:
   result<void> remove_alone(const local_table& table, const std::string& condition);
   result<void> keep(std::span<const undo_copy> copies);
 
+  /// Whether `violated_constraint` has anything to check for this table.
+  bool has_unchecked_constraints(const local_table& table) const;
   /// R2.4: the constraint that the selected row violates, and that the database has not
   /// checked. Empty if there is none. `changed`: these columns; null: all.
   result<std::string> violated_constraint(const local_table& table,
@@ -153,6 +155,8 @@ private:
                          const std::function<std::string(const std::string&)>& expression_for,
                          const std::string& condition);
   std::string parent_lock() const;
+  /// Whether it is a key of this table that the database does not check when a row is written.
+  bool is_unchecked(const foreign_key& key, const local_table& table) const;
   result<void> read_others(std::string_view section, const sql_arguments& arguments,
                            const database::session::row_visitor& visit);
 

@@ -117,7 +117,6 @@ std::string has_any_key(const dialect& sql, const table_binding& binding,
 
 result<local_rows> read_together(local_database& local, const plan& planned,
                                  const std::vector<row_key>& keys, const std::string& lock) {
-  constexpr std::size_t keys_at_once = 250;
   local_rows all;
   for (auto key = keys.begin(); key != keys.end();) {
     const auto& table = key->table;

@@ -9,6 +9,9 @@ namespace tallymesh::tally::sync {
 
 using local_rows = std::map<row_key, applying::local_row>;
 
+/// In the condition of one statement.
+constexpr std::size_t keys_at_once = 250;
+
 /// Whether one statement can select many of its rows. That would save nothing in SQLite, which
 /// has no round trips.
 bool can_select_sets(local_database& local, const table_binding& binding);

@@ -17,7 +17,6 @@ using applying::local_row, applying::row_write, applying::violation;
 /// Of triggers that answer each correction with another change.
 constexpr int max_corrections = 4;
 constexpr int max_cascade_depth = 16;
-constexpr std::size_t keys_at_once = 250;
 /// Fewer rows are written faster by statements that share one round trip.
 constexpr std::size_t min_array_rows = 10;
 
@@ -108,20 +107,19 @@ private:
     bool can_lose_rows() const { return foreign_keys.size() > 1 && needs_keys && changes_keys; }
   };
 
-  /// What a row must be at the end.
+  /// What a row must be at the end. `try_in_sets` copies all goals, so they own little.
   struct goal {
     const table_binding* binding = nullptr;
     row_key key;
-    std::string condition;
-    std::optional<value_map> values;  ///< none: it must not exist
-    bool exists = false;              ///< now
-    const row_write* write = nullptr; ///< null if only a trigger has changed the row
-    row_key cause{};                  ///< the write that is blamed for it
-    exact_row old_row{};              ///< only read if something needs it
+    const value_map* values = nullptr; ///< null: it must not exist. See `changed_values`
+    bool exists = false;               ///< now
+    const row_write* write = nullptr;  ///< null if only a trigger has changed the row
+    row_key cause{};                   ///< the write that is blamed for it
+    exact_row old_row{};               ///< only read if something needs it
     std::vector<std::pair<foreign_key, replica::referrers>> referrers{}; ///< of the old row
-    field_names outdated{};    ///< an update writes these of `values`
-    bool is_taken_out = false; ///< we have deleted it, to insert it again
-    exact_row carried{};       ///< the unshared columns of its origin
+    std::optional<field_names> deviating{}; ///< none until it is read back; see `outdated`
+    bool is_taken_out = false;              ///< we have deleted it, to insert it again
+    exact_row carried{};                    ///< the unshared columns of its origin
     std::vector<follower> followers{};
     bool is_checked = false;
     bool meets_constraints = false; ///< known without a query of its own
@@ -130,6 +128,33 @@ private:
   const local_table& table_of(const goal& row) const { return replica_.table_of(*row.binding); }
   static bool is(const goal& row, row_write::kind action) {
     return row.write != nullptr && row.write->action == action;
+  }
+  std::string condition_of(const goal& row) const {
+    return row.binding->key_condition(local_.sql(),
+                                      key_values(*row.binding->declared, row.key).value());
+  }
+  /// The fields that an update writes.
+  static field_names outdated(const goal& row) {
+    if (row.deviating || row.write == nullptr) return row.deviating.value_or(field_names());
+    field_names all;
+    for (const auto& [name, content] : row.write->values)
+      all.insert(name);
+    return all;
+  }
+  /// Gives the goal a copy of its values to change. Its write and its copies keep theirs.
+  value_map& changed_values(goal& row) {
+    auto& copy = changed_values_.emplace_back(row.values ? *row.values : value_map());
+    row.values = &copy;
+    return copy;
+  }
+  /// Null if there is none. Few batches ask, so the index is filled on demand.
+  goal* find_goal(const captured_table* table, const row_key& key) {
+    for (; indexed_goals_ < goals_.size(); ++indexed_goals_) {
+      auto& row = goals_[indexed_goals_];
+      goals_by_key_[{&row.binding->rules, row.key}] = &row;
+    }
+    const auto found = goals_by_key_.find({table, key});
+    return found == goals_by_key_.end() ? nullptr : found->second;
   }
   /// Whether another row takes the key of the present one.
   static bool is_displaced(const goal& row) {
@@ -185,10 +210,8 @@ private:
   }
 
   result<goal*> new_goal(const table_binding& binding, const row_key& key) {
-    TALLYMESH_TRY(const auto values, key_values(*binding.declared, key));
-    places_[{&binding.rules, key}] = goals_.size();
-    return &goals_.emplace_back(
-        goal{&binding, key, binding.key_condition(local_.sql(), values)});
+    TALLYMESH_CHECK(key_values(*binding.declared, key));
+    return &goals_.emplace_back(goal{&binding, key});
   }
 
   result<void> add_goal(const row_write& write) {
@@ -200,13 +223,13 @@ private:
     row->exists = write.action != insert;
     if (write.action == remove || write.action == erase || write.action == reinsert)
       deleted_.insert(write.key);
-    if (write.action != remove && write.action != erase) row->values = write.values;
-    for (const auto& [name, content] : write.values) {
-      row->outdated.insert(name);
-      if (const auto* shared = row->binding->column_of(name); // R4.7
-          content.is_null() && write.anonymised.contains(name) && row->values
-          && shared != nullptr && shared->needs_placeholder())
-        put(*row->values, name, placeholder_of(*shared->field, shared->column.is_unique));
+    if (write.action != remove && write.action != erase) row->values = &write.values;
+    if (row->values && !write.anonymised.empty()) { // R4.7
+      for (auto& [name, content] : changed_values(*row))
+        if (const auto* shared = row->binding->column_of(name);
+            content.is_null() && write.anonymised.contains(name) && shared != nullptr
+            && shared->needs_placeholder())
+          content = placeholder_of(*shared->field, shared->column.is_unique);
     }
     if (!local_.sql().traits.passes_keys || !row->binding->rules.may_store) return {};
     for (const auto& [shared, key] : serial_keys(*row)) {
@@ -400,7 +423,7 @@ private:
     if (is(row, row_write::kind::clear) || (!is_copied && keys_into(row).empty())) return {};
     // A second attempt must lock the row again, unless it was locked for its delete.
     if (row.old_row.empty() || !is(row, row_write::kind::remove)) {
-      TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
+      TALLYMESH_TRY(auto found, replica_.read(table_of(row), condition_of(row)));
       if (found.size() != 1) return rejected("the row cannot be read");
       row.old_row = std::move(found.front());
     }
@@ -481,8 +504,8 @@ private:
                  next.parts, [&](const auto& part) { return values.contains(part.parent); });
     };
     // If another row takes the old key, its children could be taken for these.
-    const auto successor = places_.find({&row.binding->rules, row.write->origin});
-    const bool needs_keys = successor != places_.end() && goals_[successor->second].values;
+    const auto* successor = find_goal(&row.binding->rules, row.write->origin);
+    const bool needs_keys = successor != nullptr && successor->values != nullptr;
     TALLYMESH_TRY(const auto rows, child->sql_name == key.child
                                        ? replica_.read(*child, children.condition)
                                        : std::vector<exact_row>());
@@ -612,13 +635,15 @@ private:
                               return is_plain(goals_[i]);
                             })))
       return false;
-    auto before = std::tuple(goals_, places_, appended_);
+    auto before = std::tuple(goals_, appended_);
     TALLYMESH_TRY(const auto reason, replica_.attempt([&]() -> result<void> {
       TALLYMESH_CHECK(write_sets(rows));
       return check_sets();
     }));
     if (!reason) return true;
-    std::tie(goals_, places_, appended_) = std::move(before);
+    std::tie(goals_, appended_) = std::move(before);
+    goals_by_key_.clear();
+    indexed_goals_ = 0;
     violations_.clear();
     written_rows_.clear();
     return false;
@@ -690,7 +715,7 @@ private:
       }
       const bool existed = std::exchange(row.exists, true);
       const bool joins_set = existed && can_select_sets(local_, *row.binding);
-      const std::pair columns(row.binding, joins_set ? row.outdated : field_names());
+      const std::pair columns(row.binding, joins_set ? outdated(row) : field_names());
       if (fires_triggers_ ? !updates.empty() && !(joins_set && updates.contains(columns))
                           : !joins_set && std::ranges::any_of(updates, frees_unique_value))
         TALLYMESH_CHECK(write_updates());
@@ -699,9 +724,9 @@ private:
         continue;
       }
       TALLYMESH_CHECK(replica_.collect_writes(true));
-      TALLYMESH_CHECK(existed
-                          ? replica_.update(table_of(row), outdated_cells(row), row.condition)
-                          : replica_.insert(table_of(row), whole_row(row)));
+      TALLYMESH_CHECK(
+          existed ? replica_.update(table_of(row), outdated_cells(row), condition_of(row))
+                  : replica_.insert(table_of(row), whole_row(row)));
     }
     return write_updates();
   }
@@ -743,11 +768,11 @@ private:
     const auto& first = *rows.front();
     TALLYMESH_CHECK(replica_.collect_writes(true));
     if (rows.size() == 1)
-      return replica_.update(table_of(first), outdated_cells(first), first.condition);
+      return replica_.update(table_of(first), outdated_cells(first), condition_of(first));
     const auto update_part = [&](const auto& part) {
       std::vector<replica::row_update> updates;
       for (const auto* row : part)
-        updates.push_back({row->condition, outdated_cells(*row)});
+        updates.push_back({condition_of(*row), outdated_cells(*row)});
       const auto keys = keys_of({part.begin(), part.end()});
       return replica_.update_each(table_of(first), updates,
                                   has_any_key(local_.sql(), *first.binding, keys));
@@ -760,7 +785,7 @@ private:
     const auto& first = *rows.front();
     auto writer = rows.size() < min_array_rows
                       ? std::nullopt
-                      : array_writer::make(local_, *first.binding, kind, first.outdated);
+                      : array_writer::make(local_, *first.binding, kind, outdated(first));
     if (!writer) return false;
     TALLYMESH_CHECK(replica_.collect_writes(false));
     for (const auto* row : rows) {
@@ -795,9 +820,10 @@ private:
   }
 
   exact_row outdated_cells(const goal& row) const {
+    const auto fields = outdated(row);
     exact_row cells;
     for (const auto* shared : row.binding->columns())
-      if (!shared->column.is_key && row.outdated.contains(shared->field->name))
+      if (!shared->column.is_key && fields.contains(shared->field->name))
         cells[shared->column.name] = cell_for(*shared, *row.values);
     return cells;
   }
@@ -806,7 +832,7 @@ private:
   result<void> remove_displaced(goal& row) {
     if (!row.referrers.empty()) TALLYMESH_CHECK(replica_.skip_foreign_keys());
     auto old = row;
-    old.values.reset();
+    old.values = nullptr;
     old.followers.clear();
     row.is_taken_out = true;
     row.exists = false;
@@ -817,7 +843,7 @@ private:
 
   result<void> reset_local_columns(const goal& row) {
     TALLYMESH_TRY(auto reason, replica_.attempt([&] {
-      return replica_.set_defaults(table_of(row), local_columns(row), row.condition);
+      return replica_.set_defaults(table_of(row), local_columns(row), condition_of(row));
     }));
     if (reason) blame(row, "another row takes its key, but " + *reason);
     return {};
@@ -829,7 +855,7 @@ private:
     if (fires_triggers_) { // one of them may have been faster
       TALLYMESH_TRY(exists,
                     local_.exists("has_matching_rows", {{"table", row.binding->table.sql_name},
-                                                        {"condition", row.condition}}));
+                                                        {"condition", condition_of(row)}}));
     }
     if (exists && !replica_.skips_foreign_keys()) {
       TALLYMESH_TRY(const auto dependents, dependents_of(row, true));
@@ -841,22 +867,22 @@ private:
     const bool counts_deletes = is_unconfirmed_delete && row.binding->fires_triggers,
                deletes_alone = is_unconfirmed_delete && !counts_deletes;
     if (deletes_alone) {
-      TALLYMESH_CHECK(replica_.probe_removal(table_of(row), row.condition));
+      TALLYMESH_CHECK(replica_.probe_removal(table_of(row), condition_of(row)));
     }
     TALLYMESH_TRY(const auto deleted_before, counts_deletes ? deleted_rows() : 0);
     if (row.values && exists) {
-      TALLYMESH_CHECK(replica_.update(table_of(row), outdated_cells(row), row.condition));
+      TALLYMESH_CHECK(replica_.update(table_of(row), outdated_cells(row), condition_of(row)));
     } else if (row.values) {
       TALLYMESH_CHECK(replica_.insert(table_of(row), whole_row(row)));
     } else if (exists) {
-      TALLYMESH_CHECK(deletes_alone ? replica_.remove_alone(table_of(row), row.condition)
-                                    : replica_.remove(table_of(row), row.condition));
+      TALLYMESH_CHECK(deletes_alone ? replica_.remove_alone(table_of(row), condition_of(row))
+                                    : replica_.remove(table_of(row), condition_of(row)));
     }
     for (const auto& [table, condition, values] : row.followers) {
       TALLYMESH_CHECK(replica_.update(*table, values, condition));
     }
     TALLYMESH_TRY(const auto deleted_after, counts_deletes ? deleted_rows() : 0);
-    row.exists = row.values.has_value();
+    row.exists = row.values != nullptr;
     row.followers.clear();
     if (!fires_triggers_) return {};
     TALLYMESH_TRY(auto known_deletes, note_side_effects(row.cause));
@@ -892,7 +918,7 @@ private:
                                    : key.on_delete != foreign_key::action::none;
       if ((only_acting && !acts) || is(row, row_write::kind::replace)) continue;
       const auto others =
-          key.child_table == key.parent_table ? " and not (" + row.condition + ")" : "";
+          key.child_table == key.parent_table ? " and not (" + condition_of(row) + ")" : "";
       TALLYMESH_TRY(const auto count,
                     replica_.count_children(key, children.condition + others));
       if (count > 0) return std::optional(referenced_by(key, count, !row.values));
@@ -923,7 +949,7 @@ private:
   result<bool> set_placeholder(const goal& row, const local_column& column) {
     for (const auto& content : placeholders(column, ++placeholder_serial_)) {
       TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
-        return replica_.update(table_of(row), {{column.name, content}}, row.condition);
+        return replica_.update(table_of(row), {{column.name, content}}, condition_of(row));
       }));
       if (!reason) return true;
     }
@@ -948,14 +974,14 @@ private:
           || (!replica_.skips_foreign_keys() && std::ranges::any_of(keys, acts)))
         return {};
       TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
-        return replica_.remove_alone(table_of(row), row.condition);
+        return replica_.remove_alone(table_of(row), condition_of(row));
       }));
       if (reason == locked_problem) blame(row, *reason); // it can go later
       row.is_taken_out = !reason;
       row.exists = !row.is_taken_out;
       return {};
     }
-    row.values.emplace();
+    changed_values(row).clear();
     cleared_.insert(row.key);
     std::vector<std::string> kept;
     for (const auto* shared : row.binding->columns()) {
@@ -973,7 +999,7 @@ private:
     for (const auto i : left) {
       const auto& row = goals_[i];
       if (!row.exists || !row.values) continue;
-      for (const auto& name : row.outdated) {
+      for (const auto& name : outdated(row)) {
         const auto* shared = row.binding->column_of(name);
         if (shared == nullptr || !shared->column.is_unique || shared->column.is_key
             || (!replica_.skips_foreign_keys() && is_referenced(row, shared->column.name)))
@@ -990,7 +1016,7 @@ private:
     if (replica_.skips_foreign_keys()) return {};
     for (const auto i : left) {
       auto& row = goals_[i];
-      if (row.exists == row.values.has_value()) continue;
+      if (row.exists == (row.values != nullptr)) continue;
       auto cells = row.values ? whole_row(row) : exact_row();
       for (const auto& key : replica_.foreign_keys())
         for (const auto& part : key.parts)
@@ -1000,7 +1026,7 @@ private:
             cells[part.child] = {};
       TALLYMESH_TRY(const auto reason, replica_.attempt([&] {
         return row.values ? replica_.insert(table_of(row), cells)
-                          : replica_.update(table_of(row), cells, row.condition);
+                          : replica_.update(table_of(row), cells, condition_of(row));
       }));
       row.exists = row.exists || !reason;
     }
@@ -1009,7 +1035,7 @@ private:
 
   /// Whether it is an update of a column with this property.
   bool writes_column(const goal& row, bool local_column::*property) const {
-    return is_update(row) && std::ranges::any_of(row.outdated, [&](const auto& name) {
+    return is_update(row) && std::ranges::any_of(outdated(row), [&](const auto& name) {
              const auto* shared = row.binding->column_of(name);
              return shared != nullptr && !shared->column.is_key && shared->column.*property;
            });
@@ -1031,10 +1057,10 @@ private:
         continue;
       TALLYMESH_CHECK(replica_.read_catalog({row.binding}));
       const auto read_and_remove = [&]() -> result<void> {
-        TALLYMESH_TRY(auto found, replica_.read(table_of(row), row.condition));
+        TALLYMESH_TRY(auto found, replica_.read(table_of(row), condition_of(row)));
         if (found.size() != 1) return rejected("the row cannot be read");
         row.old_row.merge(found.front());
-        return replica_.remove_alone(table_of(row), row.condition);
+        return replica_.remove_alone(table_of(row), condition_of(row));
       };
       TALLYMESH_TRY(const auto reason, replica_.attempt(read_and_remove));
       row.is_taken_out = !reason;
@@ -1056,15 +1082,14 @@ private:
         appended_[change.table].push_back(change.after && !change.before ? change.after->values
                                                                          : value_map());
       if (change.key.empty() || cleared_.contains(change.key)) continue;
-      const auto known = places_.find({change.table, change.key});
-      auto* row = known == places_.end() ? nullptr : &goals_[known->second];
+      auto* row = find_goal(change.table, change.key);
       if (row == nullptr) {
         const auto binding =
             std::ranges::find(plan_.tables, change.table,
                               [](const table_binding& table) { return &table.rules; });
         TALLYMESH_TRY(row, new_goal(*binding, change.key));
         row->cause = cause;
-        if (change.before) row->values.emplace();
+        if (change.before) changed_values(*row);
       }
       row->is_checked = false;
       if (!change.old_key.empty()
@@ -1075,13 +1100,18 @@ private:
                              "a trigger would remove a row of " + row->binding->settings.local
                                  + " that the chain has"});
       if (!row->values || !change.before || change.is_delete()) continue;
-      for (const auto& [name, old] : change.before->values)
-        if (find(*row->values, name) == nullptr) put(*row->values, name, old);
+      const auto is_unknown = [&](const auto& old) {
+        return find(*row->values, old.first) == nullptr;
+      };
+      if (std::ranges::none_of(change.before->values, is_unknown)) continue;
+      auto& values = changed_values(*row);
+      for (const auto& old : change.before->values)
+        if (is_unknown(old)) put(values, old.first, old.second);
     }
     return deletes;
   }
 
-  /// Empty if the row is as it must be. Sets `outdated`.
+  /// Empty if the row is as it must be. Sets `deviating`.
   result<std::string> deviation(goal& row) {
     if (row.binding->rules.is_keyless) return std::string(); // see check_appended
     const auto& table = row.binding->settings.local;
@@ -1091,13 +1121,13 @@ private:
     const bool exists = now.state == local_row::presence::present;
     if (!row.values) return exists ? "the database keeps a row of " + table : std::string();
     if (!exists) return std::string("the database changes the key of the row");
-    row.outdated.clear();
+    auto& deviating = row.deviating.emplace();
     for (const auto& [name, content] : *row.values)
       if (const auto* written = find(now.values, name);
           written == nullptr || *written != content)
-        row.outdated.insert(name);
-    if (row.outdated.empty()) return std::string();
-    const auto& column = row.binding->column_of(*row.outdated.begin())->column;
+        deviating.insert(name);
+    if (deviating.empty()) return std::string();
+    const auto& column = row.binding->column_of(*deviating.begin())->column;
     return "the column " + column.name + " (" + column.type + ") of " + table
            + " would have another value than the chain"
            + (fires_triggers_ ? "; if a trigger sets it, move it to local_columns"
@@ -1131,10 +1161,11 @@ private:
     if (row.binding->rules.is_keyless) {
       TALLYMESH_TRY(auto problem, replica_.missing_parent(table_of(row), whole_row(row)));
       if (!problem.empty()) blame(row, std::move(problem));
-    } else if (row.values && !row.meets_constraints) {
+    } else if (row.values && !row.meets_constraints
+               && replica_.has_unchecked_constraints(table_of(row))) {
       const auto changed = cells_for(*row.binding, row.write->values);
       TALLYMESH_TRY(auto problem, replica_.violated_constraint(
-                                      table_of(row), row.condition,
+                                      table_of(row), condition_of(row),
                                       is(row, row_write::kind::update) ? &changed : nullptr));
       if (!problem.empty()) blame(row, std::move(problem));
     }
@@ -1148,6 +1179,7 @@ private:
   /// New rows are checked together. Only a group with a fault is checked row by row.
   result<void> check_inserts(const table_binding& binding) {
     constexpr std::size_t rows_at_once = 100;
+    if (!replica_.has_unchecked_constraints(replica_.table_of(binding))) return {};
     std::vector<goal*> inserted;
     for (auto& row : goals_)
       if (row.binding == &binding && is(row, row_write::kind::insert)
@@ -1156,7 +1188,7 @@ private:
     const auto check_part = [&](const auto& part) -> result<void> {
       const auto any = "("
                        + join(
-                           part, [](const goal* row) { return row->condition; }, " or ")
+                           part, [&](const goal* row) { return condition_of(*row); }, " or ")
                        + ")";
       TALLYMESH_TRY(const auto failure, replica_.attempt([&]() -> result<void> {
         TALLYMESH_TRY(const auto problem,
@@ -1224,7 +1256,9 @@ private:
   const table_binding* const table_; ///< of all writes; null: those that receive
   const bool fires_triggers_;
   std::deque<goal> goals_;
-  std::map<std::pair<const captured_table*, row_key>, std::size_t> places_; ///< in `goals_`
+  std::map<std::pair<const captured_table*, row_key>, goal*> goals_by_key_; ///< see `find_goal`
+  std::size_t indexed_goals_ = 0;
+  std::deque<value_map> changed_values_;
   std::set<row_key> deleted_, cleared_;
   local_rows written_rows_;
   std::vector<undo_copy> copies_;                               ///< see `keep`
