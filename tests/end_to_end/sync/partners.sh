@@ -645,6 +645,47 @@ a_repair_sends_the_rows_without_a_key_that_a_discard_has_left() {
   db_gives 'select count(*) from events' 2
 }
 
+scenario a_large_transaction_with_rows_without_a_key_is_discarded_whole
+a_large_transaction_with_rows_without_a_key_is_discarded_whole() {
+  local numbers='from s, (select 0 k union select 1 union select 2) t'
+  log_and_order() {
+    db "begin; insert into events $(series 800) select 'paid' $numbers;
+      insert into orders (id, amount) $(series 800) select i + 800 * k, case when i + 800 * k = 2400 then $1 else 1 end $numbers order by 1; commit"
+  }
+  propose_app 'events = { key = { "row_id" }, append_only = true, read = all, store = all, fields = { row_id = uuid, what = text{max=8} } }'
+  create_orders
+  db 'create table events (what varchar(8))'
+  init 0 --both-ways events=app.events --both-ways orders=trade.orders
+  once
+  log_and_order 1000 # which the chain refuses
+  once 1
+  [ "$(count_of orders)" -ge 1000 ] || fail 'no part was sent'
+  on 0 discard "$(first_stuck)" --yes
+  once_any
+  both_give 'select count(*) from orders' 0
+  chain_gives 'select count(*) from app.events' 0
+  log_and_order 1
+  once_any
+  chain_gives 'select count(*) from trade.orders' 2400
+  chain_gives 'select count(*) from app.events' 2400
+  chain_gives 'select count(*) from distribution.open_transactions' 0
+}
+
+# They fill a window of the sender, so they are postponed before it reads the delete of their order.
+scenario a_part_does_not_wait_for_rows_without_a_key sqlite
+a_part_does_not_wait_for_rows_without_a_key() {
+  propose_app 'events = { key = { "row_id" }, append_only = true, read = all, store = all, fields = { row_id = uuid, about = text{max=8} } }'
+  create_orders
+  db "create table events (about varchar(8) references orders (id)); insert into orders (id, amount) values ('a', 1), ('b', 1);
+    insert into events $(series 10001) select case when i = 1 then 'b' else 'a' end from s"
+  init 0 --capture events=app.events --capture orders=trade.orders
+  limit_deletes 100000
+  once
+  db "begin; delete from events where about = 'a'; delete from orders where id = 'a'; commit"
+  once 1 # the chain deletes no event
+  chain_gives 'select count(*) from app.events' 10001
+}
+
 [ "$parts" -ne 1 ] || # parts also run under a sanitizer, which needs more memory
   scenario wide_rows_of_a_transaction_are_fetched_in_small_pages sqlite
 wide_rows_of_a_transaction_are_fetched_in_small_pages() {

@@ -111,6 +111,7 @@ struct entry {
   bool is_delete() const {
     return action == entry_action::remove || action == entry_action::truncate;
   }
+  bool is_keyless() const { return table != nullptr && table->is_keyless; }
   bool is_new_row() const {
     return action == entry_action::insert || action == entry_action::load;
   }

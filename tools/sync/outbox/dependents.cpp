@@ -61,8 +61,8 @@ private:
   }
 
   holds::transaction_id transaction_of(const entry& change) {
-    const bool is_alone = change.transaction.empty() || change.is_reversal || !plan_.is_atomic
-                          || is_irreversible(change);
+    const bool is_alone = change.transaction.empty() || change.is_reversal
+                          || (!plan_.is_atomic && !change.is_split) || is_irreversible(change);
     const auto by = !change.operation.empty() && (!change.is_split || change.is_reversal)
                         ? grouping::operation
                     : is_alone           ? grouping::number

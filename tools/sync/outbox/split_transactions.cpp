@@ -33,21 +33,45 @@ result<std::optional<end_mark>> split_transactions::next() {
   return std::optional<end_mark>();
 }
 
+/// A list for SQL.
+std::string split_transactions::keyless_tables() const {
+  std::set<std::string> names{""};
+  for (const auto& binding : plan_.tables)
+    if (binding.rules.is_keyless) names.insert(binding.settings.local);
+  return local_.sql().text_list(names);
+}
+
+std::string split_transactions::is_awaited_part_of(const end_mark& mark) const {
+  return local_.sql().fill("is_awaited_part",
+                           {{"parts", is_part_of(mark)}, {"keyless", keyless_tables()}});
+}
+
+result<bool> split_transactions::has_unfinished_keyed_parts(const end_mark& mark) {
+  if (mark.number == mark_without_keyed_parts_) return false;
+  TALLYMESH_TRY(const bool has_some,
+                local_.exists("has_unfinished_keyed_parts",
+                              {{"parts", is_part_of(mark)}, {"keyless", keyless_tables()}}));
+  if (!has_some) mark_without_keyed_parts_ = mark.number;
+  return has_some;
+}
+
 /// A reversal needs the whole old row, and a key. So there is none for an entry that an
 /// application or a repair has written, for a table without a key (R7.5), and for a delete that
 /// removes fields without a column. Unsent parts count too, so that the answer stays the same
-/// while a person decides.
+/// while a person decides. Those without a key need not, because they go last, and none of them
+/// leaves after a part has failed.
 result<std::set<std::string>> split_transactions::irreversible() {
   const auto& sql = local_.sql();
-  std::set<std::string> with_key{""}, with_all_fields{""}, found;
+  std::set<std::string> planned{""}, with_all_fields{""}, found;
   for (const auto& binding : plan_.tables) {
-    if (!binding.rules.is_keyless) with_key.insert(binding.settings.local);
+    planned.insert(binding.settings.local);
     if (binding.rules.unmapped.empty()) with_all_fields.insert(binding.settings.local);
   }
   TALLYMESH_TRY(const auto all, marks());
   for (const auto& mark : all) {
     const sql_arguments arguments{{"parts", is_part_of(mark)},
-                                  {"with_key", sql.text_list(with_key)},
+                                  {"planned", sql.text_list(planned)},
+                                  {"keyless", keyless_tables()},
                                   {"with_all_fields", sql.text_list(with_all_fields)}};
     TALLYMESH_TRY(const bool has_begun, local_.exists("has_sent_parts", arguments));
     TALLYMESH_TRY(const bool is_irreversible,

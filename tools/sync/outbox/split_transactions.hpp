@@ -28,8 +28,13 @@ public:
   result<std::optional<end_mark>> next();
   /// The transactions that have begun to reach the chain, and cannot be taken back exactly.
   result<std::set<std::string>> irreversible();
+  /// Whether a part that is not of a table without a key still lacks its outcome.
+  result<bool> has_unfinished_keyed_parts(const end_mark& mark);
   /// A condition for the parts of its transaction.
   std::string is_part_of(const end_mark& mark) const;
+  /// A condition for its postponed parts that other parts must wait for. These are not the rows
+  /// without a key, which wait for all others themselves.
+  std::string is_awaited_part_of(const end_mark& mark) const;
 
   /// Within a transaction. All entries of the transaction that begins with this one become
   /// parts, also those that the sender has not read.
@@ -43,6 +48,7 @@ public:
   void forget() { marks_.reset(); }
 
 private:
+  std::string keyless_tables() const;
   result<void> name_counted_entries(const entry& first);
   result<void> finish(const end_mark& mark);
 
@@ -50,6 +56,7 @@ private:
   const plan& plan_;
   const std::string instance_;
   std::optional<std::vector<end_mark>> marks_;
+  std::uint64_t mark_without_keyed_parts_ = 0; ///< spares each round a scan of all its parts
 };
 
 } // namespace tallymesh::tally::sync

@@ -163,13 +163,26 @@ update {tally_outbox} set {pending_again} where {is_postponed} and {parts}
 select local_table, target, action, decision, is_judged, count(*) as entries
 from {tally_outbox} where status = 'pending' and {parts} group by 1, 2, 3, 4, 5
 
+-- name: is_keyed
+(local_table is null or local_table not in {keyless})
+
+-- name: is_awaited_part
+{is_postponed} and {parts} and {is_keyed}
+
+-- name: has_unfinished_keyed_parts
+select 1 from {tally_outbox} where {is_unfinished} and {parts} and {is_keyed} limit 1
+
+-- name: may_be_on_chain
+(status = 'done' and reason = 'done' or status = 'pending' and operation_id is not null or reason = 'outcome_unknown')
+
 -- name: has_irreversible_parts
 select 1 from {tally_outbox} where {parts} and is_reversal is null
-  and (local_table is null or local_table not in {with_key} or {is_delete} and local_table not in {with_all_fields}) limit 1
+  and (local_table is null or local_table not in {planned} or local_table in {keyless} and {may_be_on_chain}
+    or {is_delete} and local_table not in {with_all_fields})
+limit 1
 
 -- name: has_sent_parts
-select 1 from {tally_outbox} where {parts} and (status = 'done' and reason = 'done' or status = 'pending' and operation_id is not null)
-limit 1
+select 1 from {tally_outbox} where {parts} and {may_be_on_chain} limit 1
 
 -- name: leave_transaction
 update {tally_outbox} set is_split = 0, transaction_id = null where {is_failed} and number in {numbers}

@@ -403,9 +403,17 @@ void sender::judge_split(std::vector<unit>& units, window_read& window) {
     round_.unsaved.brake = window.brake;
     round_.unsaved.stage = whole.is_blocked ? split_stage::judged : split_stage::started;
   }
-  if (!whole.is_blocked) return;
-  hold(*parts);
-  units.erase(parts);
+  if (whole.is_blocked) {
+    hold(*parts);
+    parts->clear();
+  } else if (whole.has_keyed_parts) {
+    const unit keyless(
+        std::stable_partition(parts->begin(), parts->end(), std::not_fn(&entry::is_keyless)),
+        parts->end());
+    parts->resize(parts->size() - keyless.size());
+    if (!keyless.empty()) postpone(keyless, "rows without a key go last in their transaction");
+  }
+  if (parts->empty()) units.erase(parts);
 }
 
 void sender::hold(const unit& entries) {
@@ -413,9 +421,8 @@ void sender::hold(const unit& entries) {
           "an earlier change that it depends on waits for a person"});
 }
 
-void sender::postpone(const unit& parts) {
-  record({parts, entry_status::waiting, postponed_reason,
-          "it needs a later change of its transaction"});
+void sender::postpone(const unit& parts, std::string why) {
+  record({parts, entry_status::waiting, postponed_reason, std::move(why)});
 }
 
 void sender::choose(const std::vector<unit>& units, std::vector<held_change> held) {

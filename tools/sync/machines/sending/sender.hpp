@@ -9,7 +9,9 @@
 // is in memory. Its parts go before all later transactions, until one of them fails. The
 // chain checks references and unique values after each part, and a database can check them only
 // at the end. So a part that lacks another row is *postponed*, with those that depend on it,
-// until all others have their outcome.
+// until all others have their outcome. Rows without a key are postponed too, until the chain
+// has all rows with one. Nothing can take them back, so a discard could otherwise never undo a
+// transaction that has also written to a log table.
 #pragma once
 
 #include "tools/sync/machines/brake.hpp"
@@ -69,6 +71,8 @@ struct split_transaction {
   bool is_paused = false;
   bool is_blocked = false; ///< a part has failed, or it must wait behind a held transaction
   row_balance balance{};   ///< only while it is queued
+  /// Whether parts with a key lack their outcome. Only set if the window has parts without one.
+  bool has_keyed_parts = false;
 };
 
 // --- Events
@@ -203,7 +207,8 @@ private:
   void judge_split(std::vector<unit>& units, window_read& window);
   void choose(const std::vector<unit>& units, std::vector<held_change> held);
   void hold(const unit& entries);
-  void postpone(const unit& parts);
+  void postpone(const unit& parts,
+                std::string why = "it needs a later change of its transaction");
   void prepare(const chain_inspected& chain);
   void merge_loads(const std::vector<bool>& may_merge);
   bool settles_by_dry_run(const unit& entries, std::span<const store_effect> effects,

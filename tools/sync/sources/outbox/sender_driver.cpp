@@ -102,6 +102,9 @@ sender_driver::answer sender_driver::carry_out(const sending::read_window& reque
   TALLYMESH_TRY(window.held, find_held(window.entries, window.split.has_value()));
   if (window.split && !window.entries.front().is_given_up())
     TALLYMESH_CHECK(sum_up(*window.split));
+  if (window.split && std::ranges::any_of(window.entries, &entry::is_keyless)) {
+    TALLYMESH_TRY(window.split->has_keyed_parts, splits_.has_unfinished_keyed_parts(*split_));
+  }
   TALLYMESH_CHECK(find_empty_tables(window));
   TALLYMESH_CHECK(refuse_duplicates(local_, plan_, window));
   return window;
@@ -344,7 +347,7 @@ result<std::vector<held_change>> sender_driver::find_held(const std::vector<entr
   TALLYMESH_TRY(const auto marks, splits_.marks());
   const auto condition =
       only_postponed
-          ? sql.fill("is_postponed") + " and " + splits_.is_part_of(*split_)
+          ? splits_.is_awaited_part_of(*split_)
           : sql.fill("is_held",
                      {{"sent_parts", marks.empty() ? "false" : sql.fill("is_sent_part")}});
   std::set<row_key> keys;
