@@ -58,8 +58,8 @@ result<bool> split_transactions::has_unfinished_keyed_parts(const end_mark& mark
 /// A reversal needs the whole old row, and a key. So there is none for an entry that an
 /// application or a repair has written, for a table without a key (R7.5), and for a delete that
 /// removes fields without a column. Unsent parts count too, so that the answer stays the same
-/// while a person decides. Those without a key need not, because they go last, and none of them
-/// leaves after a part has failed.
+/// while a person decides. A row without a key counts only once it may be on the chain. Such
+/// rows go last, and none of them is sent after a part has failed.
 result<std::set<std::string>> split_transactions::irreversible() {
   const auto& sql = local_.sql();
   std::set<std::string> planned{""}, with_all_fields{""}, found;

@@ -28,12 +28,12 @@ public:
   result<std::optional<end_mark>> next();
   /// The transactions that have begun to reach the chain, and cannot be taken back exactly.
   result<std::set<std::string>> irreversible();
-  /// Whether a part that is not of a table without a key still lacks its outcome.
+  /// Whether any part still lacks its outcome. Rows without a key do not count.
   result<bool> has_unfinished_keyed_parts(const end_mark& mark);
   /// A condition for the parts of its transaction.
   std::string is_part_of(const end_mark& mark) const;
-  /// A condition for its postponed parts that other parts must wait for. These are not the rows
-  /// without a key, which wait for all others themselves.
+  /// A condition for the postponed parts that other parts must wait for. It leaves out the rows
+  /// without a key. These wait for all other parts, so waiting for them would never end.
   std::string is_awaited_part_of(const end_mark& mark) const;
 
   /// Within a transaction. All entries of the transaction that begins with this one become

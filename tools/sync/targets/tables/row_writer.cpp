@@ -141,7 +141,8 @@ private:
       all.insert(name);
     return all;
   }
-  /// Gives the goal a copy of its values to change. Its write and its copies keep theirs.
+  /// Points the goal at a new copy of its values, and returns that copy. The old values must
+  /// stay as they are: they belong to the write, or to a goal that `try_in_sets` has saved.
   value_map& changed_values(goal& row) {
     auto& copy = changed_values_.emplace_back(row.values ? *row.values : value_map());
     row.values = &copy;
