@@ -15,6 +15,10 @@ add_custom_command(OUTPUT ${mutated}
     -D OUTPUT=${mutated} -P ${CMAKE_CURRENT_SOURCE_DIR}/mutate.cmake
   DEPENDS ${sources} mutants.txt mutate.cmake
   COMMENT "Mutating the machines of tally sync" VERBATIM)
+# Only the extended tests compile this file. Each build writes it, so that whoever changes a line
+# that a mutant quotes learns of it at once.
+add_custom_target(sync_mutants_source ALL DEPENDS ${mutated})
 tallymesh_test(simulation_sync_mutants LABEL simulation SOURCES mutants_test.cpp ${mutated}
   LINK tallymesh_sync_model)
+add_dependencies(simulation_sync_mutants sync_mutants_source)
 extended(simulation_sync_mutants)
