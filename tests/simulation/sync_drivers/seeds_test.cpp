@@ -451,7 +451,7 @@ BOOST_AUTO_TEST_CASE(no_seed_violates_a_rule) {
 /// Not each turn has such a seed. When the drivers' statements change, so do the seeds, and the
 /// search takes longer until its start is moved to the one that it names.
 BOOST_AUTO_TEST_CASE(rare_situations_violate_no_rule) {
-  for (const auto& [first, situation] : {std::pair{442u, "takes back"}, {371u, "doubts"}}) {
+  for (const auto& [first, situation] : {std::pair{5946u, "takes back"}, {5911u, "doubts"}}) {
     situations reached;
     auto seed = first;
     for (; reached[situation] == 0 && seed < first + 1000; ++seed)
