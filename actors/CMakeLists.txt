@@ -11,6 +11,7 @@ add_library(tallymesh_machines STATIC
   machines/contract_executor/fetch_window.cpp
   machines/contract_executor/machine.cpp
   machines/contract_executor/named_row.cpp
+  machines/health/copy_reporter.cpp
   machines/history/download.cpp
   machines/history/holdings.cpp
   machines/history/verifiers.cpp
@@ -35,8 +36,8 @@ add_library(tallymesh_health STATIC machines/health/diagnosis.cpp machines/healt
 tallymesh_target(tallymesh_health)
 target_link_libraries(tallymesh_health PUBLIC tallymesh_text)
 # The executor's tables over the ledger, without CAF.
-add_library(tallymesh_ledger_tables STATIC runtime/tables/encryption_keys.cpp runtime/tables/erasure_reader.cpp
-  runtime/tables/ledger_tables.cpp)
+add_library(tallymesh_ledger_tables STATIC runtime/tables/copy_overview.cpp runtime/tables/encryption_keys.cpp
+  runtime/tables/erasure_reader.cpp runtime/tables/ledger_tables.cpp)
 tallymesh_target(tallymesh_ledger_tables)
 target_link_libraries(tallymesh_ledger_tables PUBLIC tallymesh_machines tallymesh_storage)
 # What a node finds in a proposed contract, without CAF.

@@ -60,6 +60,7 @@ add_library(tallymesh_contracts STATIC
   builtin/audit.cpp
   builtin/builtins.cpp
   builtin/copies.cpp
+  builtin/copy_reports.cpp
   builtin/distribution.cpp
   builtin/encryption.cpp
   builtin/erasure.cpp

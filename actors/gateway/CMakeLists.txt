@@ -81,6 +81,7 @@ add_library(tallymesh_gateway STATIC
   rest/audit.cpp
   rest/chain.cpp
   rest/contracts.cpp
+  rest/copies.cpp
   rest/deliveries.cpp
   rest/discrepancies.cpp
   rest/encryption.cpp

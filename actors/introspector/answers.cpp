@@ -2,6 +2,7 @@
 
 #include "actors/audit/log.hpp"
 #include "actors/runtime/inspection/inspected.hpp"
+#include "actors/runtime/tables/copy_overview.hpp"
 #include "actors/runtime/tables/erasure_reader.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 
@@ -176,6 +177,27 @@ static std::vector<open_erasure_report> open_erasures(const node::context& conte
   return reports;
 }
 
+static std::vector<copy_report> copies_out_of_step(const node::context& context) {
+  constexpr std::size_t max_reports = 200;
+  const auto rules = context.in_force.look();
+  const auto& name = context.config.node;
+  const auto viewer = contracts::principal_named(rules->mesh(), name, "admin@" + name);
+  const auto list = node::list_copies(
+      {*context.ledger, rules, *context.links, context.stale_for().has_value(), viewer});
+  std::vector<copy_report> reports;
+  if (!list) return reports;
+  const auto now_ms = node::now().wall_ms;
+  for (const auto& copy : list->copies) {
+    const bool is_comparison = copy.kind == "comparison";
+    if (copy.state == "in_step" || (is_comparison && !copy.needs_person)) continue;
+    if (reports.size() == max_reports) break;
+    reports.push_back({copy.node, copy.name, copy.account, copy.state, copy.cause,
+                       is_comparison, copy.needs_person,
+                       std::max<std::int64_t>(now_ms - copy.since_ms.value_or(now_ms), 0)});
+  }
+  return reports;
+}
+
 tree_report tree(const node::context& context) {
   tree_report out;
   const auto registry = context.registry.look();
@@ -196,15 +218,7 @@ tree_report tree(const node::context& context) {
   out.clock = registry.clock;
   out.expiring = expiring(context);
   out.stale_tokens = stale_tokens(context);
-  const auto count = [](std::uint64_t reported) {
-    return static_cast<std::int64_t>(std::min<std::uint64_t>(reported, INT64_MAX));
-  };
-  for (const auto& sync : context.syncs.all())
-    if (sync.hosted_party.empty())
-      out.syncs.push_back(
-          {sync.name, sync.account, sync.state, sync.is_silent() ? sync.age().count() : 0,
-           count(sync.oldest_pending_ms), count(sync.refused), count(sync.conflicts),
-           count(sync.rejected), count(sync.unverified)});
+  out.copies = copies_out_of_step(context);
   out.encryption = keys_at_risk(context);
   out.erasure = context.reports.erasures.get();
   out.open_erasures = open_erasures(context);

@@ -23,6 +23,7 @@ namespace {
 
 using answered_atom = caf::atom_constant<caf::atom("answered")>;
 using continue_atom = caf::atom_constant<caf::atom("continue")>;
+using poll_atom = caf::atom_constant<caf::atom("poll")>;
 using rested_atom = caf::atom_constant<caf::atom("rested")>;
 
 constexpr std::size_t looked_at_once = 256;
@@ -140,6 +141,14 @@ void continue_unfinished(self_ptr self) {
   look_soon(self);
 }
 
+void poll(self_ptr self) {
+  auto& state = self->state;
+  for (std::size_t i = 0; i < state.duties.size(); ++i)
+    if (state.duties[i].is_polled) state.due[i] = true;
+  if (state.wired) look_soon(self);
+  self->delayed_send(self, std::chrono::seconds(1), poll_atom::value);
+}
+
 void rest(self_ptr self, std::uint32_t duty, std::int64_t began_ms, std::int64_t more_ms = 1) {
   const std::chrono::milliseconds pause(node::now().monotonic_ms - began_ms + more_ms);
   self->state.resting[duty] = true;
@@ -239,6 +248,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
   state.resting.assign(state.duties.size(), false);
   node::prepare_for_wiring(self);
   storage::allow_archive_reads();
+  poll(self);
   return {
       [=](node::wired_atom, const node::wiring_ptr& wired) {
         self->state.wired = wired;
@@ -266,6 +276,7 @@ caf::behavior behaviour(self_ptr self, node::context_ptr context) {
       },
       [=](node::flush_atom) { look(self); },
       [=](continue_atom) { continue_unfinished(self); },
+      [=](poll_atom) { poll(self); },
       [=](rested_atom, std::uint32_t duty) { end_rest(self, duty); },
   };
 }

@@ -2,6 +2,7 @@
 #include "actors/maintenance/attestations/certifying.hpp"
 #include "actors/maintenance/attestations/confirm_deliveries.hpp"
 #include "actors/maintenance/attestations/expire_transactions.hpp"
+#include "actors/maintenance/attestations/report_copies.hpp"
 #include "actors/maintenance/keys/keeping_keys.hpp"
 #include "actors/maintenance/keys/taking_part.hpp"
 #include "actors/maintenance/keys/voiding_tokens.hpp"
@@ -16,10 +17,10 @@ namespace tallymesh::maintenance {
 
 std::vector<duty> duties_of(node::context& context) {
   return {
-      taking_part(context), confirm_deliveries(), background_work(context), certifying(),
-      verify_proposals(),   publishing_keys(),    surveying_keys(context),  advance_changes(),
-      voiding_tokens(),     anchoring(context),   checkpointing(context),   retiring(),
-      expire_transactions()};
+      taking_part(context),  confirm_deliveries(),  background_work(context), certifying(),
+      verify_proposals(),    publishing_keys(),     surveying_keys(context),  advance_changes(),
+      voiding_tokens(),      anchoring(context),    checkpointing(context),   retiring(),
+      expire_transactions(), report_copies(context)};
 }
 
 credentials signer_for(const node::context& context, const value_map& order) {

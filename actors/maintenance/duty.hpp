@@ -32,6 +32,8 @@ struct duty {
   /// For work that other nodes can cause at will. If true, `look` is not called again before it
   /// has rested as long as it has worked, however often its tables change.
   bool rests = false;
+  /// If true, `look` is also called once a second, without waking the other duties.
+  bool is_polled = false;
   /// Called when one of `tables` may have changed. Long work can then be out of date.
   std::function<void()> on_change = [] {};
   /// True for a block that gives it work, even if none of `tables` has changed.

@@ -29,6 +29,7 @@ add_library(tallymesh_node STATIC
   ../maintenance/attestations/certifying.cpp
   ../maintenance/attestations/confirm_deliveries.cpp
   ../maintenance/attestations/expire_transactions.cpp
+  ../maintenance/attestations/report_copies.cpp
   ../maintenance/duties.cpp
   ../maintenance/keys/keeping_keys.cpp
   ../maintenance/keys/taking_part.cpp

@@ -140,6 +140,7 @@ result<void> frame_reader::read_header() {
   const bool control =
       (frame_.kind == frame_kind::ping && body_bytes_ == 0)
       || (frame_.kind == frame_kind::twin && body_bytes_ == 0)
+      || (frame_.kind == frame_kind::vouch && body_bytes_ == 0)
       || (frame_.kind == frame_kind::pong && body_bytes_ == pong_body_bytes)
       || (frame_.kind == frame_kind::links && body_bytes_ % link_entry_bytes == 0
           && body_bytes_ <= max_row_links * link_entry_bytes);

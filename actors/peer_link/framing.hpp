@@ -22,6 +22,7 @@ enum class frame_kind : std::uint8_t {
       4,    ///< body: text, why the connection ends; allowed at any time, always the last frame
   twin = 5, ///< no body; another process uses the receiver's key, too
   links = 6, ///< body: for each link of the sender, u16 node | i32 round trip in microseconds
+  vouch = 7, ///< no body; the sender's reports on its copies are current
 };
 
 constexpr std::size_t frame_header_bytes = 5;

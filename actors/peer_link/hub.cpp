@@ -423,6 +423,9 @@ bool hub::take(connection& connection, link_frame frame) {
     return take_hello(connection, frame.body);
   case frame_kind::links:
     return take_links(connection, frame.body);
+  case frame_kind::vouch:
+    take_vouch(connection);
+    break;
   case frame_kind::twin:
     if (auto* peer = dynamic_cast<peer_session*>(&with)) {
       peer->own_twin_until = twin_expiry();

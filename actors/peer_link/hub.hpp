@@ -114,6 +114,7 @@ private:
   // The links of all nodes, see link_reports.cpp
   void report_links();
   bool take_links(connection& x, bytes_view body);
+  void take_vouch(const connection& link);
   void forget_links(const session& with);
 
   // Writing

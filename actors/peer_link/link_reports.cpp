@@ -18,6 +18,7 @@ void hub::report_links() {
       row.push_back({index, reported_round_trip(peer->totals)});
   const auto frame = links_frame(row);
   settings_.registry->set(settings_.own_index, std::move(row), now_);
+  const bool vouches = settings_.registry->vouches_for_copies(settings_.own_index, now_);
   for (const auto& [index, peer] : peers_) {
     auto* link = peer->link;
     if (link == nullptr || link->sending
@@ -26,6 +27,7 @@ void hub::report_links() {
       continue;
     link->links_reported = now_;
     write_control(*link, frame);
+    if (vouches) write_control(*link, frame_header(frame_kind::vouch, 0));
     flush_output(*link);
   }
 }
@@ -39,6 +41,12 @@ bool hub::take_links(connection& x, bytes_view body) {
   if (settings_.registry && peer != nullptr && peer->link == &x)
     settings_.registry->set(peer->identity.index, std::move(*row), now_);
   return true;
+}
+
+void hub::take_vouch(const connection& link) {
+  const auto* peer = dynamic_cast<const peer_session*>(link.with.get());
+  if (settings_.registry && peer != nullptr && peer->link == &link)
+    settings_.registry->set_vouching(peer->identity.index, true, now_);
 }
 
 void hub::forget_links(const session& with) {

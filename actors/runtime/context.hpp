@@ -14,6 +14,7 @@
 #include "actors/runtime/status/guarded.hpp"
 #include "actors/runtime/status/link_registry.hpp"
 #include "actors/runtime/status/mesh_clock.hpp"
+#include "actors/runtime/status/observed_copies.hpp"
 #include "actors/runtime/status/status.hpp"
 #include "actors/runtime/status/syncs.hpp"
 #include "actors/runtime/status/usage_registry.hpp"
@@ -144,6 +145,8 @@ struct context {
   guarded<expiry_source> expiries{[] { return std::vector<expiry>(); }};         ///< gateway
   guarded<token_use_source> token_uses{[] { return std::vector<token_use>(); }}; ///< gateway
   sync_registry syncs{};                                                         ///< gateway
+  node::observed_syncs observed_syncs{};                                         ///< gateway
+  guarded<comparison_source> comparisons{};                                      ///< gateway
   guarded<std::vector<checkpoint_id>> served_checkpoints{}; ///< maintenance actor; ascending
   std::atomic<block_height> differing_checkpoint = 0;       ///< maintenance actor (S39.5)
   /// S40.1: the ledger is empty, and execution waits. Only `history` clears it.

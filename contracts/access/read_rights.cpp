@@ -1,6 +1,7 @@
 #include "contracts/access/read_rights.hpp"
 
 #include "contracts/access/key_ranges.hpp"
+#include "contracts/builtin/copies.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/reconciliation.hpp"
 #include "contracts/builtin/settlement/settlement.hpp"
@@ -236,6 +237,8 @@ bool visible_rows::concerns_reader(const value_map& row) const {
   if (is_book_ && settlement::names_party(row, reader_.party)) return true;
   if (name == reconciliation::discrepancies_table)
     return text_in(row, "from") == reader_.party || text_in(row, "to") == reader_.party;
+  if (name == erasure::copies_table)
+    return text_in(row, "party") == reader_.party && text_in(row, "account") == reader_.account;
   if (name == reconciliation::signatures_table) {
     const auto& orders = *rights_.rules.find_table(reconciliation::certificates_table);
     const auto key = key_of(orders, {text_in(row, "id")});

@@ -1,9 +1,9 @@
 #include "contracts/builtin/distribution.hpp"
 
+#include "contracts/builtin/copy_reports.hpp"
 #include "contracts/builtin/open_transactions.hpp"
 #include "contracts/builtin/sources.hpp"
 #include "contracts/execution/engine.hpp"
-#include "contracts/execution/erased_rows.hpp"
 #include "contracts/execution/members.hpp"
 
 #include <algorithm>
@@ -331,50 +331,6 @@ static result<void, refusal> move_position(transaction& tx, const value_map& arg
                                  {"position", *find(arguments, "to")}}));
 }
 
-std::string tables_text(const std::set<std::string>& names) {
-  constexpr std::size_t max_bytes = 8192; // distribution.lua
-  const auto listed = [](const std::set<std::string>& all) {
-    std::string text;
-    for (const auto& name : all)
-      text += (text.empty() ? "" : " ") + name;
-    return text;
-  };
-  if (auto text = listed(names); text.size() <= max_bytes) return text;
-  std::set<std::string> contracts;
-  for (const auto& name : names)
-    contracts.insert(name.substr(0, name.find('.')));
-  const auto text = listed(contracts);
-  return text.size() <= max_bytes ? text : "*";
-}
-
-static result<void, refusal> report_sync(transaction& tx, value_map row) {
-  const auto& facts = tx.facts();
-  if (!facts.caller.empty()) return refuse(outcome::forbidden, "report_sync");
-  const value party = std::string(facts.author.party),
-              account = std::string(facts.author.account);
-  const auto name = text_in(row, "name");
-  if (!is_name(name, true)) return refuse(outcome::out_of_range, "name");
-  if (text_in(row, "state") == "removed") return tx.remove(syncs_table, {party, account, name});
-  constexpr std::size_t max_syncs = 8; // of an account; every synchronisation reads them all
-  TALLYMESH_TRY(auto others, tx.range(syncs_table, {party, account}, max_syncs));
-  std::erase_if(others, [&](const auto& other) { return text_in(other, "name") == name; });
-  if (others.size() == max_syncs) {
-    const auto& oldest = *std::ranges::min_element(
-        others, {}, [](const auto& other) { return number_in(other, "time_ms"); });
-    TALLYMESH_CHECK(tx.remove(syncs_table, {party, account, text_in(oldest, "name")}));
-  }
-  put(row, "party", party);
-  put(row, "account", account);
-  put(row, "time_ms", facts.time_ms);
-  return tx.put(syncs_table, row);
-}
-
-bool reads_table(std::string_view tables, std::string_view table) {
-  return std::ranges::any_of(names_listed_in(tables), [&](const std::string& name) {
-    return name == "*" || name == table || name == table.substr(0, table.find('.'));
-  });
-}
-
 static result<void, refusal> perform(transaction& tx, std::string_view action,
                                      const value_map& arguments) {
   if (action == "confirm") return confirm(tx, arguments);
@@ -384,7 +340,7 @@ static result<void, refusal> perform(transaction& tx, std::string_view action,
   if (action == "set_transaction_deadline")
     return open_transactions::set_deadline(tx, arguments);
   if (action == "move_position") return move_position(tx, arguments);
-  if (action == "report_sync") return report_sync(tx, arguments);
+  if (action == "report_copy") return copy_reports::store(tx, arguments);
   return refuse(outcome::unknown_action, action);
 }
 

@@ -5,8 +5,6 @@
 
 #include "contracts/execution/transaction.hpp"
 
-#include <set>
-
 namespace tallymesh::contracts::distribution {
 
 struct request {
@@ -60,12 +58,6 @@ inline constexpr const char* inboxes_table = "distribution.inboxes";
 /// Deliveries that one operation can hand over, inboxes that it can confirm, or one page can
 /// contain.
 constexpr std::int64_t max_at_once = 1000;
-
-constexpr std::string_view syncs_table = "distribution.syncs";
-/// `tables`: of a row of `syncs_table`. `table`: "contract.table".
-bool reads_table(std::string_view tables, std::string_view table);
-/// For such a row. If the names are too long, it has their contracts, or else "*".
-std::string tables_text(const std::set<std::string>& names);
 
 builtin contract();
 

@@ -5,9 +5,14 @@ local everyone = { "anyone" }
 local party = text{max=64, min=1}
 local number = int64{min=0}
 local stream, position = text{max=64, min=1}, text{max=4096, min=1}
-local contracts, tables = text{max=4096}, text{max=8192} -- names, with spaces between them
 local id, seconds = bytes{max=16, min=16}, int64{min=1, max=600}
-local sync_state = one_of{"running", "paused", "stopped", "removed"}
+local copy_source, copy_name = one_of{"sync", "recorded", "ad_hoc"}, text{max=129, min=1}
+local copy_cause = one_of{"rows_differ", "conflict", "refused", "rejected", "paused_deletes", "schema_change", "erasure", "lost_rows",
+                          "expired_transaction", "failing", "silent", "flapping", "comparison_failed", "comparison_old", "stopped",
+                          "unverified", "loading", "sending", "receiving", "none"}
+local amount = optional(int64{min=1, max=1000000000000000}) -- so that sums cannot overflow
+local copied_tables = list{ record{ table = text{max=129, min=3}, sends = bool, receives = bool, cause = copy_cause,
+                                    since_ms = amount, count = amount, compared_ms = amount }, max=1000 }
 
 return {
   contract = "distribution", version = 1,
@@ -67,17 +72,22 @@ return {
       fields = { party = party, account = text{max=64}, stream = stream, position = position },
       read = { party_in("party") },
     },
-    -- What the processes of `tally sync` have last said about themselves, for their partners.
-    syncs = {
-      key = { "party", "account", "name" },
-      fields = { party = party, account = text{max=64}, name = stream, state = sync_state, time_ms = number,
-                 contracts = contracts, -- that it writes to
-                 tables = tables }, -- that it reads; the name of a contract stands for all of its tables, "*" for all
-      read = everyone,
+    -- What each node has last found out about the copies of its parties; see copy_reports.hpp.
+    -- Accounts get `tables` from GET /v1/copies, which leaves out those that they may not read.
+    copy_reports = {
+      key = { "party", "source", "name" },
+      fields = { party = party, source = copy_source, name = copy_name, node = party, account = text{max=64},
+                 is_running = bool, height = number,
+                 tables = bytes{max=250000} }, -- the argument of report_copy, encoded
+      index = { {"party"} },
+      read = { role("admin", { "level1", party_in("party") }) },
+      hide = { tables = { "author" } },
     },
   },
   actions = {
-    report_sync = { may = everyone, params = { name = stream, contracts = contracts, tables = tables, state = sync_state } },
+    -- By a node, for its own party and those that it hosts. A report without tables removes the row.
+    report_copy = { may = everyone, params = { party = party, source = copy_source, name = copy_name, account = text{max=64},
+                                               is_running = bool, tables = copied_tables, previous_height = number } },
     -- In one transaction with the rows that it covers. A conflict, unless the position is `from`.
     move_position = { may = everyone, params = { stream = stream, from = optional(position), to = position } },
     -- After all operations with this id in part_of have their outcome. An administrator can name another account of its party.

@@ -8,6 +8,7 @@ local order = { id = bytes{max=16, min=16}, node = name, number = number }
 local fields = text{max=32768, min=1} -- names, with spaces between them
 local places = text{max=65536, min=1} -- a line for each former member, and each copy that the node has waited for
 local contracts, tables = text{max=4096, min=1}, text{max=65536} -- with spaces between them
+local operators = { role("admin", { party_in("party") }), "author" } -- of a copy; its account counts as an author
 local copy_kind, outcome = one_of{"database", "files", "topics"}, one_of{"erased", "kept"}
 
 return {
@@ -46,6 +47,7 @@ return {
                  ended_by = optional(text{max=130}) },
       index = { {"party"} },
       read = everyone,
+      hide = { contracts = operators, tables = operators },
     },
     -- What a copy has done about the orders of the operation at this place.
     confirmations = {

@@ -104,7 +104,7 @@ account_scope scope_of_action(std::string_view contract, std::string_view action
   if (contract == "settlement") return {settle, std::string(contract)};
   // These concern rows of other contracts, and check the scope for those.
   if (contract == "reconciliation") return {action == "certify" ? read : write};
-  if (contract == "distribution") return {action == "report_sync" ? read : write};
+  if (contract == "distribution") return {write};
   // No scope decides who may speak for a copy, but the register does.
   if (contract == "erasure" && (action.ends_with("_copy") || action == "confirm"))
     return {read};

@@ -112,14 +112,39 @@ struct sync_report : sync_progress {
   struct outcome : sync_choice {
     one_of<"done", "changed", "failed"> state;
   };
-  static constexpr std::size_t max_bytes = 64 * 1024;
+  /// What the process knows about a table. A table can have several entries.
+  struct table_condition {
+    std::string table;
+    bool sends = false, receives = false;
+    one_of<"none", "rows_differ", "conflict", "refused", "rejected", "paused_deletes",
+           "schema_change", "erasure", "lost_rows", "expired_transaction", "unverified",
+           "sending", "receiving">
+        cause;
+    std::optional<std::uint64_t> count;       ///< Rows that differ, or changes that wait
+    std::optional<std::uint64_t> lag_ms;      ///< With the causes sending and receiving
+    std::optional<std::uint64_t> compared_ms; ///< Since 1970; left out if it never was
+  };
+  /// What the node needs to tell the mesh whether the copy is in step.
+  struct copy_progress {
+    std::string name; ///< In erasure.copies
+    std::vector<table_condition> tables;
+    std::optional<std::uint64_t> height; ///< It has the blocks up to this one
+    std::uint64_t max_lag_ms = 0;        ///< It is behind if it lacks an older change
+    bool is_once = false; ///< It ends when it has caught up, so the mesh counts it as stopped
+  };
+  static constexpr std::size_t max_bytes = 512 * 1024;
 
   one_of<"loading", "running", "paused", "failing", "stopped"> state;
   std::string problem;
-  std::vector<outcome> decisions; ///< Of those that earlier responses have asked for
+  std::vector<outcome> decisions;    ///< Of those that earlier responses have asked for
+  std::optional<copy_progress> copy; ///< Left out until the process has started
 };
 BOOST_DESCRIBE_STRUCT(sync_report::outcome, (sync_choice), (state))
-BOOST_DESCRIBE_STRUCT(sync_report, (sync_progress), (state, problem, decisions))
+BOOST_DESCRIBE_STRUCT(sync_report::table_condition, (),
+                      (table, sends, receives, cause, count, lag_ms, compared_ms))
+BOOST_DESCRIBE_STRUCT(sync_report::copy_progress, (),
+                      (name, tables, height, max_lag_ms, is_once))
+BOOST_DESCRIBE_STRUCT(sync_report, (sync_progress), (state, problem, decisions, copy))
 
 struct sync_requests {
   struct decision : sync_choice {

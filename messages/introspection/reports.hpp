@@ -157,16 +157,15 @@ struct stale_token_report {
 };
 BOOST_DESCRIBE_STRUCT(stale_token_report, (), (account, day))
 
-/// A process of `tally sync`.
-struct sync_report {
-  std::string name, account, state;
-  std::int64_t silent_ms = 0; ///< 0 while it reports
-  std::int64_t oldest_pending_ms = 0, refused = 0, conflicts = 0, rejected = 0;
-  std::int64_t unverified = 0; ///< tables that may differ from the chain
+/// A copy that is not in step, of any party that the node's administrator may know of.
+struct copy_report {
+  std::string node, name, account;
+  std::string state, cause; ///< as in api::copy_condition
+  bool is_comparison = false, needs_person = false;
+  std::int64_t age_ms = 0; ///< of the cause
 };
-BOOST_DESCRIBE_STRUCT(sync_report, (),
-                      (name, account, state, silent_ms, oldest_pending_ms, refused, conflicts,
-                       rejected, unverified))
+BOOST_DESCRIBE_STRUCT(copy_report, (),
+                      (node, name, account, state, cause, is_comparison, needs_person, age_ms))
 
 /// Counts data keys of one encrypted field.
 struct key_holder_report {
@@ -251,7 +250,7 @@ struct tree_report {
   std::optional<recovery_report> awaited_recovery;
   std::vector<expiry_report> expiring;
   std::vector<stale_token_report> stale_tokens;
-  std::vector<sync_report> syncs;
+  std::vector<copy_report> copies;                ///< the worst ones
   std::vector<encrypted_field_report> encryption; ///< only what needs attention
   erasure_report erasure;
   std::vector<open_erasure_report> open_erasures; ///< the oldest one for each list of places
@@ -265,7 +264,7 @@ struct tree_report {
 BOOST_DESCRIBE_STRUCT(tree_report, (),
                       (node, now_ms, started_ms, last_block_ms, height, operations_executed,
                        halted, clock, bootstrapping, observing, observing_why, awaited_recovery,
-                       expiring, stale_tokens, syncs, encryption, erasure, open_erasures,
+                       expiring, stale_tokens, copies, encryption, erasure, open_erasures,
                        upgrade, audit_problem, usage, contradicting, process, actors))
 
 // --- links

@@ -161,6 +161,7 @@ class Responses(unittest.TestCase):
         self.send("POST", "/v1/comparisons/nightly", {"table": "shop.items", "result": "different", "duration_ms": 5, "height": height,
                                                       "differences": 1, "causes": [{"cause": "count", "rows": 1}], "failure": ""})
         discrepancy, = self.get("/v1/discrepancies")["discrepancies"]
+        wait_for(lambda: self.get("/v1/copies")["copies"])
         self.send("DELETE", "/v1/comparisons/nightly")
         self.assertTrue(self.get(f"/v1/discrepancies/{discrepancy['id']}")["rows"])
         entry = {"number": 1, "status": "conflict", "reason": "conflict", "table": "shop.items", "version": "v1", "row": {"id": "A"}}

@@ -340,7 +340,7 @@ BOOST_AUTO_TEST_CASE(all_nodes_refuse_each_action_to_an_account_without_its_scop
       names.push_back(each.name);
     for (const auto& action : names) {
       mesh.force(mesh.make("monitor", name, action, {}));
-      if (action != "certify" && action != "report_sync"
+      if (action != "certify"
           && !(name == "erasure" && (action.ends_with("_copy") || action == "confirm")))
         mesh.force(mesh.make("reader", name, action, {}));
       for (const auto block = mesh.run_block(); const auto& each : block.receipts) {

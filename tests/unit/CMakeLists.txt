@@ -31,7 +31,8 @@ tallymesh_test_code(tallymesh_machine_tests)
 target_link_libraries(tallymesh_machine_tests PUBLIC tallymesh_messages PRIVATE tallymesh_test_main)
 tallymesh_test(unit_machines LABEL unit SANITIZE SOURCES $<TARGET_OBJECTS:tallymesh_machine_tests>
   LINK tallymesh_machines)
-tallymesh_test(unit_maintenance LABEL unit SANITIZE LINK tallymesh_machines SOURCES actors/maintenance_machine.cpp)
+tallymesh_test(unit_maintenance LABEL unit SANITIZE LINK tallymesh_machines
+  SOURCES actors/copy_reporter.cpp actors/maintenance_machine.cpp)
 tallymesh_test(unit_peer_link_tls LABEL unit SOURCES actors/peer_link_tls_test.cpp
   LINK tallymesh_peer_link OpenSSL::SSL OpenSSL::Crypto)
 

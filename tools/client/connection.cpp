@@ -428,6 +428,10 @@ result<std::string> connection::audit_file(std::string_view name, std::uint64_t 
       retry::at_first);
 }
 
+result<api::copy_list> connection::copies() {
+  return call<api::copy_list>({.path = "/v1/copies"}, retry::at_first);
+}
+
 result<api::sync_list> connection::syncs() {
   return call<api::sync_list>({.path = "/v1/syncs"}, retry::at_first);
 }

@@ -7,6 +7,7 @@
 // certificate file). `error::reason` has the node's own code, such as "unknown_field".
 #pragma once
 
+#include "messages/api/copies.hpp"
 #include "messages/api/erasures.hpp"
 #include "tools/client/http_client.hpp"
 #include "tools/client/types.hpp"
@@ -162,6 +163,8 @@ public:
   /// Up to 4 MiB from the byte `start`.
   result<std::string> audit_file(std::string_view name, std::uint64_t start);
   result<api::sync_list> syncs();
+  /// Those of all parties, as far as the account may know of them.
+  result<api::copy_list> copies();
   result<api::sync_requests> report_sync(std::string_view name, const api::sync_report& report);
   result<api::nothing> remove_sync(std::string_view name);
   result<api::webhook_list> webhooks();

@@ -150,6 +150,7 @@ tallymesh_subprogram(sync SOURCES
   commands/status/held_decisions.cpp
   commands/status/screens.cpp
   commands/status/status.cpp
+  commands/status/table_conditions.cpp
   commands/switch_over.cpp
   commands/topic_target.cpp
   commands/trial.cpp

@@ -1,29 +1,11 @@
 #include "tools/sync/chain_reports.hpp"
 
-#include "contracts/builtin/distribution.hpp"
 #include "messages/base/clock.hpp"
 #include "tools/common/operations.hpp"
-#include "tools/sync/operation_text.hpp"
 
 namespace tallymesh::tally::sync {
 
 namespace {
-
-using contracts::distribution::syncs_table, contracts::distribution::tables_text;
-
-constexpr std::int64_t report_interval_ms = 600'000;
-
-/// Those that it has adopted or joined, and sends to.
-std::string written_contracts(const settings& file) {
-  constexpr std::size_t max_contracts = 60;
-  std::set<std::string> names;
-  for (const auto& table : file.tables)
-    if (auto name = table.chain.substr(0, table.chain.find('.'));
-        table.sends() && names.size() < max_contracts
-        && std::ranges::count(file.adopted, name) + std::ranges::count(file.joined, name) > 0)
-      names.insert(std::move(name));
-  return join(names, std::identity(), " ");
-}
 
 /// Any account can claim to write. Its tier and its roles are not known here.
 bool could_write(const contracts::table& declared, const std::string& node,
@@ -33,6 +15,17 @@ bool could_write(const contracts::table& declared, const std::string& node,
     return writer.type == kind::party ? writer.name == node
                                       : writer.type != kind::account || writer.name == account;
   });
+}
+
+/// Empty if its changes are on their way.
+std::string problem_of_writer(const api::copy_condition& writer, std::int64_t now_ms) {
+  const auto age = duration_text(std::chrono::milliseconds(
+      std::max<std::int64_t>(now_ms - writer.since_ms.value_or(now_ms), 0)));
+  if (writer.state == "waiting") return "has paused: changes wait for a person there";
+  if (writer.cause == "stopped") return "has stopped";
+  if (writer.cause == "silent") return "has not reported for " + age;
+  if (writer.cause == "sending") return "has changes that have waited for " + age;
+  return writer.cause == "node_silent" ? "is at a node that does not report" : "";
 }
 
 } // namespace
@@ -45,45 +38,18 @@ std::set<std::string> received_tables(const settings& file) {
   return tables;
 }
 
-result<void> chain_reporter::read_last_report(chain_view& chain) {
-  TALLYMESH_TRY(const auto stored, find_fields(chain.node, syncs_table,
-                                               {chain.self.home, chain.self.name, name_}));
-  state_ = writer_state::removed;
-  if (!stored) return {};
-  state_ = enum_named<writer_state>(text_at(*stored, "state"));
-  contracts_ = text_at(*stored, "contracts");
-  tables_ = text_at(*stored, "tables");
-  time_ms_ = number_at(*stored, "time_ms");
-  return {};
-}
-
-result<void> chain_reporter::report(const settings& file, chain_view& chain,
-                                    writer_state state) {
-  if (!state_) TALLYMESH_CHECK(read_last_report(chain));
-  const auto written = written_contracts(file), tables = tables_text(received_tables(file));
-  // No partner depends on the state of one that does not write.
-  if (written.empty() && state != writer_state::removed)
-    state = tables.empty() ? writer_state::removed : writer_state::running;
-  if (state == writer_state::removed && state_ == state) return {};
-  const bool is_old = !written.empty() && wall_clock_ms() >= time_ms_ + report_interval_ms;
-  if (state == state_ && written == contracts_ && tables == tables_ && !is_old) return {};
-  const step call{entry_action::call, "distribution.report_sync",
-                  value_map{{"contracts", written},
-                            {"name", name_},
-                            {"state", name_of(state)},
-                            {"tables", tables}}};
-  TALLYMESH_TRY(const auto responses,
-                submit_lines(chain.node, operation_text(client::new_operation_id(), {&call}), 1,
-                             {{"wait", "finalized"}, {"timeout_ms", 2000}}));
-  const auto receipt = receipt_in(responses.front());
-  if (receipt.result != sending::receipt::outcome::done
-      && receipt.result != sending::receipt::outcome::no_change)
-    return {};
-  state_ = state;
-  contracts_ = written;
-  tables_ = tables;
-  time_ms_ = wall_clock_ms();
-  return {};
+api::sync_report::copy_progress progress_of_export(const settings& file,
+                                                   const copy_registration& copy,
+                                                   std::uint64_t height, bool is_once) {
+  const auto max_lag_seconds =
+      file.max_lag_seconds + (file.files ? file.files->flush_seconds : 0);
+  api::sync_report::copy_progress progress{.name = copy.name(),
+                                           .height = height,
+                                           .max_lag_ms = max_lag_seconds * 1000,
+                                           .is_once = is_once};
+  for (const auto& table : received_tables(file))
+    progress.tables.push_back({.table = table, .receives = true});
+  return progress;
 }
 
 std::string report_removal(const settings& file, client::connection node,
@@ -92,9 +58,6 @@ std::string report_removal(const settings& file, client::connection node,
   chain_view chain(std::move(node));
   const auto end = [&]() -> result<std::string> {
     TALLYMESH_CHECK(chain.refresh());
-    TALLYMESH_TRY(const auto copy, copy_registration::find(file, chain, instance));
-    if (copy)
-      std::ignore = chain_reporter(copy->name()).report(file, chain, writer_state::removed);
     return end_copy(file, chain, instance, left);
   };
   const auto note = end();
@@ -106,31 +69,22 @@ std::string report_removal(const settings& file, client::connection node,
 
 result<std::map<std::string, std::string>> idle_writers(const plan& planned,
                                                         chain_view& chain) {
-  constexpr std::size_t max_rows = 10'000;
   std::map<std::string, std::string> found;
-  std::size_t rows = 0;
   if (planned.receivers.empty()) return found;
-  TALLYMESH_CHECK(chain.node.each_row(syncs_table, {}, [&](const client::row& writer) {
-    const auto node = writer.text("party"), account = writer.text("account") + "@" + node;
-    const auto contracts = words_in(writer.text("contracts"));
-    const bool is_ours = std::ranges::any_of(planned.tables, [&](const table_binding& binding) {
-      return binding.receives && contracts.contains(binding.contract->name)
-             && could_write(*binding.declared, node, account);
-    });
-    const auto age_ms =
-        std::max<std::int64_t>(wall_clock_ms() - number_at(writer.fields, "time_ms"), 0);
-    const auto state = enum_named<writer_state>(writer.text("state"));
-    const auto age = duration_text(std::chrono::milliseconds(age_ms));
-    if (is_ours && account != chain.self.account) {
-      if (state == writer_state::stopped)
-        found[account] = "has stopped; its last report is " + age + " old";
-      else if (age_ms > 2 * report_interval_ms)
-        found[account] = "has not reported for " + age;
-      else if (state == writer_state::paused)
-        found[account] = "has paused: changes wait for a person there";
-    }
-    return ++rows < max_rows;
-  }));
+  TALLYMESH_TRY(const auto all, chain.node.copies());
+  for (const auto& copy : all.copies) {
+    if (copy.account == chain.self.account) continue;
+    for (const auto& contract : copy.contracts)
+      for (const auto& table : contract.tables) {
+        const auto is_ours = [&](const table_binding& binding) {
+          return binding.receives && binding.settings.chain == table.table
+                 && could_write(*binding.declared, copy.party, copy.account);
+        };
+        if (!table.sends || std::ranges::none_of(planned.tables, is_ours)) continue;
+        if (auto problem = problem_of_writer(table, all.now_ms); !problem.empty())
+          found.emplace(copy.account, std::move(problem));
+      }
+  }
   return found;
 }
 

@@ -1,6 +1,5 @@
-// What synchronisations say about themselves on the chain, for the status of their partners and
-// for a hand-over. Reports to a gateway would not reach other nodes. Errors are those of the
-// gateway. One thread.
+// What the chain says about the synchronisations of partners, and what it is told when one is
+// removed. Errors are those of the gateway. One thread.
 #pragma once
 
 #include "tools/sync/copy_registration.hpp"
@@ -8,33 +7,16 @@
 
 namespace tallymesh::tally::sync {
 
-enum class writer_state { running, paused, stopped, removed };
-constexpr auto names_of(writer_state) {
-  return std::array{"running", "paused", "stopped", "removed"};
-}
-
 /// For every kind of target. Each is "contract.table".
 std::set<std::string> received_tables(const settings& file);
 
-/// Writes to the chain only if something has changed; for a writer also every ten minutes.
-class chain_reporter {
-public:
-  /// `name`: of the copy, since two databases can have files with the same name.
-  explicit chain_reporter(std::string name) : name_(std::move(name)) {}
+/// For the report of a target that only receives, and has no state for each table. `height`: it
+/// has the blocks up to this one.
+api::sync_report::copy_progress progress_of_export(const settings& file,
+                                                   const copy_registration& copy,
+                                                   std::uint64_t height, bool is_once);
 
-  /// It does not wait long for a mesh that is down.
-  result<void> report(const settings& file, chain_view& chain, writer_state state);
-
-private:
-  result<void> read_last_report(chain_view& chain);
-
-  std::string name_;
-  std::optional<writer_state> state_; ///< removed: the chain has no report
-  std::string contracts_, tables_;
-  std::int64_t time_ms_ = 0;
-};
-
-/// Tells the gateway and the chain, and ends the copy. Returns a note for the user, or nothing.
+/// Tells the gateway, and ends the copy. Returns a note for the user, or nothing.
 std::string report_removal(const settings& file, client::connection node,
                            const std::string& instance, remains left);
 

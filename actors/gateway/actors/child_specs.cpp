@@ -191,6 +191,8 @@ backend backend_of(const node::context_ptr& context, const tokens_ptr& tokens) {
   node.expiries = [context] { return context->expiries.get()(); };
   node.usage = [context] { return context->usage.report(*context->mesh(), wall_clock_ms()); };
   node.syncs = {context, &context->syncs};
+  node.observed_syncs = {context, &context->observed_syncs};
+  context->comparisons.set([registry = node.comparisons] { return registry->reports(); });
   node.saved_syncs =
       std::make_shared<sync_memory>(context->config.data_directory / "syncs.json", node.syncs);
   node.links = context->links;

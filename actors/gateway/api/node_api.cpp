@@ -37,7 +37,6 @@ result<void> check_role(const backend& node,
 /// An auditor can only order certificates, and run a synchronisation that receives.
 bool is_open_to_auditors(std::string_view contract, std::string_view action) {
   return (contract == "reconciliation" && action == "certify")
-         || (contract == "distribution" && action == "report_sync")
          || (contract == "erasure" && (action == "start_copy" || action == "confirm"));
 }
 

@@ -10,6 +10,7 @@
 #include "actors/gateway/scheduling/callback.hpp"
 #include "actors/runtime/status/expiries.hpp"
 #include "actors/runtime/status/link_registry.hpp"
+#include "actors/runtime/status/observed_copies.hpp"
 #include "actors/runtime/status/status.hpp"
 #include "actors/runtime/status/syncs.hpp"
 #include "actors/runtime/status/usage_registry.hpp"
@@ -102,6 +103,8 @@ struct backend {
   };
   std::shared_ptr<node::sync_registry> syncs = std::make_shared<node::sync_registry>();
   std::shared_ptr<sync_memory> saved_syncs = std::make_shared<sync_memory>();
+  std::shared_ptr<node::observed_syncs> observed_syncs =
+      std::make_shared<node::observed_syncs>();
   /// The error says why the console cannot run jobs.
   std::function<result<void>()> check_jobs = [] { return result<void>(); };
   std::shared_ptr<peer_link::link_registry> links =

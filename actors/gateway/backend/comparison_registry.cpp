@@ -7,6 +7,21 @@
 
 namespace tallymesh::gateway {
 
+/// The name of a recorded one has no dot.
+static bool is_ad_hoc(const api::comparison& last) {
+  return last.name.find('.') != std::string::npos;
+}
+
+static bool is_table_name(std::string_view name) {
+  const auto dot = name.find('.');
+  return dot != name.npos && is_name(name.substr(0, dot), true)
+         && is_name(name.substr(dot + 1), true);
+}
+
+static std::int64_t time_ago_ms(std::chrono::days age) {
+  return wall_clock_ms() - std::chrono::milliseconds(age).count();
+}
+
 comparison_registry::comparison_registry(std::filesystem::path file) : file_(std::move(file)) {
   constexpr std::size_t max_file_bytes =
       2 * (max_of_node + max_with_hosted) * api::comparison::max_bytes;
@@ -20,18 +35,43 @@ result<void> comparison_registry::record(api::comparison finished, bool is_hoste
     std::erase_if(next, [&](const api::comparison& earlier) {
       return earlier.account == finished.account && earlier.name == finished.name;
     });
-    const auto of_party = std::ranges::count_if(next, [&](const api::comparison& other) {
+    auto recorded = next;
+    std::erase_if(recorded, is_ad_hoc);
+    const auto of_party = std::ranges::count_if(recorded, [&](const api::comparison& other) {
       return contracts::party_of(other.account) == contracts::party_of(finished.account);
     });
-    if ((is_hosted ? of_party >= max_per_account || next.size() >= max_with_hosted
+    if ((is_hosted ? of_party >= max_per_account || recorded.size() >= max_with_hosted
                    : of_party >= max_of_node)
-        || std::ranges::count(next, finished.account, &api::comparison::account)
+        || std::ranges::count(recorded, finished.account, &api::comparison::account)
                >= max_per_account)
       return make_error(errc::too_large, "an account or a hosted party can record 32 "
                                          "comparisons, and a node keeps 256 of its own; remove "
                                          "one with DELETE /v1/comparisons/NAME");
     next.push_back(std::move(finished));
     return {};
+  });
+}
+
+result<void> comparison_registry::note_ad_hoc(const std::string& account,
+                                              const std::string& table,
+                                              std::uint64_t differences) {
+  const auto is_of_party = [&](const api::comparison& other) {
+    return is_ad_hoc(other)
+           && contracts::party_of(other.account) == contracts::party_of(account);
+  };
+  return change([&](list& next) {
+    std::erase_if(next, [&](const api::comparison& earlier) {
+      return is_of_party(earlier) && earlier.table == table;
+    });
+    if (std::ranges::count_if(next, is_of_party) >= max_ad_hoc_of_party)
+      next.erase(std::ranges::find_if(next, is_of_party));
+    else if (std::ranges::count_if(next, is_ad_hoc) >= max_ad_hoc)
+      next.erase(std::ranges::find_if(next, is_ad_hoc));
+    const api::comparison_report found{.table = table,
+                                       .result = differences == 0 ? "equal" : "different",
+                                       .differences = differences};
+    next.push_back({found, table, account, wall_clock_ms()});
+    return result<void>();
   });
 }
 
@@ -51,7 +91,7 @@ result<void> comparison_registry::change(const std::function<result<void>(list&)
                                 std::try_to_lock); // only one worker waits for the disk
   if (!writer)
     return make_error(errc::overloaded, "another comparison is being recorded; try again");
-  auto next = all();
+  auto next = recent();
   TALLYMESH_CHECK(edit(next));
   auto stored = next;
   for (auto& last : stored)
@@ -62,14 +102,50 @@ result<void> comparison_registry::change(const std::function<result<void>(list&)
   return {};
 }
 
-std::vector<api::comparison> comparison_registry::all() const {
-  const auto oldest_ms = wall_clock_ms() - std::chrono::milliseconds(lifetime).count();
-  std::vector<api::comparison> recent;
+comparison_registry::list comparison_registry::recent() const {
+  const auto recorded_ms = time_ago_ms(lifetime), ad_hoc_ms = time_ago_ms(valid_for);
+  list kept;
   const std::lock_guard guard(lock_);
-  std::ranges::copy_if(all_, std::back_inserter(recent), [&](const api::comparison& last) {
-    return last.started_ms > oldest_ms;
+  std::ranges::copy_if(all_, std::back_inserter(kept), [&](const api::comparison& last) {
+    return last.started_ms > (is_ad_hoc(last) ? ad_hoc_ms : recorded_ms);
   });
-  return recent;
+  return kept;
+}
+
+std::vector<api::comparison> comparison_registry::all() const {
+  auto recorded = recent();
+  std::erase_if(recorded, is_ad_hoc);
+  return recorded;
+}
+
+std::vector<contracts::copy_reports::report> comparison_registry::reports() const {
+  namespace copy_reports = contracts::copy_reports;
+  using copy_reports::cause;
+  // Two accounts of a party can use the same name. The later one in the list is the newer one.
+  std::map<copy_reports::copy_id, copy_reports::report> newest;
+  for (const auto& last : recent()) {
+    if (!is_table_name(last.table)) continue; // one that has failed can name anything
+    copy_reports::table_report table{.table = last.table, .compared_ms = last.started_ms};
+    if (last.result == "different")
+      table.worsen(cause::rows_differ, last.started_ms,
+                   copy_reports::bounded(last.differences));
+    if (last.result == "failed") {
+      table.worsen(cause::comparison_failed, last.started_ms);
+      table.compared_ms = 0;
+    }
+    if (last.started_ms <= time_ago_ms(valid_for))
+      table.worsen(cause::comparison_old, last.started_ms);
+    const copy_reports::copy_id id{std::string(contracts::party_of(last.account)),
+                                   is_ad_hoc(last) ? copy_reports::source::ad_hoc
+                                                   : copy_reports::source::recorded,
+                                   last.name};
+    newest[id] = {
+        .id = id, .account = last.account.substr(0, last.account.find('@')), .tables = {table}};
+  }
+  std::vector<copy_reports::report> all_reports;
+  for (auto& [id, report] : newest)
+    all_reports.push_back(std::move(report));
+  return all_reports;
 }
 
 } // namespace tallymesh::gateway

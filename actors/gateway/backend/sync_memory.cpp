@@ -12,10 +12,11 @@ struct stored_sync {
   std::string account, name, hosted_party, state, instance, location;
   std::int64_t reported_ms = 0;
   std::uint64_t refused = 0, conflicts = 0, rejected = 0, unverified = 0;
+  std::optional<std::uint64_t> applied_height;
 };
 BOOST_DESCRIBE_STRUCT(stored_sync, (),
                       (account, name, hosted_party, state, instance, location, reported_ms,
-                       refused, conflicts, rejected, unverified))
+                       refused, conflicts, rejected, unverified, applied_height))
 
 /// What must be right after a restart. The numbers can be a minute old.
 std::string summary_of(const node::sync_state& sync) {
@@ -47,7 +48,8 @@ sync_memory::sync_memory(std::filesystem::path file,
                           .instance = each.instance,
                           .location = each.location,
                           .reported = steady_clock::now() - age,
-                          .hosted_party = each.hosted_party};
+                          .hosted_party = each.hosted_party,
+                          .applied_height = each.applied_height};
     TALLYMESH_INVARIANT(sync.is_silent());
     std::ignore = registry_->set(std::move(sync));
   }
@@ -72,7 +74,7 @@ result<void> sync_memory::save() {
   for (const auto& sync : registry_->all()) {
     stored.push_back({sync.account, sync.name, sync.hosted_party, sync.state, sync.instance,
                       sync.location, wall_clock_ms() - sync.age().count(), sync.refused,
-                      sync.conflicts, sync.rejected, sync.unverified});
+                      sync.conflicts, sync.rejected, sync.unverified, sync.applied_height});
     summaries[{sync.account, sync.name}] = summary_of(sync);
   }
   const auto written = configs::replace_file(file_, api::to_json(stored));

@@ -36,7 +36,13 @@ public:
     read_links();
     read_consensus();
     if (is_listening()) measure_lag();
-    found_ = health::diagnose(facts(), std::abs(now_ms_ - tree_.last_block_ms) < recent_ms, {});
+    // Not every account may know of all copies, so they must not affect the state of a node.
+    auto known = facts();
+    const bool has_moved = std::abs(now_ms_ - tree_.last_block_ms) < recent_ms;
+    with_copies_ = health::diagnose(known, has_moved, {});
+    for (auto& node_facts : known)
+      node_facts.tree.copies.clear();
+    found_ = health::diagnose(known, has_moved, {});
   }
 
   api::mesh_health mesh() const {
@@ -85,7 +91,8 @@ public:
 
   api::diagnosis why() const {
     api::diagnosis out{summary()};
-    for (const auto& finding : found_.findings) {
+    out.healthy = with_copies_.healthy;
+    for (const auto& finding : with_copies_.findings) {
       out.findings.push_back({.weight = to_string(finding.severity),
                               .node = finding.node,
                               .code = std::string(finding.code),
@@ -261,7 +268,7 @@ private:
   const node::node_status status_;
   std::vector<partner> partners_; ///< by number
   std::int64_t highest_ = 0;
-  health::diagnosis found_;
+  health::diagnosis found_, with_copies_;
 };
 
 } // namespace

@@ -5,6 +5,7 @@
 #include "actors/gateway/routing/route.hpp"
 #include "messages/api/accounts.hpp"
 #include "messages/api/chain.hpp"
+#include "messages/api/copies.hpp"
 #include "messages/api/erasures.hpp"
 #include "messages/api/events.hpp"
 #include "messages/api/local_data.hpp"
@@ -84,6 +85,13 @@ sync_handler<api::audit_file_list> get_audit_files;
 sync_handler<> get_audit_file;
 sync_handler<api::audit_verification> verify_audit_log;
 body_handler<api::nothing, api::comparison_result> post_comparison_result;
+
+// copies.cpp
+sync_handler<api::copy_list> get_copies;
+/// What an account may know of all copies.
+result<api::copy_list> copies_seen_by(const query_context& context);
+/// Keeps what a report of `tally sync` says about its copy, if the caller is its account.
+result<void> observe_copy(const call& handled, const api::sync_report& report);
 
 // syncs.cpp
 sync_handler<api::sync_list> get_syncs;

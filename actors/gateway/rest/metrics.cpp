@@ -176,6 +176,24 @@ static void write_syncs(metric_writer& out, const std::vector<node::sync_state>&
          [](const report& x) { return x.retained_log_bytes.value_or(0); });
 }
 
+/// The account of a monitor may read no table, so the node's own accounts get the counts of its
+/// administrator.
+static void write_copies(metric_writer& out, const call& handled) {
+  const auto& node = handled.api.node;
+  auto viewer = handled.caller;
+  if (viewer.standing == contracts::standing::own)
+    static_cast<principal&>(viewer) =
+        contracts::principal_named(node.rules()->mesh(), node.name, "admin@" + node.name);
+  const auto list = copies_seen_by(handled.api.query_as(viewer));
+  if (!list) return;
+  out.family("copies", "gauge", "Databases and files of all parties, by their state.");
+  for (const auto state : decltype(api::copy_condition::state)::choices)
+    out.sample("copies",
+               std::to_string(std::ranges::count_if(
+                   list->copies, [&](const auto& copy) { return copy.state == state; })),
+               "state=\"" + std::string(state) + "\"");
+}
+
 static void write_expiries(metric_writer& out, const std::vector<node::expiry>& all) {
   const auto first = [&](bool of_certificate) -> std::uint64_t {
     for (const auto& each : all)
@@ -240,6 +258,7 @@ result<response> get_metrics(const call& handled) {
   write_webhooks(out, visible(counters.webhooks()));
   write_comparisons(out, visible(node.comparisons->all()));
   write_syncs(out, visible(node.syncs->all()));
+  write_copies(out, handled);
   write_usage(out, node.usage());
   write_awaited_places(out, node);
   if (!caller.is_hosted()) write_expiries(out, node.expiries());

@@ -122,6 +122,7 @@ result<node::sync_state> sync_state_of(const call& handled, const api::sync_repo
                          .instance = name_or_empty(report.instance),
                          .location = name_or_empty(report.location)};
   if (handled.caller.is_hosted()) state.hosted_party = handled.caller.party;
+  if (report.copy) state.applied_height = report.copy->height;
   const auto context = handled.context();
   for (const auto& entry : report.entries) {
     if (state.entries.size() == node::sync_state::max_entries) break;
@@ -187,6 +188,10 @@ api::sync_status published_sync(const query_context& context, const node::sync_s
                        sync.name,
                        sync.account};
   out.state = sync.is_silent() && sync.state != "stopped" ? "silent" : sync.state;
+  // The chain goes on without a process that has ended, so its last lag is out of date.
+  if (const auto head = context.node.height();
+      sync.applied_height && (sync.is_silent() || sync.state == "stopped"))
+    out.lag_blocks = head - std::min(head, *sync.applied_height);
   const bool is_reporter = sync.account == context.reader.full_name();
   if (is_reporter) out.problem = sync.problem;
   out.age_ms = sync.age().count();
@@ -221,6 +226,7 @@ result<api::sync_requests> post_sync(const call& handled, api::sync_report repor
   if (!pending)
     return make_error(errc::too_large, "an account or a hosted party can report 8 "
                                        "synchronisations, and a node keeps 256 of its own");
+  TALLYMESH_CHECK(observe_copy(handled, report));
   if (is_due) std::ignore = node.saved_syncs->save(); // decisions must go on with a full disk
   api::sync_requests requests;
   for (const auto& decision : *pending)

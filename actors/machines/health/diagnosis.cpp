@@ -52,6 +52,7 @@ public:
       each.is_voter ? look_at(each) : look_at_observer(each);
     look_at_usage();
     look_at_open_erasures();
+    look_at_copies();
     look_at_history();
     look_at_fences();
     look_at_links();
@@ -123,7 +124,6 @@ private:
       add(weight::harms, facts.name, "wrong_clock", {{"reason", clock}});
     look_at_evidence(facts);
     look_at_expiries(facts);
-    look_at_syncs(facts);
     look_at_keys(facts);
     look_at_erasure(facts);
     look_at_upgrade(facts);
@@ -198,28 +198,40 @@ private:
           {{"percent", now.converted_percent}, {"files", now.files}});
   }
 
-  /// Only notes: any account can send such reports.
-  void look_at_syncs(const node_facts& x) {
-    constexpr std::int64_t late_ms = 60'000;
-    for (const auto& sync : x.tree.syncs) {
-      const auto note = [&](std::string_view code, finding::parameter_list more = {}) {
-        more.insert(more.end(), {{"name", sync.name}, {"account", sync.account}});
-        add(weight::note, x.name, code, std::move(more));
-      };
-      if (sync.state == "stopped" || sync.silent_ms > 0)
-        note("sync_stopped");
-      else if (sync.state == "failing")
-        note("sync_failing");
-      else if (sync.state == "paused")
-        note("sync_paused");
-      else if (sync.oldest_pending_ms > late_ms)
-        note("sync_late", {{"for_ms", sync.oldest_pending_ms}});
-      if (sync.refused > 0 || sync.conflicts > 0 || sync.rejected > 0)
-        note("sync_stuck", {{"refused", sync.refused},
-                            {"conflicts", sync.conflicts},
-                            {"rejected", sync.rejected}});
-      if (sync.unverified > 0) note("sync_unverified", {{"tables", sync.unverified}});
-    }
+  /// Several nodes can know the same copy, and it gets one finding.
+  void look_at_copies() {
+    std::set<std::tuple<std::string, std::string, bool>> seen;
+    std::set<std::string> silent_nodes;
+    for (const auto& facts : nodes_)
+      for (const auto& copy : facts.tree.copies)
+        if (copy.cause == "node_silent")
+          silent_nodes.insert(copy.node);
+        else if (seen.emplace(copy.account, copy.name, copy.is_comparison).second)
+          look_at_copy(copy);
+    // A node that is not reachable has a finding already.
+    for (const auto& facts : nodes_)
+      if (facts.reachable && silent_nodes.contains(facts.name))
+        add(weight::note, facts.name, "copies_unknown");
+  }
+
+  void look_at_copy(const introspection::copy_report& copy) {
+    const auto& cause = copy.cause;
+    if (cause == "loading") return;
+    const std::string_view code =
+        copy.is_comparison
+            ? (copy.state == "differing" ? "comparison_differs" : "comparison_missing")
+        : cause == "silent" || cause == "stopped" || cause == "not_started" ? "sync_stopped"
+        : cause == "failing" || cause == "flapping"                         ? "sync_failing"
+        : cause == "paused_deletes"                                         ? "sync_paused"
+        : copy.state == "behind"                                            ? "sync_late"
+        : copy.state == "waiting"                                           ? "sync_stuck"
+        : copy.state == "differing"                                         ? "sync_differs"
+                                                                            : "sync_unverified";
+    add(copy.needs_person ? weight::harms : weight::note, copy.node, code,
+        {{"name", copy.name},
+         {"account", copy.account},
+         {"cause", cause},
+         {"for_ms", copy.age_ms}});
   }
 
   /// All nodes count the same keys, so the first one that has findings is enough.

@@ -24,6 +24,8 @@ constexpr std::string_view make_room =
 constexpr std::string_view read_log =
     "if this happens again, read the log; this note ends an hour after the last restart";
 constexpr std::string_view ask_sync = "run `tally sync status FILE` with its file";
+constexpr std::string_view repeat_it =
+    "correct the data, and repeat `tally reconcile` with the same `--record`";
 
 constexpr wording wordings[] = {
     // A node can find these by itself, so the console has texts for them.
@@ -157,13 +159,18 @@ constexpr wording wordings[] = {
      ask_sync},
     {"sync_late", "a change has waited for {for_ms} in the synchronisation {name} of {account}",
      ask_sync},
-    {"sync_stuck",
-     "the synchronisation {name} of {account} needs a person: {refused} refused, {conflicts} "
-     "in conflict, {rejected} rejected by the database",
+    {"sync_stuck", "the synchronisation {name} of {account} waits for a person ({cause})",
      ask_sync},
-    {"sync_unverified",
-     "the synchronisation {name} of {account} may differ from the chain (tables: {tables})",
+    {"sync_differs",
+     "the synchronisation {name} of {account} has rows that differ from the chain", ask_sync},
+    {"sync_unverified", "the synchronisation {name} of {account} may differ from the chain",
      ask_sync},
+    {"comparison_differs", "the comparison {name} of {account} has found differences",
+     repeat_it},
+    {"comparison_missing", "the comparison {name} of {account} has failed, or is overdue",
+     repeat_it},
+    {"copies_unknown", "does not confirm the state of its copies",
+     "this ends half a minute after its start; otherwise look at its actor maintenance"},
     {"fetching", "is fetching {batches} missing batches"},
     {"queue_full", "its queue is full: {operations} operations waiting, new ones are refused"},
     {"differs", "computed a different result than {peer} at height {height}",

@@ -1,6 +1,6 @@
-// The links that this node and its peers have measured, and the releases that the peers run.
-// Peer links write it, and the gateway reads it. It is only shown: no decision of a node
-// depends on it. Any thread.
+// The links that this node and its peers have measured, the releases that the peers run, and
+// which nodes vouch for their reports on copies. Peer links write it, and the gateway reads it.
+// It is only shown: no decision of a node depends on it. Any thread.
 #pragma once
 
 #include "messages/protocol/release.hpp"
@@ -37,6 +37,7 @@ public:
   void remove(node_index from) {
     const std::lock_guard guard(lock_);
     rows_.erase(from);
+    vouched_.erase(from);
   }
   /// Empty if the node has not reported lately.
   link_row row_of(node_index from, time_point now) const {
@@ -44,6 +45,20 @@ public:
     const auto found = rows_.find(from);
     if (found == rows_.end() || now - found->second.second > lifetime) return {};
     return found->second.first;
+  }
+
+  /// machines/health/copy_reporter.hpp explains this. A node must repeat it within `lifetime`.
+  void set_vouching(node_index node, bool vouches, time_point now) {
+    const std::lock_guard guard(lock_);
+    if (vouches)
+      vouched_[node] = now;
+    else
+      vouched_.erase(node);
+  }
+  bool vouches_for_copies(node_index node, time_point now) const {
+    const std::lock_guard guard(lock_);
+    const auto found = vouched_.find(node);
+    return found != vouched_.end() && now - found->second <= lifetime;
   }
 
   void set_release(node_index peer, release runs) {
@@ -59,6 +74,7 @@ public:
 private:
   mutable std::mutex lock_;
   std::map<node_index, std::pair<link_row, time_point>> rows_;
+  std::map<node_index, time_point> vouched_;
   std::map<node_index, release> releases_;
 };
 

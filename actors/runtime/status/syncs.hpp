@@ -57,7 +57,8 @@ struct sync_state {
   std::vector<stuck_entry> entries;
   std::vector<sync_decision> decisions; ///< at most max_entries, the oldest first
   std::chrono::steady_clock::time_point reported = std::chrono::steady_clock::now();
-  std::string hosted_party{}; ///< of `account`, if this node hosts it
+  std::string hosted_party{};                    ///< of `account`, if this node hosts it
+  std::optional<std::uint64_t> applied_height{}; ///< none if no table is known to receive
 
   std::chrono::milliseconds age() const {
     return std::chrono::floor<std::chrono::milliseconds>(std::chrono::steady_clock::now()
@@ -81,6 +82,7 @@ public:
     if (!all_.contains(key) && !has_room_for(report)) return std::nullopt;
     auto& known = all_[key];
     const auto outcomes = std::exchange(report.decisions, std::move(known.decisions));
+    if (!report.applied_height) report.applied_height = known.applied_height;
     known = std::move(report);
     expire(known);
     std::vector<sync_decision> pending;

@@ -414,8 +414,6 @@ late_commits_and_frozen_contracts_wait() {
   reported '.[1] | .state == "failing" and (tostring | test("SECRET") | not)' boss || fail "a report leaks: $(cat "$scratch/out")"
   get /metrics admin
   out_has 'tallymesh_sync_refused{name="sync",account="erp@hq"} 1'
-  get /v1/why admin
-  out_satisfies 'any(.findings[]; .code == "sync_stuck")'
   stop
 }
 

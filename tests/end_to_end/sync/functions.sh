@@ -189,9 +189,9 @@ chain_gives() {
 both_give() { db_gives "$@" && chain_gives "${1/ from / from trade.}" "${@:2}"; }
 count_of() { on_chain "select count(*) from trade.$1"; }
 height() { "$tally" list mesh.accounts -o json | jq .height; }
-# blocks_with_reports AFTER THROUGH: how many of these blocks say that a synchronisation exists, or that something is erased.
+# blocks_with_reports AFTER THROUGH: how many of these blocks say how a synchronisation is doing, or that something is erased.
 blocks_with_reports() {
-  for table in distribution.syncs erasure.{attestations,copies,confirmations}; do "$tally" history table "$table" -o json; done |
+  for table in distribution.copy_reports erasure.{attestations,copies,confirmations}; do "$tally" history table "$table" -o json; done |
     jq -s "[.[].changes[].height | select(. > $1 and . <= $2)] | unique | length"
 }
 # sends_nothing [CODE]: the same as `once`, and the chain gets no other block.

@@ -187,12 +187,12 @@ why_and_the_metrics_show_a_difference() {
   miss_change "update items set name = 'hidden'"
   start
   soon has_unverified_tables 1
-  why_at=hq advised sync_unverified
-  run_advised 1 sync_unverified 'sync status' sync.toml
+  why_at=hq advised sync_differs
+  run_advised 1 sync_differs 'sync status' sync.toml
   take_advice 1 'lists the differences'
   take_advice 0 'leave both as they are'
   soon has_unverified_tables 0
-  why_at=hq ended sync_unverified
+  why_at=hq ended sync_differs
   stop
   chain_gives 'select name from trade.items' item item
 }

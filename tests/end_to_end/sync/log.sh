@@ -113,7 +113,7 @@ a_partner_sees_that_the_writer_has_paused() {
   db "$tables"
   share_log
   join_log "$tables"
-  out_satisfies '.idle_writers["erp@hq"] | test("stopped")'
+  soon partner_says '.idle_writers["erp@hq"] | test("stopped")'
   start
   soon partner_says '.idle_writers == {}'
   hide_rows parts

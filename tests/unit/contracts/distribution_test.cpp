@@ -1,11 +1,13 @@
 // Distribution: recipients, states of a delivery, and who may change them.
 #include "tests/unit/contracts/settlement_fixture.hpp"
 
+#include "contracts/builtin/copy_reports.hpp"
 #include "messages/encoding/encoding.hpp"
 
 namespace distribution_tests {
 
 using namespace settlement_test;
+namespace copy_reports = contracts::copy_reports;
 
 namespace {
 
@@ -43,6 +45,15 @@ struct inboxes : mesh_in_memory {
     const value_list confirmed{make_row({{"party", node}, {"last", last}})};
     return act("distribution", node, "confirm", {{"inboxes", confirmed}}, account);
   }
+  refusal report_copy(const std::string& node, const std::string& account,
+                      copy_reports::cause why, std::int64_t previous_height) {
+    const copy_reports::report report{.id = {.party = "hq", .name = "erp"},
+                                      .account = "clerk",
+                                      .tables = {{.table = "shop.orders", .why = why}}};
+    return run(facts(node, account), [&](transaction& tx) {
+      return copy_reports::store(tx, report.to_arguments(previous_height));
+    });
+  }
   refusal hand_over(const std::string& node, std::int64_t first, std::int64_t last,
                     const std::string& account = "clerk") {
     return act("distribution", node, "hand_over", {{"first", first}, {"last", last}}, account);
@@ -68,30 +79,29 @@ BOOST_AUTO_TEST_CASE(a_tier_a_node_and_an_account_each_get_a_delivery) {
   BOOST_TEST(find(delivery("coop", 1), "account") == nullptr);
 }
 
-BOOST_AUTO_TEST_CASE(a_ninth_report_of_an_account_replaces_its_oldest) {
-  const auto report = [&](const std::string& name, const char* state) {
-    next_block();
-    return act("distribution", "hq", "report_sync",
-               {{"name", name}, {"contracts", "shop"}, {"state", state}, {"tables", ""}});
+BOOST_AUTO_TEST_CASE(only_the_node_of_a_party_reports_on_its_copies) {
+  const auto report = [&](const std::string& node, const std::string& account) {
+    return report_copy(node, account, copy_reports::cause::none, 0).why;
   };
-  for (const std::string name : {"h", "g", "f", "e", "d", "c", "b", "a", "i"})
-    must(report(name, "running"));
-
-  BOOST_TEST(rows("distribution.syncs").size() == 8u);
-  BOOST_TEST(row("distribution.syncs", {"hq", "clerk", "h"}).empty());
-  must(report("a", "removed"));
-  BOOST_TEST(rows("distribution.syncs").size() == 7u);
+  BOOST_TEST(report("coop", "node") == outcome::forbidden);
+  BOOST_TEST(report("hq", "clerk") == outcome::forbidden);
+  BOOST_TEST(report("hq", "node") == outcome::done);
 }
 
-BOOST_AUTO_TEST_CASE(a_list_of_tables_that_is_too_long_still_covers_them) {
-  std::set<std::string> tables, contracts;
-  for (int i = 0; i < 2000; ++i) {
-    tables.insert("shop.table" + std::to_string(i));
-    contracts.insert("contract" + std::to_string(i) + ".table");
-  }
-  BOOST_TEST(distribution::tables_text(tables) == "shop");
-  BOOST_TEST(distribution::tables_text(contracts) == "*");
-  BOOST_TEST(distribution::reads_table("*", "contract7.table"));
+BOOST_AUTO_TEST_CASE(a_delayed_report_on_a_copy_does_not_replace_a_newer_one) {
+  const auto stored = [&] {
+    return copy_reports::report::from_row(
+        row("distribution.copy_reports", {"hq", "sync", "erp"}));
+  };
+  must(report_copy("hq", "node", copy_reports::cause::loading, 0));
+  const auto first_height = stored().height;
+  next_block();
+  must(report_copy("hq", "node", copy_reports::cause::silent, first_height));
+  next_block();
+
+  must(report_copy("hq", "node", copy_reports::cause::none, first_height));
+
+  BOOST_TEST(to_string(stored().tables.at(0).why) == "silent");
 }
 
 BOOST_AUTO_TEST_CASE(a_recipient_named_twice_gets_one_delivery) {

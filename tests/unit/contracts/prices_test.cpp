@@ -1,5 +1,6 @@
 // Searches for the worst ratio of processor time to gas: in every built-in action, in
 // activations, and in hostile Lua code. `--log_level=message` prints the ratios.
+#include "contracts/builtin/copy_reports.hpp"
 #include "contracts/builtin/distribution.hpp"
 #include "contracts/builtin/encryption.hpp"
 #include "contracts/builtin/mesh/parties.hpp"
@@ -271,8 +272,13 @@ void add_rows(priced_mesh& mesh, examples& all) {
       "node");
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
   add(all, "distribution.move_position", {{"stream", "log"}, {"to", "1"}});
-  add(all, "distribution.report_sync",
-      {{"name", "sync"}, {"contracts", "shop"}, {"state", "paused"}, {"tables", "shop.items"}});
+  const copy_reports::report largest_report{
+      .id = {.party = me, .name = "erp"},
+      .account = "admin",
+      .tables =
+          std::vector(copy_reports::max_tables,
+                      copy_reports::table_report{.table = "shop.items", .compared_ms = 1})};
+  add(all, "distribution.report_copy", largest_report.to_arguments(0), "node");
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "distribution.expire_transaction",
       {{"party", me}, {"account", "admin"}, {"slot", n(0)}, {"deadline_ms", n(1)}}, "node");

@@ -128,7 +128,8 @@ BOOST_AUTO_TEST_CASE(a_stale_node_answers_only_about_itself) {
   BOOST_TEST(
       answered
       == "/livez /readyz /metrics /v1/status /v1/session /v1/audit/entries "
-         "/v1/audit/verification /v1/audit/files /v1/audit/files/file /v1/webhooks /v1/syncs "
+         "/v1/audit/verification /v1/audit/files /v1/audit/files/file /v1/webhooks /v1/copies "
+         "/v1/syncs "
          "/v1/mesh/links /v1/mesh/load /v1/jobs /v1/mesh /v1/nodes /v1/why /soap/contract ");
 }
 

@@ -7,7 +7,6 @@
 // followed it, so a command can be repeated after a crash at any point.
 #include "tools/sync/commands/switch_over.hpp"
 
-#include "contracts/builtin/distribution.hpp"
 #include "tools/client/declaration.hpp"
 #include "tools/common/contract/contract_files.hpp"
 #include "tools/sync/adoption/contract_text.hpp"
@@ -217,26 +216,35 @@ void print_outcome(const std::string& summary, const name_list& notes, const nam
 
 // --- hand-over
 
+bool receives_all_tables(const api::copy_status& copy, const contract_set& contracts) {
+  std::set<std::string> received;
+  for (const auto& contract : copy.contracts)
+    for (const auto& table : contract.tables)
+      if (table.receives) received.insert(table.table);
+  return std::ranges::all_of(contracts, [&](const auto& named) {
+    return std::ranges::all_of(named.second->tables, [&](const auto& declared) {
+      return declared.is_dropped || received.contains(declared.full_name);
+    });
+  });
+}
+
 /// The account of the partner's synchronisation. `name`: that account, or its node.
 result<std::string> find_successor(const std::string& name, const contract_set& contracts,
                                    chain_view& chain) {
-  namespace distribution = contracts::distribution;
-  constexpr std::size_t max_rows = 10'000;
+  // A node reports on a synchronisation some seconds after that has started.
+  constexpr auto max_report_delay = 10s;
   std::set<std::string> accounts;
-  std::size_t rows = 0;
-  const auto visit = [&](const client::row& sync) {
-    const auto account = sync.text("account") + "@" + sync.text("party");
-    bool is_fit =
-        (account == name || sync.text("party") == name) && account != chain.self.account;
-    for (const auto& [contract_name, contract] : contracts)
-      for (const auto& declared : contract->tables)
-        is_fit = is_fit
-                 && (declared.is_dropped
-                     || distribution::reads_table(sync.text("tables"), declared.full_name));
-    if (is_fit) accounts.insert(account);
-    return ++rows < max_rows;
-  };
-  TALLYMESH_CHECK(chain.node.each_row(distribution::syncs_table, {}, visit));
+  result<api::copy_list> all;
+  poll_until(max_report_delay, poll_interval, [&] {
+    all = chain.node.copies();
+    if (!all) return true;
+    for (const auto& copy : all->copies)
+      if ((copy.account == name || copy.party == name) && copy.account != chain.self.account
+          && receives_all_tables(copy, contracts))
+        accounts.insert(copy.account);
+    return !accounts.empty();
+  });
+  if (!all) return all.error();
   if (accounts.size() == 1) return *accounts.begin();
   return make_error(
       errc::not_found,
@@ -324,8 +332,6 @@ result<void> remove_log(settings file) {
   // for later erasures.
   TALLYMESH_TRY(auto copy, copy_registration::find(file, both.chain, state.instance));
   if (copy) {
-    TALLYMESH_CHECK(
-        chain_reporter(copy->name()).report(file, both.chain, writer_state::removed));
     TALLYMESH_TRY(const auto open, copy->open_erasures(both.chain));
     TALLYMESH_TRY(const auto note, end_copy(file, both.chain, state.instance,
                                             open.empty() ? remains::nothing : remains::rows));

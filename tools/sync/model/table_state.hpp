@@ -85,6 +85,11 @@ struct verification {
 
   sync::witness witness{};
 
+  /// Until the first comparison has ended, `compared_ms` is the time at which the table was
+  /// shared. One that runs for a cause has already moved `first_valid`.
+  bool has_been_compared() const {
+    return compared_ms > 0 && first_valid > (comparing.empty() ? 0 : 1);
+  }
   bool operator==(const verification&) const = default;
 };
 

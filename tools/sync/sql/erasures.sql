@@ -41,6 +41,10 @@ where local_table = {table_name} and stage in ('open', 'lost', {stage})
 select case when problem is null then 0 else 1 end as needs_person, count(*) as row_count, max({age_ms}) as age_ms
 from {tally_erasures} where {is_open_erasure} group by 1
 
+-- name: erasure_waits_by_table
+select chain_table, case when problem is not null then 'erasure' end as cause, count(*) as row_count, max({age_ms}) as age_ms
+from {tally_erasures} where {is_open_erasure} group by 1, 2
+
 -- name: first_erasure_problems
 select local_key, problem from {tally_erasures} where {is_open_erasure} and problem is not null order by number limit 20
 

@@ -122,6 +122,11 @@ delete from {tally_held} where row_key in {keys}
 
 -- Decisions of people, and the status
 
+-- name: held_waits_by_table
+select chain_table, case when status in ('refused', 'conflict') then status when status = 'paused' then 'paused_deletes' end as cause,
+  count(*) as row_count, max({age_ms}) as age_ms
+from {tally_held} where chain_table is not null and stage = 'kept' group by 1, 2
+
 -- name: count_held_rows
 select status, case when group_id in ({groups_with_causes}) then 0 else 1 end as is_due, count(*) as row_count,
   max({age_ms}) as age_ms

@@ -198,6 +198,11 @@ select {age_ms} from {tally_inbox} order by number limit 1
 -- name: count_inbox_rows
 select status, count(distinct row_key) as row_count from {tally_inbox} group by status
 
+-- name: inbox_waits_by_table
+select chain_table, case when status = 'rejected' then status when status in ('paused', 'referenced') then 'paused_deletes' end as cause,
+  count(distinct row_key) as row_count, max({age_ms}) as age_ms
+from {tally_inbox} group by 1, 2
+
 -- name: first_inbox_problems
 select row_key, status, problem, origin_key, has_left from {tally_inbox} where status = {status} order by number limit 20
 

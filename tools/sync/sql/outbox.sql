@@ -492,6 +492,13 @@ select {counts} from {tally_outbox} group by status
 -- name: count_unfinished_entries
 select {counts} from {tally_outbox} where {is_unfinished} group by status
 
+-- name: outbox_waits_by_table
+-- What is sent together with a paused delete only waits for it.
+select target as chain_table,
+  case when status in ('refused', 'conflict') then status when status = 'paused' and {is_delete} then 'paused_deletes' end as cause,
+  count(*) as row_count, max({age_ms}) as age_ms
+from {tally_outbox} where status in ('paused', 'waiting', 'refused', 'conflict') group by 1, 2
+
 -- name: age_of_oldest_entry
 select {age_ms} from {tally_outbox} where {oldest_with_status}
 

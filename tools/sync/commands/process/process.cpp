@@ -6,6 +6,7 @@
 #include "tools/sync/commands/process/process_lock.hpp"
 #include "tools/sync/commands/process/supervision.hpp"
 #include "tools/sync/commands/status/screens.hpp"
+#include "tools/sync/commands/status/table_conditions.hpp"
 #include "tools/sync/commands/trial.hpp"
 #include "tools/sync/outbox/maintenance.hpp"
 #include "tools/sync/sources/sources.hpp"
@@ -70,11 +71,12 @@ bool has_finished(const std::future<result<void>>& thread) {
 /// Everything that lasts as long as one plan and one connection.
 class synchronisation {
 public:
-  synchronisation(const settings& file, local_database local, client::connection node)
-      : file_(file), local_(std::move(local)), chain_(std::move(node)) {}
+  synchronisation(const settings& file, local_database local, client::connection node,
+                  bool is_once)
+      : file_(file), is_once_(is_once), local_(std::move(local)), chain_(std::move(node)) {}
 
   /// Creates what is missing, and does the initial loads in both directions.
-  result<void> start(bool refuses_failed_preconditions) {
+  result<void> start() {
     TALLYMESH_TRY(lock_, process_lock::take(file_, local_));
     if (const auto self = chain_.node.whoami();
         !self && self.error().code == errc::forbidden
@@ -89,10 +91,9 @@ public:
     if (recovered)
       log_line("the mesh was recovered after height " + std::to_string(recovered->kept_height)
                + (recovered->lossless ? ", without a loss" : "; sending lost changes again"));
-    TALLYMESH_CHECK(set_up(refuses_failed_preconditions));
+    TALLYMESH_CHECK(set_up());
     TALLYMESH_TRY(const auto set_up_state, local_.state());
     TALLYMESH_TRY(copy_, copy_registration::start(file_, chain_, set_up_state.instance));
-    reporter_.emplace(copy_->name());
     TALLYMESH_CHECK(look_for_lost_rows());
 
     newest_plan_ = plan_;
@@ -110,7 +111,6 @@ public:
 
   /// Errors: expired, if a new plan is needed.
   result<void> run() {
-    is_continuous_ = true;
     if (applier_)
       applying_ = std::async(std::launch::async, [&] {
         return without_exceptions([&] { return apply_blocks(); });
@@ -154,6 +154,7 @@ public:
     if (!origin_) return;
     const auto started = steady::now();
     auto now = read_status(local_, &newest_plan_, false);
+    bool has_read_all = now.has_value();
     if (now) last_status_ = std::move(*now);
     if (now && source_) last_status_.add(source_->unsent());
     if (state == process_state::running // nothing waits for an emptied row
@@ -165,13 +166,19 @@ public:
       report.entries =
           entries_.describe(last_status_, local_.ours(), {plan_, chain_}, head ? *head : 0);
     report.decisions = outcomes_;
+    if (now && copy_) {
+      auto progress = read_copy_progress(file_, copy_->name(), local_, last_status_);
+      if (progress) progress->is_once = is_once_;
+      if (progress) report.copy = std::move(*progress);
+      has_read_all = progress.has_value();
+    }
+    // The node would go on showing the tables as they were last reported.
+    if (!has_read_all && state != process_state::stopped)
+      report.state = name_of(process_state::failing);
     if (now) origin_->add_identity(report); // otherwise a standby may take over at once
     const auto response = heartbeat_.send(chain_.node, report);
     if (response) outcomes_.clear();
     requests_ = response ? *response : api::sync_requests();
-    if (head && (is_continuous_ || state == process_state::stopped)
-        && state != process_state::loading)
-      report_to_partners(state);
     // Many tables or a long outbox must not take much of the time.
     next_maintenance_ =
         steady::now()
@@ -215,13 +222,13 @@ private:
     return done;
   }
 
-  result<void> set_up(bool refuses_failed_preconditions, bool is_repeated = false) {
+  result<void> set_up(bool is_repeated = false) {
     if (!is_repeated) {
       TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     }
     TALLYMESH_TRY(const auto state, local_.state());
     if (!plan_.grants.empty() || (!state.is_set_up() && !plan_.problems.empty())
-        || (refuses_failed_preconditions && plan_.is_stopped()))
+        || (is_once_ && plan_.is_stopped()))
       return make_error(errc::bad_config, plan_.why_incomplete(file_.path));
     const auto report = [&](std::uint64_t) {
       if (state.is_set_up()) report_if_due(process_state::loading);
@@ -248,8 +255,7 @@ private:
     TALLYMESH_CHECK(claim_origin());
     TALLYMESH_TRY(plan_, survey_and_plan(file_, local_, chain_));
     // A new table has more to be recorded, and its sequence.
-    return is_repeated ? confirm_definitions(plan_, local_, chain_, report)
-                       : set_up(refuses_failed_preconditions, true);
+    return is_repeated ? confirm_definitions(plan_, local_, chain_, report) : set_up(true);
   }
 
   /// R4.5. Errors: also expired, if nothing is lost after all.
@@ -276,26 +282,6 @@ private:
         local_.set_state({{state_key::keeps_lost_rows, has_lost_rows ? "found" : ""}}));
     if (has_lost_rows) return {};
     return make_error(errc::expired, "no mirror has a row of the lost blocks");
-  }
-
-  /// A database that is down for a moment has not paused. But a blocked table lasts, so the
-  /// reports go on while the plan has a problem.
-  void report_to_partners(process_state state) {
-    if (state == process_state::failing && plan_.can_send && plan_.problems.empty()) return;
-    if (!reporter_) { // the start has failed
-      const auto stored = local_.state();
-      if (!stored || !stored->is_set_up()) return;
-      const auto copy = copy_registration::find(file_, chain_, stored->instance);
-      if (!copy || !*copy) return;
-      reporter_.emplace((*copy)->name());
-    }
-    const bool is_paused =
-        last_status_.holds_local_changes() || !plan_.can_send
-        || std::ranges::any_of(plan_.blocked, &table_settings::sends, &table_binding::settings);
-    std::ignore = reporter_->report(file_, chain_,
-                                    is_paused                         ? writer_state::paused
-                                    : state == process_state::stopped ? writer_state::stopped
-                                                                      : writer_state::running);
   }
 
   /// Returns whether an order needs another look after the next changes.
@@ -563,6 +549,7 @@ private:
   }
 
   const settings& file_;
+  const bool is_once_;
   process_lock lock_;
   heartbeat heartbeat_{file_};
   local_database local_;
@@ -582,8 +569,6 @@ private:
   std::optional<progress> load_bar_;
   std::string loading_, delay_, last_news_;
   std::optional<copy_registration> copy_;
-  std::optional<chain_reporter> reporter_; ///< once the database is set up
-  bool is_continuous_ = false;
   std::string surveyed_version_;
   steady::duration maintenance_time_{};
   steady::time_point next_maintenance_, next_survey_, next_comparison_;
@@ -592,7 +577,7 @@ private:
 };
 
 /// Runs `work` with new connections, and tells the gateway how it has ended.
-result<void> with_synchronisation(const settings& file,
+result<void> with_synchronisation(const settings& file, bool is_once,
                                   const std::function<result<void>(synchronisation&)>& work) {
   TALLYMESH_TRY(auto node, connect_gateway(file));
   auto local = open_watched(file);
@@ -601,7 +586,7 @@ result<void> with_synchronisation(const settings& file,
         file.name, report_of({}, process_state::failing, local.error().context, 0));
     return local.error();
   }
-  synchronisation running(file, std::move(*local), std::move(node));
+  synchronisation running(file, std::move(*local), std::move(node), is_once);
   const auto done = work(running);
   if (done || is_stopping())
     running.report_state(process_state::stopped);
@@ -638,11 +623,11 @@ result<void> run_continuously(settings file) {
       last_failure.clear();
     };
     const auto work = [&](synchronisation& running) -> result<void> {
-      TALLYMESH_CHECK(running.start(false));
+      TALLYMESH_CHECK(running.start());
       on_started();
       return running.run();
     };
-    const auto done = has_database(file) ? with_synchronisation(file, work)
+    const auto done = has_database(file) ? with_synchronisation(file, false, work)
                                          : export_to(file, false, on_started);
     if (done || is_stopping()) break;
     const auto& [code, text, reason] = done.error();
@@ -664,12 +649,12 @@ result<status> run_once(settings file) {
   for (int attempt = 1;; ++attempt) {
     if (auto changed = changed_file(file)) file = std::move(*changed);
     const auto work = [&](synchronisation& running) -> result<void> {
-      TALLYMESH_CHECK(running.start(true));
+      TALLYMESH_CHECK(running.start());
       TALLYMESH_TRY(last, running.run_until_level());
       return {};
     };
-    const auto done =
-        has_database(file) ? with_synchronisation(file, work) : export_to(file, true, [] {});
+    const auto done = has_database(file) ? with_synchronisation(file, true, work)
+                                         : export_to(file, true, [] {});
     if (done) return last;
     const bool passes =
         done.error().code == errc::expired || done.error().code == errc::overloaded;

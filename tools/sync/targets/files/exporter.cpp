@@ -1,6 +1,6 @@
 #include "tools/sync/targets/files/exporter.hpp"
 
-#include "tools/sync/copy_registration.hpp"
+#include "tools/sync/chain_reports.hpp"
 
 namespace tallymesh::tally::sync::files {
 
@@ -46,10 +46,17 @@ public:
   void send_report(const char* state, const std::string& problem) {
     if (is_second_) return;
     if (const auto head = head_height(chain_.node, false)) head_ = *head;
-    std::ignore = options_.report(chain_.node, {{.lag_blocks = head_ - lowest_height(),
-                                                 .unverified = tables_with_lost_changes()},
-                                                state,
-                                                valid_utf8(problem.substr(0, 1000))});
+    const auto incomplete = tables_with_lost_changes();
+    api::sync_report report{
+        {.lag_blocks = head_ - lowest_height(), .unverified = incomplete.size()},
+        state,
+        valid_utf8(problem.substr(0, 1000))};
+    if (copy_ && !readable_.empty()) {
+      report.copy = progress_of_export(file_, *copy_, lowest_height(), options_.is_once);
+      for (auto& table : report.copy->tables)
+        if (incomplete.contains(table.table)) table.cause = "lost_rows";
+    }
+    std::ignore = options_.report(chain_.node, std::move(report));
     reported_ = steady::now();
   }
 
@@ -58,12 +65,15 @@ private:
   using writer_span = std::span<table_writer* const>;
 
   /// A person can delete their files at any time.
-  std::uint64_t tables_with_lost_changes() {
-    return std::ranges::count_if(writers_, [&](const table_writer& writer) {
-      if (!writer.has_lost_changes()) return false;
+  std::set<std::string> tables_with_lost_changes() {
+    std::set<std::string> tables;
+    for (const auto& writer : writers_) {
+      if (!writer.has_lost_changes()) continue;
       const auto names = store_.reader().list(writer.table() + "/" + lost_folder);
-      return !names || !lost_files_among(*names, writer.table()).empty();
-    });
+      if (!names || !lost_files_among(*names, writer.table()).empty())
+        tables.insert(writer.table());
+    }
+    return tables;
   }
 
   result<void> open() {

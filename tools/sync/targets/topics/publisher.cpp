@@ -2,7 +2,7 @@
 
 #include "messages/base/clock.hpp"
 #include "messages/encoding/encoding.hpp"
-#include "tools/sync/copy_registration.hpp"
+#include "tools/sync/chain_reports.hpp"
 #include "tools/sync/debezium/encoder.hpp"
 #include "tools/sync/feed.hpp"
 #include "tools/tables/reconcile/table_snapshot.hpp"
@@ -208,10 +208,13 @@ public:
   void send_report(const char* state, const std::string& problem) {
     if (!lock_ || !is_alone()) return;
     if (const auto head = head_height(chain_.node, false)) head_ = *head;
-    std::ignore = options_.report(chain_.node, {{.lag_blocks = head_ - lowest_height(),
-                                                 .location = derived_name(host_name())},
-                                                state,
-                                                valid_utf8(problem.substr(0, 1000))});
+    api::sync_report report{
+        {.lag_blocks = head_ - lowest_height(), .location = derived_name(host_name())},
+        state,
+        valid_utf8(problem.substr(0, 1000))};
+    if (copy_ && !readable_.empty())
+      report.copy = progress_of_export(file_, *copy_, lowest_height(), options_.is_once);
+    std::ignore = options_.report(chain_.node, std::move(report));
     reported_ = steady::now();
   }
 

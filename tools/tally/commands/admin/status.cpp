@@ -74,6 +74,59 @@ result<other_members> find_other_members(const std::vector<gateway>& gateways,
   return out;
 }
 
+/// As the account sees them at the first node that answers and is not cut off.
+result<api::copy_list> read_copies(std::vector<client::connection>& clients,
+                                   const std::vector<result<api::status>>& statuses) {
+  const auto rank = [](const result<api::status>& status) {
+    return !status ? 0 : status->state == "running" ? 2 : 1;
+  };
+  const auto best = std::ranges::max_element(statuses, {}, rank);
+  return *best ? clients[best - statuses.begin()].copies() : api::copy_list();
+}
+
+void print_copies(const api::copy_list& list) {
+  if (list.total == 0) return;
+  std::cout << '\n'
+            << painted(list.in_step == list.total ? colour::green : colour::bold,
+                       grouped(list.in_step) + " of " + grouped(list.total)
+                           + (list.total == 1 ? " copy in step" : " copies in step"))
+            << (list.not_compared == 0
+                    ? ""
+                    : " (" + grouped(list.not_compared) + " of them not compared yet)")
+            << ", says " << printable(list.node) << '\n';
+  const auto age = [&](std::optional<std::int64_t> time_ms) {
+    return time_ms
+               ? duration_text(milliseconds(std::max<std::int64_t>(list.now_ms - *time_ms, 0)))
+               : "-";
+  };
+  std::vector<std::vector<cell>> lines;
+  for (const auto& copy : list.copies) {
+    if (copy.state == "in_step") continue;
+    std::vector<std::string> contracts;
+    for (const auto& contract : copy.contracts)
+      if (contract.state != "in_step") contracts.push_back(contract.contract);
+    lines.push_back({copy.party + "/" + copy.name,
+                     std::string(copy.kind),
+                     joined(contracts),
+                     {copy.state, copy.needs_person ? colour::red : colour::yellow},
+                     copy.cause,
+                     copy.count ? grouped(*copy.count) : "-",
+                     age(copy.since_ms),
+                     copy.compared_ms ? age(copy.compared_ms) + " ago" : "never"});
+  }
+  if (lines.empty()) return;
+  print_table(std::cout,
+              {{"copy"},
+               {"kind"},
+               {"contracts"},
+               {"state"},
+               {"cause"},
+               {"rows", true},
+               {"for", true},
+               {"compared", true}},
+              lines);
+}
+
 exit_code run_status(status_options options, const invocation& args) {
   if (!options.directory.empty()) options.where.mesh = options.directory;
   const auto gateways = find_gateways(options.where);
@@ -82,6 +135,7 @@ exit_code run_status(status_options options, const invocation& args) {
   const auto statuses = ask_all(clients, &client::connection::status);
   const auto tables = ask_all(clients, &client::connection::tables);
   const auto others = find_other_members(*gateways, clients, statuses);
+  const auto copies = read_copies(clients, statuses);
   const auto awaited =
       others && others->next ? others->next->waits_for : std::vector<std::string>();
   bool all_work = true;
@@ -112,6 +166,9 @@ exit_code run_status(status_options options, const invocation& args) {
   for (auto& each : list)
     if (std::ranges::count(awaited, text_at(each, "node")) > 0)
       each.get_object()["holds_up_upgrade"] = true;
+  for (auto& each : list)
+    if (copies && copies->total > 0 && text_at(each, "node") == copies->node)
+      each.get_object()["copies"] = json_tree(*copies);
   if (args.json())
     print_json(list);
   else {
@@ -134,6 +191,7 @@ exit_code run_status(status_options options, const invocation& args) {
         std::cout << printable(each->node)
                   << " converts its stores: " << each->converted_percent << " % of a file, "
                   << each->unconverted_files << " left.\n";
+    if (copies) print_copies(*copies);
     for (std::size_t i = 0; i < statuses.size(); ++i)
       if (!statuses[i])
         std::cerr << "  " << (*gateways)[i].node << ": "
@@ -142,6 +200,9 @@ exit_code run_status(status_options options, const invocation& args) {
   if (!others)
     return report(make_error(others.error().code,
                              "cannot list the other members: " + others.error().context));
+  if (!copies && copies.error().code != errc::forbidden) // a monitor may not read them
+    return report(
+        make_error(copies.error().code, "cannot list the copies: " + copies.error().context));
   for (const auto& each : others->twins)
     std::cerr << "  " << printable(each) << " runs twice; stop one of the two processes\n";
   return all_work && others->twins.empty() ? exit_code::ok : exit_code::differs;
@@ -151,12 +212,14 @@ exit_code run_status(status_options options, const invocation& args) {
 
 void add_status(command& program) {
   const auto status_settings = std::make_shared<status_options>();
-  auto& status = program.add("status",
-                             "Show the state of all nodes.\nNodes on other hosts are shown as "
-                             "a node here sees them. The exit code is 1 if a node\nis "
-                             "unreachable, is not connected, has halted or runs twice.",
-                             {"tally status mesh", "tally status mesh -o json",
-                              "tally status --url http://127.0.0.1:8700 --token TOKEN"});
+  auto& status =
+      program.add("status",
+                  "Show the state of all nodes, and which copies are in step.\nNodes on "
+                  "other hosts are shown as "
+                  "a node here sees them. The exit code is 1 if a node\nis "
+                  "unreachable, is not connected, has halted or runs twice.",
+                  {"tally status mesh", "tally status mesh -o json",
+                   "tally status --url http://127.0.0.1:8700 --token TOKEN"});
   status.optional_argument("DIR", status_settings->directory,
                            "Mesh directory (default: --mesh)");
   status_settings->where.declare_for_nodes(status, false);

@@ -1,0 +1,77 @@
+// Decides when a node puts a report on one of its copies on the chain, and whether the others
+// may believe the reports that are there. Pure; owned by the maintenance actor.
+//
+// Only changes go on the chain, so an old report looks the same as a current one. If a node
+// were cut off while its copies are in step, they would stay green for ever. Therefore a node
+// also *vouches* for its reports, over its links and without a block, but only as long as the
+// chain says what the node itself observes. Everybody else shows the copies of a node that does
+// not vouch as unknown.
+//
+// A report passes through these states:
+//
+//   equal      the chain has what the node observes
+//   settling   it differs. The node waits a moment, so that a restart adds no block
+//   submitted  an operation is under way. It stays the same until the stored report changes
+//
+// The node pays for these operations, but the parties cause them. So each party has a budget.
+// When that is used up, its copies are reported as flapping, which is never mistaken for "in
+// step", and stay so until the budget has recovered.
+#pragma once
+
+#include "actors/machines/maintenance/machine.hpp"
+#include "contracts/builtin/copy_reports.hpp"
+
+namespace tallymesh::health {
+
+namespace copy_reports = contracts::copy_reports;
+
+struct copy_facts {
+  copy_reports::copy_id id;
+  std::optional<copy_reports::report> stored{};
+  /// Without tables if the copy is gone. A `since_ms` of 0 is filled in. None if its process
+  /// has not reported since this node has started.
+  std::optional<copy_reports::report> observed{};
+};
+
+/// Gives all tables this cause, whatever was known about them.
+void mark_all(copy_reports::report& report, copy_reports::cause why, std::int64_t since_ms);
+
+class copy_reporter {
+public:
+  /// A process reports every few seconds. After this time, it counts as silent.
+  static constexpr std::int64_t silence_ms = 60'000;
+
+  explicit copy_reporter(std::string node) : node_(std::move(node)) {}
+
+  struct outcome {
+    std::vector<maintenance::owed> operations;
+    bool vouches = true;
+  };
+  /// `copies`: all those of this node's parties. Call it about once a second.
+  outcome step(const std::vector<copy_facts>& copies, instant now);
+
+private:
+  struct progress {
+    std::int64_t first_seen_ms = 0; ///< monotonic, like the other times
+    std::optional<std::int64_t> differs_since_ms{}, misleads_since_ms{};
+    bool was_true = false; ///< the chain has had its causes since this node has started
+    std::optional<maintenance::owed> submitted{};
+    std::int64_t submitted_after_height = 0;
+  };
+  /// A token bucket. The unit is a millisecond of refilling.
+  struct budget {
+    std::int64_t left = 0, refilled_ms = 0;
+  };
+
+  std::optional<copy_reports::report> expected_report(const copy_facts& copy,
+                                                      const progress& known, instant now) const;
+  void advance(const copy_facts& copy, copy_reports::report expected, progress& known,
+               instant now);
+  budget& budget_of(const std::string& party, std::int64_t now_ms);
+
+  std::string node_;
+  std::map<copy_reports::copy_id, progress> copies_;
+  std::map<std::string, budget> budgets_; ///< by party
+};
+
+} // namespace tallymesh::health

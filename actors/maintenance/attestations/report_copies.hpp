@@ -1,0 +1,11 @@
+// The duty to report on the chain how the copies of this node's parties are doing. It gathers
+// the facts; machines/health/copy_reporter.hpp explains what is reported when.
+#pragma once
+
+#include "actors/maintenance/duty.hpp"
+
+namespace tallymesh::maintenance {
+
+duty report_copies(node::context& context);
+
+} // namespace tallymesh::maintenance
