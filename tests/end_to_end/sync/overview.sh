@@ -60,7 +60,7 @@ a_copy_that_falls_behind_says_since_when() {
   create_items
   create_orders
   init 0 --both-ways items=trade.items --both-ways orders=trade.orders
-  sed -i '1i max_lag_seconds = 1' sync.toml
+  limit_lag 1
   start
   eventually copies_satisfy '.in_step == 1'
 
