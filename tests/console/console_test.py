@@ -39,6 +39,7 @@ ASKED = discrepancy_id(ASKING)
 SCREENS = {
     "overview": "shop.items", "mesh": "platform", "partner/coop": "coop", "find": "items", "find?q=A": "A-1",
     "table/shop.items": "A-1", "changes/deeds.deeds": "admin@hq", "record/shop.items/A-1": "shop.recount",
+    "business": "coop", "business/balances": "635.50",
     "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
     "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
     "block/1": "1", "proposals": "admin@hq", "accounts": "clerk",
@@ -197,7 +198,7 @@ class Requests(unittest.TestCase):
             self.assertRegex(response.headers["Content-Security-Policy"], "^default-src 'none'(?!.*unsafe)")
             size += len(response.read())
         report(f"{size} bytes compressed")
-        self.assertLess(size, 230_000)
+        self.assertLess(size, 250_000)
         for folder in (WEB, HERE):
             subprocess.run(["sha256sum", "--quiet", "--check", "SHA256SUMS"], cwd=folder / "vendor", check=True)
 
@@ -248,7 +249,7 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['admin', 'screens', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
+        texts = browser.run("""return Promise.all(['admin', 'business', 'screens', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')

@@ -1,10 +1,11 @@
 // Texts, numbers, money and times in the chosen language.
 import { live, mayOperateNode } from './live.js';
 import admin from './texts/admin.js';
+import business from './texts/business.js';
 import screens from './texts/screens.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...screens, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...business, ...screens, ...tables }));
 const forOperators = /^(upgrade|membership|phase|proposals|parties)\./;
 const formats = new Map();
 export let locale;

@@ -7,6 +7,7 @@ import { Frame } from './parts/frame.js';
 import { currentRoute } from './routes.js';
 import { Account, Accounts } from './screens/accounts.js';
 import { Audit } from './screens/audit/screen.js';
+import { Business } from './screens/business/screen.js';
 import { Block, Operation } from './screens/chain.js';
 import { Compare } from './screens/compare/screen.js';
 import { Deliveries } from './screens/deliveries.js';
@@ -54,6 +55,7 @@ const screens = new Map(Object.entries({
   proof: [ProofPage, 'find'],
   operation: [Operation, 'find'],
   block: [Block, 'find'],
+  business: [Business, 'business'],
   deliveries: [Deliveries, 'deliveries'],
   statements: [Statements, 'statements'],
   statement: [Statement, 'statements'],

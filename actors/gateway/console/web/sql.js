@@ -61,9 +61,12 @@ function condition(table, [name, text]) {
   return `${left} >= ${first}\n  AND ${left} < ${next}`;
 }
 
+export const predicate = (table, conditions) => Object.entries(conditions).map((each) => condition(table, each)).join('\n  AND ');
+export const quotedText = (text) => quoted(text, "'");
+
 /** `columns` are expressions. */
 export function select(table, columns, conditions) {
-  const where = Object.entries(conditions).map((each) => condition(table, each)).join('\n  AND ');
+  const where = predicate(table, conditions);
   return `SELECT ${columns.join(', ')}\nFROM ${table.table.split('.').map((name) => quoted(name)).join('.')}${where && `\nWHERE ${where}`}`;
 }
 

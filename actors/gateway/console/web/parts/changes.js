@@ -54,15 +54,18 @@ export function Diff({ table, before, after }) {
       <button type="button" class="quiet" onClick=${() => setExpanded(true)}>${t('diff.all', { n: names.length })}</button>`}`;
 }
 
+const kindOf = (of) => (of.erased ? 'erased' : of.anonymises ? 'anonymised' : of.migration ? 'migrated' : isRetirement(of) ? 'retired' : of.old_key ? 'arrived' : of.new_key ? 'left' : !of.after ? 'deleted' : of.before ? 'changed' : 'created');
+export const changeTitle = (change) => t(`change.${kindOf(change)}`, { key: (change.old_key ?? change.new_key)?.join(', ') });
+
 /** A change from a history or a trace. `children` say which row it is, and `end` closes the first line. */
 export function Change({ table, of, end, children }) {
-  const kind = of.erased ? 'erased' : of.anonymises ? 'anonymised' : of.migration ? 'migrated' : isRetirement(of) ? 'retired' : of.old_key ? 'arrived' : of.new_key ? 'left' : !of.after ? 'deleted' : of.before ? 'changed' : 'created';
+  const kind = kindOf(of);
   // Both sides are the same row, so a field that one of them shows is not hidden in the other.
   const unhidden = { ...inForms(table, of.before_form, of.after_form), hidden: {} };
   return html`
     <article class="change">
       <div class="about">
-        <${Badge} tone=${{ created: 'good', deleted: 'bad' }[kind]}>${t(`change.${kind}`, { key: (of.old_key ?? of.new_key)?.join(', ') })}<//>
+        <${Badge} tone=${{ created: 'good', deleted: 'bad' }[kind]}>${changeTitle(of)}<//>
         ${children}
         ${of.migration && html`<a href=${to(['proposal', of.migration.proposal])}>${t('change.version', of.migration)}</a>`}
         ${of.author && (of.migration ? html`<span class="muted">${t('change.values_by', of)}</span>` : html`<b><${AccountName} name=${of.author} /></b>`)}

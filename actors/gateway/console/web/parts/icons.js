@@ -8,6 +8,7 @@ const paths = {
   mesh: `${circle(10, 4, 2)}${circle(4, 15, 2)}${circle(16, 15, 2)}M9 6l-4 7M11 6l4 7M6 15h8`,
   find: `${circle(9, 9, 5.5)}M13 13l4 4`,
   deliveries: 'M3 11l2-7h10l2 7v5H3zM3 11h4l1 2h4l1-2h4',
+  business: 'M3 3v14h14M7 14v-4M11 14V5M15 14V8',
   statements: 'M4 3h12v14H4zM7 7h6M7 10h6M7 13h3',
   discrepancies: 'M3 7h14M3 13h14M13 3L7 17',
   compare: 'M2.5 4h6v12h-6zM11.5 4h6v12h-6zM5 8h1M5 12h1M14 8h1M14 12h1',

@@ -15,9 +15,10 @@ const mostInboxRequests = 10;
 export const atLeast = (n, complete) => number(n) + (complete ? '' : '+');
 export const recipientOf = (x) => (x.account ? `${x.account}@${x.party}` : x.party);
 
+export const isOpenDelivery = ({ state }) => state !== 'handed_over' && state !== 'superseded';
+
 export function DeliveryState({ of: { state, deadline_ms: deadline, late } }) {
-  const isOpen = state !== 'handed_over' && state !== 'superseded';
-  if (isOpen && Number(deadline) < now()) return html`<${Badge} tone="warn">${t('late.by', { time: duration(now() - deadline) })}<//>`;
+  if (isOpenDelivery({ state }) && Number(deadline) < now()) return html`<${Badge} tone="warn">${t('late.by', { time: duration(now() - deadline) })}<//>`;
   return html`<${Badge} tone=${state === 'handed_over' ? 'good' : 'plain'}>${t(late ? 'late.taken' : `delivery.${state}`)}<//>`;
 }
 

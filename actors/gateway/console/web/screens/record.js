@@ -10,6 +10,7 @@ import { Forms } from '../parts/forms.js';
 import { Proof } from '../parts/proof.js';
 import { Referrers } from '../parts/referrers.js';
 import { RevealButton, useReveal } from '../parts/reveal.js';
+import { Timeline } from '../parts/timeline.js';
 import { fieldOf, FieldValue, isEncrypted, isolated, joinedKey, keyText, Label, labelOf, titleOf } from '../parts/values.js';
 import { to } from '../routes.js';
 import { html, useState } from '../ui.js';
@@ -169,6 +170,7 @@ export function Record({ parts: [name, ...key], query: { before } }) {
           <p class="notice plain"><span>
             ${t(`forget.notice.${newest.order.state}`, { time: time(newest.order.ordered_ms) })} <a href=${to(['forget', name, ...key])}>${t('forget.result')}</a>
           </span></p>`}
+        ${newest.row && !before && html`<${Timeline} ...${newest} />`}
         <div class="sides">
           <div class="stack">
             <${Card} title=${t('record.now')} actions=${button}>
