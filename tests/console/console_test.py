@@ -202,6 +202,13 @@ class Requests(unittest.TestCase):
         for folder in (WEB, HERE):
             subprocess.run(["sha256sum", "--quiet", "--check", "SHA256SUMS"], cwd=folder / "vendor", check=True)
 
+    def test_the_latency_of_operations_is_a_metric(self):
+        store = {"contract": "shop", "action": "store", "arguments": {"table": "notes", "row": {"id": "N-4"}}}
+        mesh.request("POST", "/v1/operations?wait=finalized", mesh.bearer() | {"Content-Type": "application/json"}, json.dumps(store)).read()
+        samples = lambda: re.findall(r'latency_seconds{percentile="(\d+)"} (.+)', mesh.request("GET", "/metrics", mesh.bearer()).read().decode())
+        seconds = {percentile: float(text) for percentile, text in wait_for(samples)}
+        self.assertTrue(0 < seconds["50"] <= seconds["99"] < 600, seconds)
+
     def test_dashboard_and_alerts_use_metrics_that_exist(self):
         served = set(re.findall(r"TYPE tallymesh_(\w+)", mesh.request("GET", "/metrics", mesh.bearer()).read().decode()))
         # These appear only with webhooks, recorded comparisons and synchronisations.

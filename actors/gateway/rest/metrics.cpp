@@ -3,7 +3,9 @@
 #include "actors/runtime/tables/erasure_reader.hpp"
 #include "messages/base/clock.hpp"
 
+#include <algorithm>
 #include <cstdio>
+#include <span>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -206,6 +208,23 @@ static void write_expiries(metric_writer& out, const std::vector<node::expiry>& 
             "When the next token expires, in seconds since 1970; 0: never.");
 }
 
+/// The node keeps percentiles for steps of ten seconds, which cannot be merged. A scrape would
+/// miss most steps if it got only the newest, so it gets the worst of the last minute.
+static void write_latency(metric_writer& out, const load_history& load) {
+  const auto hour = load.last_hour(std::chrono::steady_clock::now());
+  const auto minute =
+      std::span(hour.samples).last(std::chrono::minutes(1) / load_history::step);
+  out.family(
+      "latency_seconds", "gauge",
+      "From accepting an operation until it is final, in the worst ten seconds of the last "
+      "minute. No sample if no client has waited for one.");
+  for (const auto& [labels, percentile] :
+       {std::pair{"percentile=\"50\"", &load_sample::p50_us},
+        std::pair{"percentile=\"99\"", &load_sample::p99_us}})
+    if (const auto worst_us = std::ranges::max(minute, {}, percentile).*percentile)
+      out.sample("latency_seconds", decimal{*worst_us, 6}.to_text(), labels);
+}
+
 result<response> get_metrics(const call& handled) {
   const auto& node = handled.api.node;
   const auto& counters = handled.api.counters;
@@ -246,6 +265,7 @@ result<response> get_metrics(const call& handled) {
     if (const auto count = counters.responses[i].load())
       out.sample("http_requests_total", std::to_string(count),
                  "code=\"" + std::to_string(i) + "\"");
+  write_latency(out, handled.api.load);
   // What the node keeps for a hosted party is shown to that party alone, and nothing else is.
   const auto& caller = handled.caller;
   const auto visible = [&](auto all) {
