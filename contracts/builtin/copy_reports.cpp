@@ -1,5 +1,6 @@
 #include "contracts/builtin/copy_reports.hpp"
 
+#include "contracts/builtin/copies.hpp"
 #include "contracts/execution/builtin_rows.hpp"
 #include "contracts/execution/members.hpp"
 #include "messages/encoding/encoding.hpp"
@@ -66,6 +67,27 @@ bool flag_in(const value_map& row, std::string_view field) {
 }
 
 value unless_zero(std::int64_t number) { return number == 0 ? value() : value(number); }
+
+/// Everybody reads all reports, so a member must not be able to invent large ones.
+result<void, refusal> check_content(transaction& tx, const value_map& arguments) {
+  const auto& tables = *find(arguments, "tables")->as<value_list>();
+  const bool is_sync = source_named(text_in(arguments, "source")) == source::sync;
+  if (!is_name(text_in(arguments, "name"), true)) return refuse(outcome::out_of_range, "name");
+  if (!is_name(text_in(arguments, "account"), true))
+    return refuse(outcome::out_of_range, "account");
+  if (!is_sync && tables.size() > 1) return refuse(outcome::out_of_range, "tables");
+  TALLYMESH_CHECK(tx.charge_party_searches(tables.size())); // a table is found as quickly
+  std::string_view previous;
+  for (const auto& table : tables) {
+    const auto& name = text_in(*table.as<value_map>(), "table");
+    if (std::exchange(previous, name) >= name) return refuse(outcome::out_of_range, "tables");
+    if (tx.rules().find_table(name) == nullptr) return refuse(outcome::not_found, "tables");
+  }
+  if (!is_sync) return {};
+  TALLYMESH_TRY(const auto copy, tx.get(erasure::copies_table, {text_in(arguments, "party"),
+                                                                text_in(arguments, "name")}));
+  return copy ? result<void, refusal>() : refuse(outcome::not_found, "copies");
+}
 
 } // namespace
 
@@ -161,6 +183,7 @@ result<void, refusal> store(transaction& tx, const value_map& arguments) {
     return {};
   if (find(arguments, "tables")->as<value_list>()->empty())
     return previous ? tx.remove(table_name, key) : result<void, refusal>();
+  TALLYMESH_CHECK(check_content(tx, arguments));
   if (!previous) {
     TALLYMESH_TRY(const auto count, tx.count_entries(table_name, 0, {party}, max_reports));
     if (count == max_reports) return refuse(outcome::refused_by_contract, "too_many");

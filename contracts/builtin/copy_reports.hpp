@@ -20,11 +20,11 @@ enum class cause {
   refused,
   rejected,
   paused_deletes,
-  schema_change,
   erasure,
   lost_rows,
   expired_transaction,
   failing,
+  schema_change,
   node_silent,
   silent,
   flapping,
@@ -67,8 +67,8 @@ struct table_report {
   bool operator==(const table_report&) const = default;
 };
 
-/// A recorded comparison has a name and is meant to be repeated. An ad hoc one is named after
-/// its table.
+/// A recorded comparison has a name and is meant to be repeated. An ad hoc one gets a
+/// meaningless name on the chain.
 enum class source { sync, recorded, ad_hoc };
 
 struct copy_id {
@@ -95,7 +95,8 @@ struct report {
   value_map to_arguments(std::int64_t previous_height) const;
 };
 
-/// The action report_copy. Refusals: forbidden; refused_by_contract, if the party has too many.
+/// The action report_copy. Refusals: forbidden; out_of_range; not_found, for a table or copy
+/// that does not exist; refused_by_contract, if the party has too many.
 result<void, refusal> store(transaction& tx, const value_map& arguments);
 
 } // namespace tallymesh::contracts::copy_reports

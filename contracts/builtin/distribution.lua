@@ -6,7 +6,7 @@ local party = text{max=64, min=1}
 local number = int64{min=0}
 local stream, position = text{max=64, min=1}, text{max=4096, min=1}
 local id, seconds = bytes{max=16, min=16}, int64{min=1, max=600}
-local copy_source, copy_name = one_of{"sync", "recorded", "ad_hoc"}, text{max=129, min=1}
+local copy_source, copy_name = one_of{"sync", "recorded", "ad_hoc"}, text{max=64, min=1}
 local copy_cause = one_of{"rows_differ", "conflict", "refused", "rejected", "paused_deletes", "schema_change", "erasure", "lost_rows",
                           "expired_transaction", "failing", "silent", "flapping", "comparison_failed", "comparison_old", "stopped",
                           "unverified", "loading", "sending", "receiving", "none"}

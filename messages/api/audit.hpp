@@ -89,7 +89,9 @@ struct comparison_result {
   std::uint64_t rows = 0;          ///< Of the chain, that were compared
   std::uint64_t differences = 0;   ///< Rows
   std::optional<std::string> name; ///< Up to 64 of a-z, 0-9, - and _
+  /// True if it was limited to some rows, or to an earlier block. /v1/copies then leaves it out
+  std::optional<bool> is_partial;
 };
-BOOST_DESCRIBE_STRUCT(comparison_result, (), (rows, differences, name))
+BOOST_DESCRIBE_STRUCT(comparison_result, (), (rows, differences, name, is_partial))
 
 } // namespace tallymesh::api

@@ -30,7 +30,7 @@ BOOST_DESCRIBE_STRUCT(copied_table, (copy_condition), (table))
 
 struct copied_contract : copy_condition {
   std::string contract;
-  /// Empty once the response has 20,000 tables, and if the copy has never reported
+  /// Empty beyond 4,000 tables of a party, and if the copy has never reported
   std::vector<copied_table> tables;
 };
 BOOST_DESCRIBE_STRUCT(copied_contract, (copy_condition), (contract, tables))

@@ -1,6 +1,6 @@
 #include "tools/sync/chain_reports.hpp"
 
-#include "messages/base/clock.hpp"
+#include "contracts/builtin/copy_reports.hpp"
 #include "tools/common/operations.hpp"
 
 namespace tallymesh::tally::sync {
@@ -21,11 +21,25 @@ bool could_write(const contracts::table& declared, const std::string& node,
 std::string problem_of_writer(const api::copy_condition& writer, std::int64_t now_ms) {
   const auto age = duration_text(std::chrono::milliseconds(
       std::max<std::int64_t>(now_ms - writer.since_ms.value_or(now_ms), 0)));
-  if (writer.state == "waiting") return "has paused: changes wait for a person there";
-  if (writer.cause == "stopped") return "has stopped";
-  if (writer.cause == "silent") return "has not reported for " + age;
-  if (writer.cause == "sending") return "has changes that have waited for " + age;
-  return writer.cause == "node_silent" ? "is at a node that does not report" : "";
+  using enum contracts::copy_reports::cause;
+  switch (contracts::copy_reports::cause_named(writer.cause).value_or(none)) {
+  case conflict:
+  case refused:
+  case paused_deletes:
+  case failing:
+  case schema_change:
+    return "has paused: changes wait for a person there";
+  case stopped:
+    return "has stopped";
+  case silent:
+    return "has not reported for " + age;
+  case sending:
+    return "has changes that have waited for " + age;
+  case node_silent:
+    return "is at a node that does not report";
+  default:
+    return writer.needs_person ? "needs a person: " + writer.cause : "";
+  }
 }
 
 } // namespace

@@ -12,12 +12,6 @@ static bool is_ad_hoc(const api::comparison& last) {
   return last.name.find('.') != std::string::npos;
 }
 
-static bool is_table_name(std::string_view name) {
-  const auto dot = name.find('.');
-  return dot != name.npos && is_name(name.substr(0, dot), true)
-         && is_name(name.substr(dot + 1), true);
-}
-
 static std::int64_t time_ago_ms(std::chrono::days age) {
   return wall_clock_ms() - std::chrono::milliseconds(age).count();
 }
@@ -87,8 +81,9 @@ result<void> comparison_registry::remove(const std::string& name, const std::str
 }
 
 result<void> comparison_registry::change(const std::function<result<void>(list&)>& edit) {
+  // With the steady clock this would be pthread_mutex_clocklock, which ThreadSanitizer misses.
   const std::unique_lock writer(writing_,
-                                std::try_to_lock); // only one worker waits for the disk
+                                std::chrono::system_clock::now() + std::chrono::seconds(1));
   if (!writer)
     return make_error(errc::overloaded, "another comparison is being recorded; try again");
   auto next = recent();
@@ -121,10 +116,9 @@ std::vector<api::comparison> comparison_registry::all() const {
 std::vector<contracts::copy_reports::report> comparison_registry::reports() const {
   namespace copy_reports = contracts::copy_reports;
   using copy_reports::cause;
-  // Two accounts of a party can use the same name. The later one in the list is the newer one.
-  std::map<copy_reports::copy_id, copy_reports::report> newest;
+  // Two accounts of a party can use the same name. One must not hide what the other has found.
+  std::map<copy_reports::copy_id, copy_reports::report> worst;
   for (const auto& last : recent()) {
-    if (!is_table_name(last.table)) continue; // one that has failed can name anything
     copy_reports::table_report table{.table = last.table, .compared_ms = last.started_ms};
     if (last.result == "different")
       table.worsen(cause::rows_differ, last.started_ms,
@@ -139,11 +133,12 @@ std::vector<contracts::copy_reports::report> comparison_registry::reports() cons
                                    is_ad_hoc(last) ? copy_reports::source::ad_hoc
                                                    : copy_reports::source::recorded,
                                    last.name};
-    newest[id] = {
+    if (worst.contains(id) && is_worse(worst[id].tables.front().why, table.why)) continue;
+    worst[id] = {
         .id = id, .account = last.account.substr(0, last.account.find('@')), .tables = {table}};
   }
   std::vector<copy_reports::report> all_reports;
-  for (auto& [id, report] : newest)
+  for (auto& [id, report] : worst)
     all_reports.push_back(std::move(report));
   return all_reports;
 }

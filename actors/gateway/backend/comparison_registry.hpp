@@ -48,8 +48,8 @@ private:
   result<void> change(const std::function<result<void>(list&)>& edit);
 
   const std::filesystem::path file_;
-  std::mutex writing_;      ///< readers do not wait for the disk
-  mutable std::mutex lock_; ///< guards `all_`
+  std::timed_mutex writing_; ///< readers do not wait for the disk
+  mutable std::mutex lock_;  ///< guards `all_`
   std::vector<api::comparison> all_;
 };
 

@@ -50,8 +50,14 @@ result<api::nothing> post_comparison(const call& handled, api::comparison_report
     return make_error(errc::too_large,
                       "a report has at most 20 causes, and 400 bytes in a text");
   // That the table is missing is a failure worth recording.
-  if (const auto context = handled.context(); context.rules->find_table(report.table))
+  if (const auto context = handled.context(); context.rules->find_table(report.table)) {
     TALLYMESH_CHECK(context.readable_table(report.table));
+  } else { // but nobody would see it under such a table, and it replaces the earlier result
+    for (const auto& earlier : node.comparisons->all())
+      if (report.result == "failed" && earlier.account == caller.full_name()
+          && earlier.name == handled.path[0])
+        report.table = earlier.table;
+  }
   report.duration_ms = std::clamp<std::int64_t>(report.duration_ms, 0,
                                                 milliseconds(std::chrono::days(7)).count());
   const auto started_ms = wall_clock_ms() - report.duration_ms;

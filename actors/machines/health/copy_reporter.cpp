@@ -13,9 +13,10 @@ namespace {
 /// How long a difference must last before it is reported. A restart of a database makes its
 /// process fail and load for some seconds, and nobody has to know that.
 constexpr std::int64_t settle_ms = 2000, restart_settle_ms = 10'000;
-/// The node stops vouching when the chain has had a wrong cause for this long. A report from
-/// before the node's start may have been wrong for any time, so it gets no such tolerance.
-constexpr std::int64_t max_misleading_ms = 20'000;
+/// The node stops vouching when the chain has had a wrong cause for this long.
+constexpr std::int64_t max_wrong_ms = 20'000;
+/// An operation can be refused for good, for example while its party moves to another host.
+constexpr std::int64_t give_up_ms = 300'000;
 /// After the node's start. A process tries every five seconds to reach it.
 constexpr std::int64_t first_report_ms = 20'000;
 
@@ -23,6 +24,10 @@ constexpr std::int64_t first_report_ms = 20'000;
 /// report fits ten times into its budget.
 constexpr std::int64_t table_cost = 1000, report_cost = 5 * table_cost;
 constexpr std::int64_t max_budget = 10 * copy_reports::max_tables * table_cost;
+
+/// Counts and times are reported only while this much is left, so that causes always can be. A
+/// flapping copy waits for the same amount, or else it would begin to flap again at once.
+constexpr std::int64_t reserve = max_budget / 2;
 
 std::int64_t cost_of(const report& submitted) {
   return report_cost + table_cost * std::ssize(submitted.tables);
@@ -32,14 +37,24 @@ bool has_cause(const report& copy, cause why) {
   return std::ranges::count(copy.tables, why, &table_report::why) > 0;
 }
 
-/// Whether they differ at most in counts and times.
-bool has_same_causes(const report& stored, const report& expected) {
-  const auto is_same = [](const table_report& left, const table_report& right) {
+enum class difference { none, counts_or_times, causes };
+
+difference compare(const std::optional<report>& stored, const report& expected) {
+  if (!stored) return expected.tables.empty() ? difference::none : difference::causes;
+  const auto has_same_cause = [](const table_report& left, const table_report& right) {
     return left.table == right.table && left.sends == right.sends
            && left.receives == right.receives && left.why == right.why;
   };
-  return stored.node == expected.node && stored.is_running == expected.is_running
-         && std::ranges::equal(stored.tables, expected.tables, is_same);
+  if (stored->node != expected.node || stored->is_running != expected.is_running
+      || !std::ranges::equal(stored->tables, expected.tables, has_same_cause))
+    return difference::causes;
+  return stored->tables == expected.tables ? difference::none : difference::counts_or_times;
+}
+
+/// Whether the budget forbids to replace the stored report by a true one.
+bool must_flap(const report& stored, const report& expected, std::int64_t budget_left) {
+  if (expected.tables.empty() || compare(stored, expected) != difference::causes) return false;
+  return budget_left < (has_cause(stored, cause::flapping) ? reserve : 0);
 }
 
 /// By how much the time of a cause may move before that is worth a report. The oldest missing
@@ -78,20 +93,17 @@ void mark_all(report& copy, cause why, std::int64_t since_ms) {
 
 copy_reporter::outcome copy_reporter::step(const std::vector<copy_facts>& copies, instant now) {
   outcome decided;
-  auto earlier = std::exchange(copies_, {});
+  auto earlier = std::exchange(copies_, {}); // forgets those that are gone
   for (const auto& copy : copies) {
-    auto& known = copies_[copy.id] =
-        std::move(earlier.try_emplace(copy.id, progress{now.monotonic_ms}).first->second);
-    if (known.submitted_after_height != (copy.stored ? copy.stored->height : 0))
-      known.submitted.reset();
-    if (auto expected = expected_report(copy, known, now))
-      advance(copy, std::move(*expected), known, now);
-    else if (copy.stored)
-      decided.vouches = false;
-    if (known.submitted) decided.operations.push_back(*known.submitted);
-    if (known.misleads_since_ms
-        && (!known.was_true || now.monotonic_ms - *known.misleads_since_ms > max_misleading_ms))
-      decided.vouches = false;
+    const auto height = copy.stored ? copy.stored->height : 0;
+    copies_.insert(earlier.extract(copy.id));
+    auto& tracked =
+        copies_.try_emplace(copy.id, tracked_copy{now.monotonic_ms, height}).first->second;
+    if (tracked.stored_height != height)
+      tracked = {tracked.first_seen_ms, height, tracked.submitted.has_value()};
+    if (now.monotonic_ms - tracked.submitted_ms > give_up_ms) tracked.submitted.reset();
+    if (!advance(copy, tracked, now)) decided.vouches = false;
+    if (tracked.submitted) decided.operations.push_back(*tracked.submitted);
   }
   return decided;
 }
@@ -99,11 +111,12 @@ copy_reporter::outcome copy_reporter::step(const std::vector<copy_facts>& copies
 /// Nothing while the node cannot know: after its start, a process that was running needs
 /// some time to report again.
 std::optional<report> copy_reporter::expected_report(const copy_facts& copy,
-                                                     const progress& known, instant now) const {
+                                                     const tracked_copy& tracked,
+                                                     instant now) const {
   auto expected = copy.observed ? copy.observed : copy.stored;
   if (!expected) return std::nullopt;
   if (!copy.observed && expected->is_running) {
-    const auto waited_ms = now.monotonic_ms - known.first_seen_ms;
+    const auto waited_ms = now.monotonic_ms - tracked.first_seen_ms;
     if (waited_ms <= first_report_ms) return std::nullopt;
     expected->is_running = false;
     mark_all(*expected, cause::silent, now.wall_ms - waited_ms);
@@ -112,55 +125,52 @@ std::optional<report> copy_reporter::expected_report(const copy_facts& copy,
   return expected;
 }
 
-void copy_reporter::advance(const copy_facts& copy, report expected, progress& known,
-                            instant now) {
-  auto& funds = budget_of(copy.id.party, now.monotonic_ms);
-  // Half of the budget is kept for changes of the cause. Without this margin, a copy would also
-  // begin to flap again as soon as it has ended.
-  const bool has_margin = funds.left >= max_budget / 2;
-  const bool is_new_cause = !copy.stored || !has_same_causes(*copy.stored, expected);
-  if (is_new_cause && copy.stored
-      && (has_cause(*copy.stored, cause::flapping) ? !has_margin : funds.left <= 0)) {
-    if (!expected.tables.empty()) expected.tables = copy.stored->tables;
-    expected.is_running = false;
-    mark_all(expected, cause::flapping, 0);
+bool copy_reporter::advance(const copy_facts& copy, tracked_copy& tracked, instant now) {
+  const auto& stored = copy.stored;
+  auto expected = expected_report(copy, tracked, now);
+  if (!expected) return !stored;
+  auto& budget_left = budget_of(copy.id, now.monotonic_ms).left;
+  if (stored && must_flap(*stored, *expected, budget_left)) {
+    expected->tables = stored->tables;
+    expected->is_running = false;
+    mark_all(*expected, cause::flapping, 0);
   }
-  fill_in_times(expected, copy.stored, now.wall_ms);
+  fill_in_times(*expected, stored, now.wall_ms);
 
-  const bool has_causes =
-      copy.stored ? has_same_causes(*copy.stored, expected) : expected.tables.empty();
-  const bool is_equal = has_causes && (!copy.stored || copy.stored->tables == expected.tables);
-  const auto note = [&](std::optional<std::int64_t>& since_ms, bool holds) {
-    since_ms = holds ? std::optional(since_ms.value_or(now.monotonic_ms)) : std::nullopt;
-  };
-  note(known.differs_since_ms, !is_equal);
-  // A copy without any report is shown as unknown, which misleads nobody.
-  note(known.misleads_since_ms, !has_causes && copy.stored);
-  known.was_true |= has_causes;
-  if (is_equal || known.submitted) return;
-  if (has_causes ? !has_margin : !copy.stored && funds.left <= 0) return;
+  const auto found = compare(stored, *expected);
+  if (found != difference::causes) tracked.is_confirmed = true;
+  const bool can_wait = found == difference::none
+                        || (found == difference::counts_or_times && budget_left < reserve)
+                        || (!stored && budget_left < 0);
+  if (can_wait) {
+    tracked.differs_since_ms.reset();
+    return true;
+  }
+
+  if (!tracked.differs_since_ms) tracked.differs_since_ms = now.monotonic_ms;
+  const auto differs_ms = now.monotonic_ms - *tracked.differs_since_ms;
   const bool may_be_restart =
-      copy.stored
-      && (has_cause(expected, cause::failing) || has_cause(expected, cause::loading));
-  if (now.monotonic_ms - *known.differs_since_ms
-      < (may_be_restart ? restart_settle_ms : settle_ms))
-    return;
-
-  funds.left -= cost_of(expected);
-  known.differs_since_ms.reset();
-  known.submitted_after_height = copy.stored ? copy.stored->height : 0;
-  auto arguments = expected.to_arguments(known.submitted_after_height);
-  // A copy can return to an earlier state, so the arguments alone would repeat an id.
-  auto purpose = hash(digest_kind::record, encode(value(arguments))).hex() + " at "
-                 + std::to_string(now.wall_ms);
-  known.submitted = {"distribution", "report_copy", std::move(arguments), std::move(purpose)};
+      stored && (has_cause(*expected, cause::failing) || has_cause(*expected, cause::loading));
+  if (!tracked.submitted && differs_ms >= (may_be_restart ? restart_settle_ms : settle_ms)) {
+    budget_left -= cost_of(*expected);
+    auto arguments = expected->to_arguments(tracked.stored_height);
+    // A copy can return to an earlier state, so the arguments alone would repeat an id.
+    auto purpose = hash(digest_kind::record, encode(value(arguments))).hex() + " at "
+                   + std::to_string(now.wall_ms);
+    tracked.submitted = {"distribution", "report_copy", std::move(arguments),
+                         std::move(purpose)};
+    tracked.submitted_ms = now.monotonic_ms;
+  }
+  return !stored || (tracked.is_confirmed && differs_ms <= max_wrong_ms);
 }
 
-copy_reporter::budget& copy_reporter::budget_of(const std::string& party, std::int64_t now_ms) {
-  auto& funds = budgets_.try_emplace(party, budget{max_budget, now_ms}).first->second;
-  funds.left = std::min(funds.left + now_ms - funds.refilled_ms, max_budget);
-  funds.refilled_ms = now_ms;
-  return funds;
+copy_reporter::budget& copy_reporter::budget_of(const copy_reports::copy_id& id,
+                                                std::int64_t now_ms) {
+  auto& bucket =
+      budgets_.try_emplace({id.party, id.source}, budget{max_budget, now_ms}).first->second;
+  bucket.left = std::min(bucket.left + now_ms - bucket.refilled_ms, max_budget);
+  bucket.refilled_ms = now_ms;
+  return bucket;
 }
 
 } // namespace tallymesh::health

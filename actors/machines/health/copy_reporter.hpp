@@ -3,19 +3,17 @@
 //
 // Only changes go on the chain, so an old report looks the same as a current one. If a node
 // were cut off while its copies are in step, they would stay green for ever. Therefore a node
-// also *vouches* for its reports, over its links and without a block, but only as long as the
-// chain says what the node itself observes. Everybody else shows the copies of a node that does
-// not vouch as unknown.
+// also *vouches* for its reports, over its links and without a block, but only as long as it
+// can keep them true. Everybody shows the copies of a node that does not vouch as unknown.
 //
-// A report passes through these states:
-//
-//   equal      the chain has what the node observes
-//   settling   it differs. The node waits a moment, so that a restart adds no block
-//   submitted  an operation is under way. It stays the same until the stored report changes
+// When the node observes something else than the chain has, it first waits a moment, so that a
+// restart adds no block. Then it submits an operation, which stays the same until the stored
+// report changes. If the stored report has a wrong cause and does not change in time, the node
+// stops vouching.
 //
 // The node pays for these operations, but the parties cause them. So each party has a budget.
-// When that is used up, its copies are reported as flapping, which is never mistaken for "in
-// step", and stay so until the budget has recovered.
+// When that is used up, a copy that changes is reported as flapping, which is never mistaken
+// for "in step", and stays so until the budget has recovered.
 #pragma once
 
 #include "actors/machines/maintenance/machine.hpp"
@@ -51,27 +49,32 @@ public:
   outcome step(const std::vector<copy_facts>& copies, instant now);
 
 private:
-  struct progress {
-    std::int64_t first_seen_ms = 0; ///< monotonic, like the other times
-    std::optional<std::int64_t> differs_since_ms{}, misleads_since_ms{};
-    bool was_true = false; ///< the chain has had its causes since this node has started
+  /// All times are monotonic.
+  struct tracked_copy {
+    std::int64_t first_seen_ms = 0;
+    std::int64_t stored_height = 0;
+    /// False for a report from before the node's start, until it is found true or is replaced.
+    bool is_confirmed = false;
+    /// Since when this stored report has differed from what the node observes.
+    std::optional<std::int64_t> differs_since_ms{};
     std::optional<maintenance::owed> submitted{};
-    std::int64_t submitted_after_height = 0;
+    std::int64_t submitted_ms = 0;
   };
   /// A token bucket. The unit is a millisecond of refilling.
   struct budget {
     std::int64_t left = 0, refilled_ms = 0;
   };
 
-  std::optional<copy_reports::report> expected_report(const copy_facts& copy,
-                                                      const progress& known, instant now) const;
-  void advance(const copy_facts& copy, copy_reports::report expected, progress& known,
-               instant now);
-  budget& budget_of(const std::string& party, std::int64_t now_ms);
+  std::optional<copy_reports::report>
+  expected_report(const copy_facts& copy, const tracked_copy& tracked, instant now) const;
+  /// Returns whether the node can vouch for the stored report.
+  bool advance(const copy_facts& copy, tracked_copy& tracked, instant now);
+  budget& budget_of(const copy_reports::copy_id& id, std::int64_t now_ms);
 
   std::string node_;
-  std::map<copy_reports::copy_id, progress> copies_;
-  std::map<std::string, budget> budgets_; ///< by party
+  std::map<copy_reports::copy_id, tracked_copy> copies_;
+  /// Any account can cause comparisons, so these must not use the budget of synchronisations.
+  std::map<std::pair<std::string, copy_reports::source>, budget> budgets_;
 };
 
 } // namespace tallymesh::health

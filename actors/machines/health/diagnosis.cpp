@@ -40,6 +40,19 @@ std::string listed(const std::vector<std::pair<std::string, std::string>>& nodes
   return names;
 }
 
+/// Causes with the same advice share a finding.
+std::string_view code_of(const introspection::copy_report& copy) {
+  const auto& cause = copy.cause;
+  if (copy.is_comparison)
+    return cause == "rows_differ" ? "comparison_differs" : "comparison_missing";
+  if (cause == "rows_differ") return "sync_differs";
+  if (cause == "silent" || cause == "stopped" || cause == "not_started") return "sync_stopped";
+  if (cause == "failing" || cause == "flapping") return "sync_failing";
+  if (cause == "paused_deletes") return "sync_paused";
+  if (copy.state == "behind") return "sync_late";
+  return copy.state == "waiting" ? "sync_stuck" : "sync_unverified";
+}
+
 class diagnoser {
 public:
   diagnoser(const std::vector<node_facts>& nodes, bool moved,
@@ -215,22 +228,11 @@ private:
   }
 
   void look_at_copy(const introspection::copy_report& copy) {
-    const auto& cause = copy.cause;
-    if (cause == "loading") return;
-    const std::string_view code =
-        copy.is_comparison
-            ? (copy.state == "differing" ? "comparison_differs" : "comparison_missing")
-        : cause == "silent" || cause == "stopped" || cause == "not_started" ? "sync_stopped"
-        : cause == "failing" || cause == "flapping"                         ? "sync_failing"
-        : cause == "paused_deletes"                                         ? "sync_paused"
-        : copy.state == "behind"                                            ? "sync_late"
-        : copy.state == "waiting"                                           ? "sync_stuck"
-        : copy.state == "differing"                                         ? "sync_differs"
-                                                                            : "sync_unverified";
-    add(copy.needs_person ? weight::harms : weight::note, copy.node, code,
+    if (copy.cause == "loading") return;
+    add(copy.needs_person ? weight::harms : weight::note, copy.node, code_of(copy),
         {{"name", copy.name},
          {"account", copy.account},
-         {"cause", cause},
+         {"cause", copy.cause},
          {"for_ms", copy.age_ms}});
   }
 

@@ -26,12 +26,20 @@ public:
       for (auto& comparison : last_comparisons())
         comparisons_[comparison.id.party].push_back(std::move(comparison));
     knows_comparisons_ = last_comparisons != nullptr;
+    TALLYMESH_CHECK(read_expired_transactions());
     for (node_index party = 0; party < mesh.parties.size(); ++party)
       if (mesh.host_of(party) == context_.self() && !mesh.parties[party].has_left())
         TALLYMESH_CHECK(observe_party(mesh.parties[party].name));
     std::vector<health::copy_facts> all;
     for (auto& [id, facts] : copies_) {
+      if (id.source != copy_reports::source::sync && !facts.observed) continue;
       facts.id = id;
+      // The contract refuses a report that names a table which has gone meanwhile.
+      for (auto* report : {&facts.stored, &facts.observed})
+        if (*report)
+          std::erase_if((*report)->tables, [&](const copy_reports::table_report& table) {
+            return rules_->find_table(table.table) == nullptr;
+          });
       all.push_back(std::move(facts));
     }
     return all;
@@ -39,17 +47,31 @@ public:
 
 private:
   result<void> observe_party(const std::string& party) {
-    // A stored report counts as gone, unless its copy is found below.
+    std::map<std::string, std::string> ad_hoc_names; // by table
     TALLYMESH_TRY(const auto stored, tables_.rows(copy_reports::table_name, {party}));
     for (const auto& row : stored) {
       auto report = copy_reports::report::from_row(row);
+      if (report.id.source == copy_reports::source::ad_hoc)
+        ad_hoc_names[report.tables.front().table] = report.id.name;
       auto& facts = copies_[report.id];
-      if (knows_comparisons_ || report.id.source == copy_reports::source::sync)
+      // It counts as gone, unless its copy is found below.
+      if (report.id.source == copy_reports::source::sync
+          || (knows_comparisons_ && !is_inherited_problem(report, context_.config.node)))
         facts.observed = {.id = report.id, .account = report.account};
       facts.stored = std::move(report);
     }
-    for (auto& comparison : comparisons_[party])
+    for (auto& comparison : comparisons_[party]) {
+      const auto& table = comparison.tables.front().table;
+      // Administrators can read the keys of reports, so these must not name a table.
+      if (comparison.id.source == copy_reports::source::ad_hoc)
+        comparison.id.name =
+            ad_hoc_names.contains(table)
+                ? ad_hoc_names[table]
+                : hash(digest_kind::record,
+                       {as_bytes("ad hoc " + party + " " + table), context_.link_key.seed()})
+                      .short_hex();
       copies_[comparison.id].observed = comparison;
+    }
 
     auto processes = context_.observed_syncs.of(party);
     TALLYMESH_TRY(const auto copies, tables_.rows(contracts::erasure::copies_table, {party}));
@@ -65,6 +87,16 @@ private:
     for (const auto& [name, ended] : processes)
       context_.observed_syncs.remove({.party = party, .name = name});
     return {};
+  }
+
+  /// A party that has moved here has left its comparisons at its former host. What these have
+  /// found stays until they are repeated, or would have been forgotten there.
+  static bool is_inherited_problem(const copy_reports::report& stored,
+                                   const std::string& node) {
+    constexpr std::int64_t lifetime_ms = 40LL * 24 * 3'600'000;
+    const auto& table = stored.tables.front();
+    return stored.node != node && table.why != copy_reports::cause::none
+           && node::now().wall_ms - table.since_ms < lifetime_ms;
   }
 
   /// Nothing if its tables are not known.
@@ -93,12 +125,13 @@ private:
     for (auto& table : report.tables) {
       if (sync.process == phase::failing) table.worsen(cause::failing);
       if (sync.process == phase::stopped) table.worsen(cause::stopped, sync.reported_wall_ms);
-      // Its tables are unverified for the same reason, and that would hide the load.
+      // A table is unverified until it is loaded. Then "loading" is the more helpful cause.
       if (sync.process == phase::loading && table.why == cause::unverified)
         table.why = cause::none;
       if (sync.process == phase::loading) table.worsen(cause::loading);
       TALLYMESH_CHECK(add_lag(sync, table));
-      TALLYMESH_CHECK(add_expired_transactions(sync.account + "@" + id.party, table));
+      if (has_expired_transaction(sync.account + "@" + id.party, table))
+        table.worsen(cause::expired_transaction);
     }
     return std::optional(std::move(report));
   }
@@ -121,23 +154,25 @@ private:
     return {};
   }
 
-  /// R2.7: its sender has not finished it, and its receivers show only a part of it.
-  result<void> add_expired_transactions(const std::string& account,
-                                        copy_reports::table_report& table) {
-    if (!expired_) {
-      TALLYMESH_TRY(expired_, tables_.rows(contracts::open_transactions::table_name, {}));
-      std::erase_if(*expired_,
-                    [](const value_map& open) { return *find(open, "was_expired") != true; });
-    }
-    const auto contract = table.table.substr(0, table.table.find('.'));
-    for (const auto& open : *expired_) {
-      const auto names = contracts::names_listed_in(text_in(open, "contracts"));
-      if ((table.receives || account == text_in(open, "account") + "@" + text_in(open, "party"))
-          && std::ranges::any_of(
-              names, [&](const std::string& name) { return name == contract || name == "*"; }))
-        table.worsen(copy_reports::cause::expired_transaction);
-    }
+  /// R2.7: their senders have not finished them, so their receivers show only a part of each.
+  result<void> read_expired_transactions() {
+    TALLYMESH_TRY(const auto all, tables_.rows(contracts::open_transactions::table_name, {}));
+    for (const auto& open : all)
+      if (*find(open, "was_expired") == true)
+        for (const auto& contract : contracts::names_listed_in(text_in(open, "contracts")))
+          expired_senders_[contract].insert(text_in(open, "account") + "@"
+                                            + text_in(open, "party"));
     return {};
+  }
+
+  bool has_expired_transaction(const std::string& account,
+                               const copy_reports::table_report& table) const {
+    const auto is_concerned = [&](const std::string& contract) {
+      const auto senders = expired_senders_.find(contract);
+      return senders != expired_senders_.end()
+             && (table.receives || senders->second.contains(account));
+    };
+    return is_concerned(table.table.substr(0, table.table.find('.'))) || is_concerned("*");
   }
 
   node::context& context_;
@@ -145,7 +180,7 @@ private:
   const node::erasure_reader tables_;
   bool knows_comparisons_ = false;
   std::map<std::string, std::vector<copy_reports::report>> comparisons_; ///< by party
-  std::optional<std::vector<value_map>> expired_;
+  std::map<std::string, std::set<std::string>> expired_senders_; ///< by contract, or "*"
   std::map<copy_reports::copy_id, health::copy_facts> copies_;
 };
 
@@ -157,7 +192,9 @@ duty report_copies(node::context& context) {
                         std::size_t limit) mutable -> result<std::vector<owed>> {
     TALLYMESH_TRY(const auto copies, copy_observer(context).observe());
     auto [operations, vouches] = reporter.step(copies, node::now());
-    context.links->set_vouching(context.self(), vouches, std::chrono::steady_clock::now());
+    // A node that has halted keeps its links, and its copies seem to have all its blocks.
+    context.links->set_vouching(context.self(), vouches && !context.stale_for(),
+                                std::chrono::steady_clock::now());
     if (operations.size() > limit) operations.resize(limit);
     return std::move(operations);
   };

@@ -32,11 +32,12 @@ public:
   /// A copy that does not fit is not observed, and so is shown as unknown.
   static constexpr std::size_t max_tables_of_party = 10'000;
 
-  /// A report without tables leaves the earlier ones.
+  /// A process that fails or stops without knowing its tables leaves the earlier ones.
   void set(const copy_id& id, observed_sync report) {
     const std::lock_guard guard(lock_);
     auto& of_party = by_party_[id.party];
-    if (const auto earlier = of_party.extract(id.name); earlier && report.tables.empty()) {
+    if (const auto earlier = of_party.extract(id.name);
+        earlier && report.tables.empty() && report.process != observed_sync::phase::working) {
       report.tables = std::move(earlier.mapped().tables);
       report.applied_height = earlier.mapped().applied_height;
       report.max_lag_ms = earlier.mapped().max_lag_ms;
@@ -48,16 +49,17 @@ public:
   }
 
   /// A process that fails before it has read its database does not know the name of its copy.
-  /// This returns the one that the same file has had last, or else the file's own name.
+  /// This returns the one that the same file has had, or else the file's own name. Empty if
+  /// several databases have such a file; the one that fails then falls silent.
   std::string copy_of(const std::string& party, const std::string& account,
                       const std::string& file_name) const {
     const std::lock_guard guard(lock_);
-    std::pair newest{std::chrono::steady_clock::time_point(), file_name};
+    std::vector<std::string> names;
     if (const auto of_party = by_party_.find(party); of_party != by_party_.end())
       for (const auto& [name, known] : of_party->second)
-        if (known.account == account && known.file_name == file_name)
-          newest = std::max(newest, {known.reported, name});
-    return newest.second;
+        if (known.account == account && known.file_name == file_name) names.push_back(name);
+    if (names.empty()) return file_name;
+    return names.size() == 1 ? names.front() : "";
   }
 
   /// By the name of the copy.

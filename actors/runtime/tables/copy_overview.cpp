@@ -13,9 +13,9 @@ namespace copy_reports = contracts::copy_reports;
 using contracts::text_in;
 using copy_reports::cause;
 
-/// Any member can register many copies with many tables, and must not be able to make the
-/// response too large for everybody.
-constexpr std::size_t max_listed_tables = 20'000;
+/// Of one party. It can register many copies with many tables, and must neither make the
+/// response too large for everybody, nor crowd out the tables of others.
+constexpr std::size_t max_listed_tables = 4000;
 
 cause cause_of(const api::copy_condition& condition) {
   return copy_reports::cause_named(condition.cause).value();
@@ -57,7 +57,7 @@ public:
       if (report.id.source == copy_reports::source::sync)
         of_syncs[report.id] = std::move(report);
       else
-        add(std::move(report), "comparison");
+        add_comparison(std::move(report));
     }
     TALLYMESH_TRY(const auto registered, tables.rows(contracts::erasure::copies_table, {}));
     for (const auto& row : registered) {
@@ -109,6 +109,12 @@ private:
                : access::nothing;
   }
 
+  void add_comparison(copy_reports::report report) {
+    if (report.id.source == copy_reports::source::ad_hoc)
+      report.id.name = report.tables.front().table;
+    add(std::move(report), "comparison");
+  }
+
   void add(copy_reports::report copy, const std::string& kind) {
     const auto home = mesh_.index_of(copy.id.party); // the ledger can be ahead of the rules
     if (!home || mesh_.parties[*home].has_left()) return;
@@ -125,7 +131,7 @@ private:
       const api::copy_condition condition{
           .state = to_string(state_of(table.why)),
           .cause = std::string(to_string(table.why)),
-          // Whoever has tried out a file has not promised to correct it.
+          // An ad hoc comparison can be a mere trial, so it raises no alarm.
           .needs_person =
               needs_person(table.why) && copy.id.source != copy_reports::source::ad_hoc,
           .sends = table.sends,
@@ -154,13 +160,13 @@ private:
       return std::tie(left.since_ms, left.party, left.kind, left.name)
              < std::tie(right.since_ms, right.party, right.kind, right.name);
     });
-    std::size_t listed_tables = 0;
+    std::map<std::string, std::size_t> listed_tables; // by party
     for (auto& copy : list_.copies) {
       ++list_.total;
       if (cause_of(copy) == cause::none) ++list_.in_step;
       if (cause_of(copy) == cause::none && !copy.compared_ms) ++list_.not_compared;
       for (auto& contract : copy.contracts)
-        if ((listed_tables += contract.tables.size()) > max_listed_tables)
+        if ((listed_tables[copy.party] += contract.tables.size()) > max_listed_tables)
           contract.tables.clear();
     }
     return std::move(list_);

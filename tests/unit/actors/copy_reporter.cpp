@@ -103,6 +103,14 @@ BOOST_AUTO_TEST_CASE(a_process_that_died_with_its_node_is_never_vouched_for_as_i
   BOOST_TEST(vouches);
 }
 
+BOOST_AUTO_TEST_CASE(a_copy_that_never_rests_does_not_make_its_neighbours_unknown) {
+  for (int second = 0; second < 120; ++second) {
+    copy.observed->tables.front().table = "shop.table" + std::to_string(second);
+    run(1);
+    BOOST_TEST_REQUIRE(vouches);
+  }
+}
+
 BOOST_AUTO_TEST_CASE(a_flapping_copy_is_unknown_until_its_budget_has_recovered) {
   const auto flap = [&](int hours) {
     for (int change = 0; change < hours * 900; ++change) {

@@ -47,7 +47,7 @@ struct inboxes : mesh_in_memory {
   }
   refusal report_copy(const std::string& node, const std::string& account,
                       copy_reports::cause why, std::int64_t previous_height) {
-    const copy_reports::report report{.id = {.party = "hq", .name = "erp"},
+    const copy_reports::report report{.id = {"hq", copy_reports::source::recorded, "nightly"},
                                       .account = "clerk",
                                       .tables = {{.table = "shop.orders", .why = why}}};
     return run(facts(node, account), [&](transaction& tx) {
@@ -88,10 +88,28 @@ BOOST_AUTO_TEST_CASE(only_the_node_of_a_party_reports_on_its_copies) {
   BOOST_TEST(report("hq", "node") == outcome::done);
 }
 
+BOOST_AUTO_TEST_CASE(a_node_cannot_invent_copies_or_tables) {
+  const auto report = [&](copy_reports::source source, const std::vector<std::string>& tables) {
+    copy_reports::report invented{.id = {"hq", source, "erp"}, .account = "clerk"};
+    for (const auto& table : tables)
+      invented.tables.push_back({.table = table});
+    return run(facts("hq", "node"),
+               [&](transaction& tx) {
+                 return copy_reports::store(tx, invented.to_arguments(0));
+               })
+        .why;
+  };
+  using enum copy_reports::source;
+  BOOST_TEST(report(sync, {"shop.orders"}) == outcome::not_found);
+  BOOST_TEST(report(sync, {"shop.orders", "shop.orders"}) == outcome::out_of_range);
+  BOOST_TEST(report(recorded, {"shop.notes", "shop.orders"}) == outcome::out_of_range);
+  BOOST_TEST(report(recorded, {"shop.nothing"}) == outcome::not_found);
+}
+
 BOOST_AUTO_TEST_CASE(a_delayed_report_on_a_copy_does_not_replace_a_newer_one) {
   const auto stored = [&] {
     return copy_reports::report::from_row(
-        row("distribution.copy_reports", {"hq", "sync", "erp"}));
+        row("distribution.copy_reports", {"hq", "recorded", "nightly"}));
   };
   must(report_copy("hq", "node", copy_reports::cause::loading, 0));
   const auto first_height = stored().height;

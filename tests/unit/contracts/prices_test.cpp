@@ -272,13 +272,12 @@ void add_rows(priced_mesh& mesh, examples& all) {
       "node");
   add(all, "distribution.hand_over", {{"first", n(1)}, {"last", n(999)}});
   add(all, "distribution.move_position", {{"stream", "log"}, {"to", "1"}});
-  const copy_reports::report largest_report{
-      .id = {.party = me, .name = "erp"},
-      .account = "admin",
-      .tables =
-          std::vector(copy_reports::max_tables,
-                      copy_reports::table_report{.table = "shop.items", .compared_ms = 1})};
-  add(all, "distribution.report_copy", largest_report.to_arguments(0), "node");
+  copy_reports::report report{.id = {.party = me, .name = "erp"}, .account = "admin"};
+  for (const auto& [name, entry] : mesh.rules().contracts())
+    for (const auto& table : entry.declared.tables)
+      report.tables.push_back({.table = table.full_name, .compared_ms = 1});
+  std::ranges::sort(report.tables, {}, &copy_reports::table_report::table);
+  add(all, "distribution.report_copy", report.to_arguments(0), "node");
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "distribution.expire_transaction",
       {{"party", me}, {"account", "admin"}, {"slot", n(0)}, {"deadline_ms", n(1)}}, "node");

@@ -240,7 +240,7 @@ result<std::string> find_successor(const std::string& name, const contract_set& 
     if (!all) return true;
     for (const auto& copy : all->copies)
       if ((copy.account == name || copy.party == name) && copy.account != chain.self.account
-          && receives_all_tables(copy, contracts))
+          && copy.kind == "database" && receives_all_tables(copy, contracts))
         accounts.insert(copy.account);
     return !accounts.empty();
   });

@@ -631,9 +631,10 @@ result<reconcile_result> reconcile(client::connection& client,
                                    const reconcile_request& request) {
   TALLYMESH_TRY(auto compared, comparison_job(client, request).perform());
   if (request.is_repeated) return compared;
-  TALLYMESH_CHECK(
-      client.report_comparison(compared.table, {compared.chain, compared.differences.size(),
-                                                client::unless_empty(request.name)}));
+  TALLYMESH_CHECK(client.report_comparison(
+      compared.table,
+      {compared.chain, compared.differences.size(), client::unless_empty(request.name),
+       !request.where.empty() || request.height.has_value()}));
   return compared;
 }
 
