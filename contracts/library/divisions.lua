@@ -10,37 +10,56 @@ local city_code = text{max=4, min=4}
 local area_code = text{max=6, min=6}
 local street_code = text{max=9, min=9}
 
+local function labels(own)
+  own.code, own.name = { en = "Code", zh = "区划代码" }, { en = "Name", zh = "名称" }
+  return own
+end
+local province = { en = "Province code", zh = "省级代码" }
+local city = { en = "City code", zh = "地级代码" }
+local area = { en = "County code", zh = "县级代码" }
+local street = { en = "Township code", zh = "乡级代码" }
+
 return {
   contract = "divisions", version = 1,
   tables = {
     provinces = {
+      label  = { en = "Provinces", zh = "省级行政区" },
       key    = { "code" },
       fields = { code = province_code, name = name },
+      labels = labels{},
       read = everyone, store = everyone, delete = maintainers,
     },
     cities = {
+      label  = { en = "Cities", zh = "地级行政区" },
       key    = { "code" },
       fields = { code = city_code, name = name, provinceCode = province_code },
+      labels = labels{ provinceCode = province },
       index  = { {"provinceCode"} },
       read = everyone, store = everyone, delete = maintainers,
     },
     areas = {
+      label  = { en = "Counties", zh = "县级行政区" },
       key    = { "code" },
       fields = { code = area_code, name = name, cityCode = city_code, provinceCode = province_code },
+      labels = labels{ cityCode = city, provinceCode = province },
       index  = { {"provinceCode"}, {"cityCode"} },
       read = everyone, store = everyone, delete = maintainers,
     },
     streets = {
+      label  = { en = "Townships", zh = "乡镇街道" },
       key    = { "code" },
       fields = { code = street_code, name = name, areaCode = area_code, cityCode = city_code,
                  provinceCode = province_code },
+      labels = labels{ areaCode = area, cityCode = city, provinceCode = province },
       index  = { {"provinceCode"} },
       read = everyone, store = everyone, delete = maintainers,
     },
     villages = {
+      label  = { en = "Villages", zh = "村和社区" },
       key    = { "code" },
       fields = { code = text{max=12, min=12}, name = name, streetCode = street_code,
                  areaCode = area_code, cityCode = city_code, provinceCode = province_code },
+      labels = labels{ streetCode = street, areaCode = area, cityCode = city, provinceCode = province },
       index  = { {"provinceCode"} },
       read = everyone, store = everyone, delete = maintainers,
     },

@@ -81,6 +81,15 @@ local function may_be_rated(record)
   return record.state == "reported" or record.state == "corrected" or record.state == "set_aside"
 end
 
+local function with_service(labels)
+  labels.service = { en = "Service", zh = "业务类型" }
+  labels["service.voice"] = { en = "Voice", zh = "语音" }
+  labels["service.message"] = { en = "Message", zh = "短信" }
+  labels["service.data"] = { en = "Data", zh = "流量" }
+  return labels
+end
+local count_label = { count = { en = "Number of records", zh = "话单条数" } }
+
 -- For tests: opens November 2026. Beijing and Tianjin belong to hq, Shandong to coop.
 local function november(t)
   t.as("clerk@coop", "level2")
@@ -116,17 +125,24 @@ return {
   },
   tables = {
     companies = { -- the node responsible for each province
+      label  = { en = "Companies", zh = "省公司" },
       key    = { "province" },
       fields = { province = province, name = text{max=64, min=1}, node = text{max=64, min=1} },
+      labels = { province = { en = "Province code", zh = "省份代码" }, name = { en = "Name", zh = "名称" },
+                 node = { en = "Node", zh = "所属节点" } },
       read   = everyone, store = { "level1" },
     },
     tariffs = {
+      label  = { en = "Tariffs", zh = "结算资费" },
       key    = { "service", "from_day" },
       fields = { service = service, from_day = date, unit = text{max=16},
                  price = decimal{scale=4, min=0, max=100000, currency="CNY"} },
+      labels = with_service{ from_day = { en = "Valid from", zh = "生效日期" },
+                             unit = { en = "Unit", zh = "计费单位" }, price = { en = "Unit price", zh = "单价" } },
       read   = everyone, store = { "level1" }, distribute = { "level1" },
     },
     usage = {
+      label  = { en = "Usage records", zh = "话单" },
       key    = { "record_id" },
       fields = { record_id = record_id, day = date, month = month, from_province = province,
                  to_province = province, service = service,
@@ -135,12 +151,24 @@ return {
                  problem = optional(text{max=64}), -- why the record was set aside
                  amount = optional(decimal{scale=2, min=0, currency="CNY"}),
                  payer = optional(text{max=64}), payee = optional(text{max=64}) },
+      labels = with_service{
+        record_id = { en = "Record ID", zh = "话单编号" }, day = { en = "Day", zh = "日期" },
+        month = { en = "Month", zh = "账期" }, from_province = { en = "From province", zh = "发起省" },
+        to_province = { en = "To province", zh = "承载省" }, quantity = { en = "Quantity", zh = "用量" },
+        state = { en = "State", zh = "状态" }, ["state.reported"] = { en = "Reported", zh = "已上报" },
+        ["state.settled"] = { en = "Settled", zh = "已结算" },
+        ["state.internal"] = { en = "Nothing owed", zh = "无需结算" },
+        ["state.corrected"] = { en = "Corrected", zh = "已更正" },
+        ["state.set_aside"] = { en = "Set aside", zh = "已挂起" }, problem = { en = "Problem", zh = "挂起原因" },
+        amount = { en = "Amount", zh = "金额" }, payer = { en = "Payer", zh = "付款方" },
+        payee = { en = "Payee", zh = "收款方" } },
       index  = { {"state", "month"}, {"from_province", "to_province"} },
       read   = everyone, settles = true,
     },
   },
   actions = {
     report = {
+      label = { en = "Report", zh = "上报话单" },
       doc = "The carrier reports a usage record, or corrects one that is not settled or is disputed.",
       may = everyone, params = usage_record,
       run = function(ctx, p)
@@ -151,9 +179,11 @@ return {
         store_record(ctx, p)
       end },
     collect = {
+      label = { en = "Enter for a carrier", zh = "代录话单" },
       doc = "Level 1 enters a usage record for the carrier that it was collected from.",
       may = { "level1" }, params = usage_record, run = store_record },
     rate = {
+      label = { en = "Price and settle", zh = "批价结算" },
       doc = "Prices and settles one record, including corrections and records that were set aside.",
       may = everyone, params = { record_id = record_id },
       run = function(ctx, p)
@@ -164,6 +194,7 @@ return {
         settle(ctx, record, price)
       end },
     rate_next = {
+      label = { en = "Price and settle many", zh = "批量批价结算" }, labels = count_label,
       doc = "Prices and settles reported records of a month. Records with a problem are set aside.",
       may = everyone,
       params = { month = month, count = int64{min=1, max=max_at_once} },
@@ -180,6 +211,7 @@ return {
         return #waiting
       end },
     set_aside = {
+      label = { en = "Set aside", zh = "挂起" },
       doc = "Level 1 sets a record aside that blocks rate_next.",
       may = { "level1" }, params = { record_id = record_id, problem = text{max=64, min=1} },
       run = function(ctx, p)
@@ -188,6 +220,7 @@ return {
         set_aside(ctx, p.record_id, p.problem)
       end },
     take_up = {
+      label = { en = "Take up again", zh = "解除挂起" }, labels = count_label,
       doc = "Returns records of a month that were set aside to rate_next.",
       may = everyone, params = { month = month, count = int64{min=1, max=max_at_once} },
       run = function(ctx, p)

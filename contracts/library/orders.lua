@@ -75,14 +75,22 @@ local function advance(ctx, action, p, changes)
   return order
 end
 
-local function labels(own)
-  own.province, own.platform, own.order_id = { zh = "省份" }, { zh = "业务平台" }, { zh = "工单号" }
-  own.state = { zh = "状态" }
-  for value, zh in pairs{ new = "新建", processed = "已处理", rejected = "已驳回", received = "已接收",
-                          done = "已完成", failed = "已失败", filed = "已归档", cancelled = "已撤销" } do
-    own["state." .. value] = { zh = zh }
-  end
+local function route_labels(own)
+  own.province, own.platform = { en = "Province", zh = "省份" }, { en = "Platform", zh = "业务平台" }
   return own
+end
+
+local function labels(own)
+  own.order_id, own.state = { en = "Order number", zh = "工单号" }, { en = "State", zh = "状态" }
+  for value, label in pairs{
+    new      = { en = "New", zh = "新建" },        processed = { en = "Processed", zh = "已处理" },
+    rejected = { en = "Rejected", zh = "已驳回" }, received  = { en = "Received", zh = "已接收" },
+    done     = { en = "Done", zh = "已完成" },     failed    = { en = "Failed", zh = "已失败" },
+    filed    = { en = "Filed", zh = "已归档" },    cancelled = { en = "Cancelled", zh = "已撤销" },
+  } do
+    own["state." .. value] = label
+  end
+  return route_labels(own)
 end
 
 -- For tests: the order A-1 of the platform mall, in the province sd.
@@ -142,7 +150,7 @@ return {
       label  = { en = "Routes", zh = "工单路由" },
       key    = { "province", "platform" },
       fields = { province = party, platform = party, system = party },
-      labels = { province = { zh = "省份" }, platform = { zh = "业务平台" }, system = { zh = "二级系统" } },
+      labels = route_labels{ system = { en = "Level 2 system", zh = "二级系统" } },
       read   = readers, store = { "level1" },
     },
     orders = {
@@ -151,10 +159,14 @@ return {
       fields = { province = party, platform = party, order_id = order_id, subject = subject,
                  quantity = quantity, fee = fee, state = state, result = optional(result), passed_on = bool,
                  steps = int64{min=0}, started_by = party, started = datetime },
-      labels = labels{ subject = { zh = "主题" }, quantity = { zh = "数量" }, fee = { zh = "费用" },
-                       result = { zh = "结果" }, passed_on = { zh = "已下发" }, steps = { zh = "步骤数" },
-                       started_by = { zh = "发起方" }, started = { zh = "发起时间" },
-                       ["result.done"] = { zh = "完成" }, ["result.failed"] = { zh = "失败" } },
+      labels = labels{ subject = { en = "Subject", zh = "主题" }, quantity = { en = "Quantity", zh = "数量" },
+                       fee = { en = "Fee", zh = "费用" }, result = { en = "Result", zh = "结果" },
+                       ["result.done"] = { en = "Done", zh = "完成" },
+                       ["result.failed"] = { en = "Failed", zh = "失败" },
+                       passed_on = { en = "Passed on", zh = "已下发" },
+                       steps = { en = "Number of steps", zh = "步骤数" },
+                       started_by = { en = "Started by", zh = "发起方" },
+                       started = { en = "Started", zh = "发起时间" } },
       index  = { {"state"}, {"platform", "state"} },
       read   = readers,
     },
@@ -165,12 +177,17 @@ return {
                  action = one_of{"start", "change", "process", "reject", "receive", "answer", "file", "cancel"},
                  state = state, party = party, account = text{max=64}, note = optional(note),
                  time = datetime },
-      labels = labels{ step = { zh = "步骤" }, action = { zh = "操作" }, party = { zh = "参与方" },
-                       account = { zh = "账号" }, note = { zh = "备注" }, time = { zh = "时间" },
-                       ["action.start"] = { zh = "发起" }, ["action.change"] = { zh = "变更" },
-                       ["action.process"] = { zh = "处理" }, ["action.reject"] = { zh = "驳回" },
-                       ["action.receive"] = { zh = "接收" }, ["action.answer"] = { zh = "回复" },
-                       ["action.file"] = { zh = "归档" }, ["action.cancel"] = { zh = "撤销" } },
+      labels = labels{ step = { en = "Step", zh = "步骤" }, action = { en = "Action", zh = "操作" },
+                       party = { en = "Party", zh = "参与方" }, account = { en = "Account", zh = "账号" },
+                       note = { en = "Note", zh = "备注" }, time = { en = "Time", zh = "时间" },
+                       ["action.start"] = { en = "Start", zh = "发起" },
+                       ["action.change"] = { en = "Change", zh = "变更" },
+                       ["action.process"] = { en = "Process", zh = "处理" },
+                       ["action.reject"] = { en = "Reject", zh = "驳回" },
+                       ["action.receive"] = { en = "Receive", zh = "接收" },
+                       ["action.answer"] = { en = "Answer", zh = "回复" },
+                       ["action.file"] = { en = "File", zh = "归档" },
+                       ["action.cancel"] = { en = "Cancel", zh = "撤销" } },
       read   = readers,
     },
   },

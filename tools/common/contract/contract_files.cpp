@@ -32,6 +32,7 @@ return {
 
   tables = {
     items = {
+      label  = { en = "Items", zh = "事项" },
       key    = { "item_id" },
       fields = {
         item_id = text{max=32, min=1},
@@ -39,6 +40,15 @@ return {
         state   = one_of{"new", "done"},
         due     = optional(date), -- 2026-11-05
         remark  = optional(text{max=200}),
+      },
+      labels = { -- what the console shows in place of the names
+        item_id        = { en = "Item number", zh = "事项编号" },
+        amount         = { en = "Amount", zh = "金额" },
+        state          = { en = "State", zh = "状态" },
+        ["state.new"]  = { en = "New", zh = "新建" },
+        ["state.done"] = { en = "Done", zh = "已完成" },
+        due            = { en = "Due date", zh = "截止日期" },
+        remark         = { en = "Remark", zh = "备注" },
       },
       index  = { {"state"} },
       read   = { "anyone" }, -- tiers, nodes, accounts written account@node, or anyone
@@ -49,6 +59,7 @@ return {
 
   actions = {
     finish = {
+      label = { en = "Finish", zh = "办结" },
       doc = "Close an item that is new.",
       may = { "level2" },
       params = { item_id = text{max=32, min=1} },
