@@ -152,6 +152,8 @@ std::vector<route> make_routes(const std::shared_ptr<console::sessions>& session
        "listBlocks", "Blocks by ascending height; by default the newest"},
       {"GET", "/v1/blocks/{height}", {}, readers, metadata, page, get_block,
        "getBlock", "One block"},
+      {"GET", "/v1/blocks/{height}/operations", {"from", "limit"}, readers, as_read, page, get_block_operations,
+       "listBlockOperations", "The operations of a block that the account may know of"},
       {"GET", "/v1/epochs", {"after", "limit"}, readers, metadata, page, get_epochs,
        "listEpochs", "The proofs that lead from genesis to the present voters"},
       {"GET", "/v1/contracts", {}, readers, metadata, page, get_contracts,

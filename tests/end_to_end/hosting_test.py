@@ -229,6 +229,7 @@ def attacks_on(victim):
                             (FILTERED, "POST", "/soap/shop", soap("List_orders", ""))],
         "getReceipt": get(FILTERED, done + author),
         "traceOperation": get(FILTERED, f"{done}/trace{author}&calls=true"),
+        "listBlockOperations": get(FILTERED, f"/v1/blocks/{receipt['height']}/operations"),
         "proveOperation": get(DENIED | FILTERED | {503}, f"{done}/proof{author}"),
         "getErasure": get(DENIED, f"{done}/erasure{author}"),
         "proveOwnOperations": [(DENIED, "POST", "/v1/proofs", {"ids": [receipt["id"]]})],

@@ -122,6 +122,7 @@ class Responses(unittest.TestCase):
         for path in ("status usage openapi.json tables digest search?q=A search?q=1 blocks?from=1&limit=1 blocks/1 epochs contracts "
                      "contracts/shop session parties accounts mesh mesh/links mesh/load nodes why jobs events").split():
             self.get(f"/v1/{path}")
+        self.get(f"/v1/blocks/{self.get(f'{ITEM}/history')['changes'][0]['height']}/operations?from=0&limit=1")
         for path in ("rows?last_change=true", "rows?count=2&descending=true", "changes?calls=true", "access", "snapshot"):
             self.get(f"/v1/tables/shop.items/{path}")
         self.get("/v1/tables/shop.none/rows", status=404)

@@ -181,6 +181,19 @@ result<std::vector<receipt>> indexed_receipts(const storage::ledger& ledger,
   return ledger.receipts.with_id(name.id, max_named);
 }
 
+/// By table, how many of these changes the reader may see.
+api::named<std::uint64_t> count_visible(const query_context& context,
+                                        const std::vector<const change*>& changes) {
+  std::map<std::string, std::uint64_t> counts;
+  for (const auto* changed : changes) {
+    const auto* table = context.rules->find_table(changed->table);
+    if (table != nullptr && !is_internal(*changed)
+        && contracts::visible_rows(context.rights, *table).has(*changed))
+      ++counts[changed->table];
+  }
+  return {counts.begin(), counts.end()};
+}
+
 } // namespace
 
 error no_such_operation(const std::string& account, const operation_id& id) {
@@ -358,6 +371,48 @@ result<operation_trace> trace_operation(const query_context& context,
     next = read.next;
   } while (next != 0);
   return trace;
+}
+
+// Whoever knows the id of an operation can read its receipt, with the events and codes of its
+// contract. A list of all ids would therefore give every account all events. So we list only
+// the ids that the reader can learn anyway: its own, and those in the histories that it may
+// read.
+result<api::block_operation_page> operations_in_block(const query_context& context,
+                                                      block_height height, std::uint64_t from,
+                                                      std::size_t limit) {
+  constexpr std::size_t max_checked_changes = max_page_reads * max_page_rows;
+  TALLYMESH_TRY(const auto executed, context.node.ledger.blocks.execution_of(height));
+  std::map<std::uint32_t, std::vector<const change*>> changes_by_position;
+  for (const auto& changed : executed.changes)
+    if (changed.position >= from) changes_by_position[changed.position].push_back(&changed);
+
+  const auto checking = context.for_checks();
+  call_finder calls(context, true);
+  api::block_operation_page page;
+  std::size_t checked_changes = 0;
+  for (const auto& receipt : executed.receipts) {
+    if (receipt.position < from) continue;
+    if (page.operations.size() == limit || checked_changes >= max_checked_changes) {
+      page.next = receipt.position;
+      break;
+    }
+    const auto& changes = changes_by_position[receipt.position];
+    checked_changes += changes.size();
+    auto counts = count_visible(checking, changes);
+    if (counts.empty() && receipt.author != context.reader.id()) {
+      ++page.left_out;
+      continue;
+    }
+    page.operations.push_back({.position = receipt.position,
+                               .id = receipt.id.hex(),
+                               .author = account_name(context.mesh(), receipt.author),
+                               .result = std::string(to_string(receipt.result)),
+                               .ok = receipt.ok(),
+                               .changes = std::move(counts)});
+    if (auto call = calls.call_of(receipt); !call.empty())
+      page.operations.back().call = std::move(call);
+  }
+  return page;
 }
 
 } // namespace tallymesh::gateway

@@ -7,6 +7,7 @@
 #include "actors/gateway/queries/table_versions.hpp"
 #include "contracts/json/json_in.hpp"
 #include "contracts/lua/loading/explain_access.hpp"
+#include "messages/api/block_operations.hpp"
 #include "messages/results/table_page.hpp"
 
 namespace tallymesh::gateway {
@@ -190,6 +191,11 @@ error no_such_operation(const std::string& account, const operation_id& id);
 /// Finds the operation as receipt_named does.
 result<operation_trace> trace_operation(const query_context& context,
                                         const operation_name& name, bool with_call);
+/// The reader's own operations, and those with a change that it may see. A page begins at the
+/// position `from`, and can be short or empty before the last one. Errors: not_found.
+result<api::block_operation_page> operations_in_block(const query_context& context,
+                                                      block_height height, std::uint64_t from,
+                                                      std::size_t limit);
 
 // --- proofs.cpp. Each returns the text of a proof. Errors: unavailable with the reason
 // "not_signed", until a quorum has signed the block.

@@ -73,15 +73,27 @@ std::optional<api::named<api::row_fields>> vote_arguments_of(const backend& node
   return vote_arguments;
 }
 
-} // namespace
-
-result<api::block> get_block(const call& handled) {
+result<block_height> height_in_path(const call& handled) {
   const auto& text = handled.path[0];
   block_height height = 0;
   const auto [end, failure] = std::from_chars(text.data(), text.data() + text.size(), height);
   if (failure != std::errc{} || end != text.data() + text.size())
     return make_error(errc::malformed, "the height of a block must be a number");
+  return height;
+}
+
+} // namespace
+
+result<api::block> get_block(const call& handled) {
+  TALLYMESH_TRY(const auto height, height_in_path(handled));
   return block_at(handled.api.node, height);
+}
+
+result<api::block_operation_page> get_block_operations(const call& handled) {
+  TALLYMESH_TRY(const auto height, height_in_path(handled));
+  TALLYMESH_TRY(const auto from, handled.number("from", 0, 0, UINT32_MAX));
+  TALLYMESH_TRY(const auto limit, handled.number("limit", default_page_rows, 1, max_page_rows));
+  return operations_in_block(handled.context(), height, from, limit);
 }
 
 result<api::block_page> get_blocks(const call& handled) {

@@ -4,6 +4,7 @@
 
 #include "actors/gateway/routing/route.hpp"
 #include "messages/api/accounts.hpp"
+#include "messages/api/block_operations.hpp"
 #include "messages/api/chain.hpp"
 #include "messages/api/copies.hpp"
 #include "messages/api/erasures.hpp"
@@ -44,6 +45,7 @@ sync_handler<api::search_result> get_search;
 // chain.cpp
 sync_handler<api::block> get_block;
 sync_handler<api::block_page> get_blocks;
+sync_handler<api::block_operation_page> get_block_operations;
 sync_handler<api::epoch_page> get_epochs;
 sync_handler<api::trace> get_trace;
 
