@@ -6,7 +6,7 @@ endfunction()
 
 console_test(console console)
 set_tests_properties(console PROPERTIES COST 200)
-foreach(script audit business clerk compare forget jobs parties sums)
+foreach(script audit business clerk compare contracts forget jobs parties sums)
   console_test(console_${script} ${script})
 endforeach()
 console_test(console_decisions decisions Conflicts PausedDeletes Proposals)

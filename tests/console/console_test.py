@@ -256,8 +256,8 @@ class Screens(unittest.TestCase):
             self.assertTrue(found, file)
             return found
 
-        texts = browser.run("""return Promise.all(['admin', 'business', 'screens', 'tables'].map((x) => import(`/console/texts/${x}.js`)))
-                                 .then((all) => Object.assign({}, ...all.map((x) => x.default)))""")
+        texts = browser.run("""return Promise.all(arguments[0].map((x) => import(`/console/texts/${x}.js`)))
+                                 .then((all) => Object.assign({}, ...all.map((x) => x.default)))""", [file.stem for file in WEB.glob("texts/*.js")])
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
         schemas = mesh.get("/v1/openapi.json")["components"]["schemas"]

@@ -1,11 +1,13 @@
 // Texts, numbers, money and times in the chosen language.
 import { live, mayOperateNode } from './live.js';
 import admin from './texts/admin.js';
+import builtin from './texts/builtin.js';
 import business from './texts/business.js';
+import contracts from './texts/contracts.js';
 import screens from './texts/screens.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...business, ...screens, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...builtin, ...business, ...contracts, ...screens, ...tables }));
 const forOperators = /^(upgrade|membership|phase|proposals|parties)\./;
 const formats = new Map();
 export let locale;

@@ -10,6 +10,7 @@ import { Audit } from './screens/audit/screen.js';
 import { Business } from './screens/business/screen.js';
 import { Block, Operation } from './screens/chain.js';
 import { Compare } from './screens/compare/screen.js';
+import { Contract, Contracts } from './screens/contracts/screen.js';
 import { Deliveries } from './screens/deliveries.js';
 import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
@@ -56,6 +57,8 @@ const screens = new Map(Object.entries({
   operation: [Operation, 'find'],
   block: [Block, 'find'],
   business: [Business, 'business'],
+  contracts: [Contracts, 'contracts'],
+  contract: [Contract, 'contracts'],
   deliveries: [Deliveries, 'deliveries'],
   statements: [Statements, 'statements'],
   statement: [Statement, 'statements'],

@@ -12,6 +12,7 @@ const paths = {
   statements: 'M4 3h12v14H4zM7 7h6M7 10h6M7 13h3',
   discrepancies: 'M3 7h14M3 13h14M13 3L7 17',
   compare: 'M2.5 4h6v12h-6zM11.5 4h6v12h-6zM5 8h1M5 12h1M14 8h1M14 12h1',
+  contracts: 'M4 2.5h8l4 4v11H4zM12 2.5v4h4M7 12l2 2 4-4',
   upload: 'M10 13V3M6 7l4-4 4 4M3 12v5h14v-5',
   hidden: 'M2 10q8-10 16 0q-8 10-16 0M4 17L16 3',
   encrypted: 'M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3',

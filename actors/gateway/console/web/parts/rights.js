@@ -1,24 +1,45 @@
-// Who could do what under a proposed contract, in plain words. The job `diff` has the rights before and after.
+// Who may do what under a contract, and what a proposal would change, in plain words. The job `diff` has the rights before and after.
 import { clauses, list, shortList, t } from '../format.js';
 import { html } from '../ui.js';
 import { Badge, Card, Facts } from './basics.js';
 import { isolated, labelOf, Name, titleOf } from './values.js';
 
+const tiers = ['level1', 'level2', 'level3', 'service'];
 const nameOf = (owner) => owner.table ?? owner.action;
 const idOf = ({ right, field }) => `${right} ${field}`;
 const find = (owner, right) => owner?.rights.find((x) => idOf(x) === idOf(right))?.grantees;
 const isSame = (a, b) => String(a?.map((x) => JSON.stringify(x)).sort()) === String(b?.map((x) => JSON.stringify(x)).sort());
 
-function granteeText({ kind, name, role, parties: owners }, owner, parties) {
+/** Names at most `maxNames` parties, and counts the others. */
+function granteeText({ kind, name, role, parties: owners }, owner, parties, maxNames) {
   const members = kind === 'tier' ? parties.filter((x) => x.tier === name).map((x) => x.party) : [...new Set(Object.values(owners ?? {}))];
   const who = t(`grantee.${kind}`, { name: kind === 'party_in' ? isolated(labelOf(owner, name)) : name });
-  const named = members.length > 0 ? t('grantee.members', { who, names: shortList(members) }) : who;
+  const named = members.length > 0 ? t('grantee.members', { who, names: shortList(members, maxNames) }) : who;
   return role ? t(role === 'admin' ? 'grantee.admins' : 'grantee.role', { who: named, role }) : named;
 }
 
 /** A field without an entry is neither hidden nor encrypted. */
 const granteesText = (grantees, { right }, owner, parties) => (!grantees ? t(`grantee.unlimited.${right}`)
   : clauses(grantees.map((x) => granteeText(x, owner, parties))) || t('diff.no_one'));
+
+/** If all tiers have a right under the same role, one entry says so. */
+function withTiersJoined(grantees) {
+  const isEverywhere = ({ role }) => tiers.every((tier) => grantees.some((each) => each.kind === 'tier' && each.name === tier && each.role === role));
+  return grantees.map((grantee) => (grantee.kind === 'tier' && isEverywhere(grantee) ? { kind: 'anyone', role: grantee.role } : grantee));
+}
+
+/** For Facts: the rights on a table or an action. Those with the same grantees share a line. */
+export function rightsInForce(owner, parties, hasActions) {
+  const maxNames = 8;
+  function textsOf({ right, grantees }) {
+    if (grantees.length > 0) return [...new Set(withTiersJoined(grantees).map((grantee) => granteeText(grantee, owner, parties, maxNames)))];
+    return [t(hasActions && !['call', 'decrypt'].includes(right) ? 'contract.only_actions' : 'diff.no_one')];
+  }
+  const lines = (texts) => texts.map((text) => html`<p><${Name}>${text}<//></p>`);
+  return Array.from(Map.groupBy(owner.rights, (right) => JSON.stringify(textsOf(right))).values(), (rights) => [
+    lines(rights.map(({ right, field }) => t(`may.${right}`, { name: isolated(labelOf(owner, field)) }))), lines(textsOf(rights[0])),
+  ]);
+}
 
 /** Whether the grantee `wide` includes `narrow`, whatever parties and rows there are. */
 const includes = (wide, narrow) => (!wide.role || wide.role === narrow.role)

@@ -1,4 +1,4 @@
-// The source of a proposed contract, compared with the one that it replaces: in words, and line by line.
+// The source of a contract. That of a proposed one is compared with the one that it replaces: in words, and line by line.
 import { get, rowsOf } from '../api.js';
 import { t } from '../format.js';
 import { runJob } from '../jobs.js';
@@ -10,7 +10,7 @@ const contextLines = 3;
 const maxCells = 16_000_000; // beyond it, all old lines count as removed and all new ones as added
 
 /** A version of genesis is in mesh.sources only after it was replaced. */
-async function sourceOf(contract, digest) {
+export async function sourceOf(contract, digest) {
   if (!digest) return '';
   const found = (await rowsOf('mesh.sources', { digest }))[0] ?? await get(`/v1/contracts/${encodeURIComponent(contract)}`);
   if (found.digest !== digest) throw new Error(`no source ${digest}`);
@@ -73,16 +73,21 @@ export function Differences({ before, after, parties, children }) {
       <//>`}`;
 }
 
+const sourceLine = ({ sign, number, text }) => html`
+  <div class=${{ '+': 'good', '−': 'bad' }[sign]}><i>${number}</i><i>${sign} </i><span>${text}</span></div>`;
+
+export const WholeSource = ({ source }) => html`
+  <div class="source" tabindex="0" translate=${false}>${linesOf(source).map((text, i) => sourceLine({ sign: ' ', number: i + 1, text }))}</div>`;
+
 export function Source({ lines }) {
   const [whole, setWhole] = useState(false);
   const count = (sign) => lines.filter((x) => x.sign === sign).length;
   const isNear = lines.map((_, i) => lines.slice(Math.max(i - contextLines, 0), i + contextLines + 1).some((x) => x.sign !== ' '));
-  const line = (x) => html`<div class=${{ '+': 'good', '−': 'bad' }[x.sign]}><i>${x.number}</i><i>${x.sign} </i><span>${x.text}</span></div>`;
   return html`
     <${Card} title=${t('source', { added: count('+'), removed: count('−') })} actions=${isNear.includes(false) && html`
       <button class="quiet" onClick=${() => setWhole(!whole)}>${t(whole ? 'source.changes' : 'source.whole')}</button>`}>
       <div class="source" tabindex="0" translate=${false}>
-        ${lines.map((x, i) => (whole || isNear[i] ? line(x) : (i === 0 || isNear[i - 1]) && html`<div class="plain"><i>⋯</i></div>`))}
+        ${lines.map((x, i) => (whole || isNear[i] ? sourceLine(x) : (i === 0 || isNear[i - 1]) && html`<div class="plain"><i>⋯</i></div>`))}
       </div>
     <//>`;
 }

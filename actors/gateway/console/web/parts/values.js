@@ -1,7 +1,7 @@
 // Shows tables, fields and values as their contract declares them. An `owner` is a table or an
 // action, with its `fields` and `labels`. Other organisations write labels, so they stay text.
 import { get } from '../api.js';
-import { decimal, isUnreadable, locale, t, time, unreadableText } from '../format.js';
+import { decimal, hasText, isUnreadable, locale, t, time, unreadableText } from '../format.js';
 import { html } from '../ui.js';
 import { Facts, Table, Value, Withheld } from './basics.js';
 
@@ -50,9 +50,16 @@ function inLanguage(label = {}) {
   return tag && label[tag].replace(/\p{Bidi_Control}/gu, '').trim();
 }
 
-export const titleOf = (owner, name = owner.table ?? owner.action) => inLanguage(owner.label) || name;
-export const labelOf = (owner, name) => inLanguage(fieldOf(owner?.labels, name)) || name;
-export const choiceOf = (owner, name, choice) => inLanguage(fieldOf(owner?.labels, `${name}.${choice}`)) || choice;
+const builtinText = (...keys) => keys.map((key) => `builtin.${key}`).filter(hasText).map((key) => t(key))[0];
+/** `kind` is "field" or "choice". Built-in contracts declare no labels; texts/builtin.js has them. */
+const builtinLabel = (owner, kind, name) => hasText(`builtin.table.${owner?.table}`) && builtinText(`${kind}.${owner.table}.${name}`, `${kind}.${name}`);
+
+/** An action of a built-in contract needs the member `contract`. */
+export const titleOf = (owner, name = owner.table ?? owner.action) =>
+  inLanguage(owner.label) || builtinText(`table.${owner.table}`, `action.${owner.contract}.${owner.action}`) || name;
+export const labelOf = (owner, name) => inLanguage(fieldOf(owner?.labels, name)) || builtinLabel(owner, 'field', name) || name;
+export const choiceOf = (owner, name, choice) =>
+  inLanguage(fieldOf(owner?.labels, `${name}.${choice}`)) || builtinLabel(owner, 'choice', choice) || choice;
 
 const isOwnRefusal = (code) => code === 'refused_by_contract' || code === 'check_failed';
 /** What the contract calls a refusal by its own code. `owners` are its tables or actions. */

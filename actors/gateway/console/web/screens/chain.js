@@ -1,21 +1,25 @@
-// An operation with its receipt and changes, and a block.
+// An operation with its receipt and changes, and a block with its operations.
 import { get } from '../api.js';
-import { number, t, time } from '../format.js';
+import { hasText, number, t, time } from '../format.js';
 import { useLive, useLoad } from '../live.js';
-import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Problem } from '../parts/basics.js';
+import { Badge, BlockLink, Card, Empty, Facts, Loaded, Page, Pager, Problem, Table } from '../parts/basics.js';
 import { Change } from '../parts/changes.js';
 import { AccountName, PartyName } from '../parts/party.js';
 import { hasReturned, keyText, loadRefusalLabel, loadTables, Name, Returned, Structure, titleOf } from '../parts/values.js';
-import { to, toRecord } from '../routes.js';
+import { to, toOperation, toRecord } from '../routes.js';
 import { html, useState } from '../ui.js';
 
 const changesAtOnce = 100;
+const operationsAtOnce = 50;
+const blockPauseMs = 30000; // a block never changes
 const nodeLink = (name) => html`<a href=${to(['partner', name])}><${PartyName} name=${name} /></a>`;
+
+const Result = ({ ok, result }) => html`<${Badge} tone=${ok ? 'good' : 'bad'}>${t(ok ? `code.${result}` : 'refused')}<//>`;
 
 const Receipt = ({ receipt, block, author, call }) => html`
   <${Card} title=${t('receipt')}>
     <${Facts} of=${[
-      [t('result'), html`<${Badge} tone=${receipt.ok ? 'good' : 'bad'}>${t(receipt.ok ? `code.${receipt.result}` : 'refused')}<//>`],
+      [t('result'), html`<${Result} ...${receipt} />`],
       call && [t('action'), html`<code>${call}</code>`],
       [t('author'), html`<${AccountName} name=${author} />`],
       [t('time'), time(block.time_ms)],
@@ -57,16 +61,46 @@ export function Operation({ parts: [id], query: { author, height } }) {
     <//>`;
 }
 
-export function Block({ parts }) {
+/** `call` is "contract.action" or "transaction". */
+function titleOfCall(call, contracts) {
+  const [contract, action = contract] = call.split('.');
+  const declared = contracts.find((each) => each.contract === contract)?.actions.find((each) => each.action === action);
+  if (declared) return titleOf({ ...declared, contract }, call);
+  return hasText(`operation.call.${action}`) ? t(`operation.call.${action}`) : call;
+}
+
+function Operations({ block, page, tableOf, contracts }) {
+  const changes = (counts) => Object.entries(counts).map(([table, count]) => html`<div><${Name}>${titleOf(tableOf(table))}<//> × ${number(count)}</div>`);
+  const link = ({ id, author, call }) => html`
+    <a href=${toOperation(id, author, block.height)}>${call ? html`<${Name}>${titleOfCall(call, contracts)}<//>` : t('operation')}</a>
+    <small><code>${call ?? id}</code></small>`;
+  return html`
+    <${Card} title=${t('operations')}>
+      ${block.operations === 0 && html`<${Empty}>${t('block.operations.none')}<//>`}
+      ${page.operations.length > 0 && html`<${Table} rows=${page.operations} columns=${[
+        [t('block.position'), ({ position }) => number(position + 1), 'wide'],
+        [t('action'), link, 'wrapped'],
+        [t('author'), ({ author }) => html`<${AccountName} name=${author} />`, 'wrapped'],
+        [t('result'), (operation) => html`<${Result} ...${operation} />`],
+        [t('block.changes'), (operation) => changes(operation.changes), 'wrapped'],
+      ]} />`}
+      ${page.left_out > 0 && html`<footer class="muted">${t('block.operations.withheld', { n: page.left_out })}</footer>`}
+      <${Pager} name="from" next=${page.next} />
+    <//>`;
+}
+
+export function Block({ parts, query: { from } }) {
   const height = Number(parts[0]);
   const { mesh } = useLive();
-  const loaded = useLoad(() => get(`/v1/blocks/${height}`));
+  const loaded = useLoad(() => Promise.all([
+    get(`/v1/blocks/${height}`), get(`/v1/blocks/${height}/operations`, { from, limit: operationsAtOnce }), loadTables(), get('/v1/contracts'),
+  ]), undefined, blockPauseMs);
   const actions = html`
     ${height > 1 && html`<a class="button" href=${to(['block', height - 1])}>${t('block.previous')}</a>`}
     ${height < mesh?.height && html`<a class="button" href=${to(['block', height + 1])}>${t('block.next')}</a>`}`;
   return html`
     <${Page} title=${t('block.number', { height })} actions=${actions}>
-      <${Loaded} from=${loaded}>${(block) => html`
+      <${Loaded} from=${loaded}>${([block, page, tableOf, contracts]) => html`
         <${Card}>
           <${Facts} of=${[
             [t('time'), time(block.time_ms)],
@@ -77,7 +111,8 @@ export function Block({ parts }) {
             [t('block.execution'), html`<code>${block.execution}</code>`],
             ...block.evidence.map((x) => [t('state.contradicts'), nodeLink(x.node)]),
           ]} />
-        <//>`}
+        <//>
+        <${Operations} block=${block} page=${page} tableOf=${tableOf} contracts=${contracts} />`}
       <//>
     <//>`;
 }

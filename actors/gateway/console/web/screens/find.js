@@ -13,7 +13,7 @@ function Tables() {
   const cards = ([contracts, tables], builtin) => contracts.filter((x) => x.builtin === builtin).map((contract) => {
     const own = tables.filter((x) => x.readable && contract.tables.includes(x.table));
     return own.length > 0 && html`
-      <${Card} title=${contract.contract} actions=${html`<small>${t('version', contract)}</small>`}>
+      <${Card} title=${contract.contract} actions=${html`<a href=${to(['contract', contract.contract])}>${t('version', contract)}</a>`}>
         ${own.map((x) => html`
           <${Line} href=${to(['table', x.table])} end=${html`<small>${t('rows.count', { n: x.records })}</small>`}>
             <${Name}>${titleOf(x, x.table.split('.')[1])}<//>

@@ -19,12 +19,12 @@ const runsSteps = (progress) => Boolean(progress) && progress.phase !== 'done';
 // The chain closes an expired proposal only when an operation reads it.
 const hasExpired = (x) => ['verifying', 'voting'].includes(x.state) && now() > Number(x.until_ms);
 const isOpen = (x) => ['verifying', 'voting'].includes(x.state) && !hasExpired(x);
-const hasEnded = (x) => hasExpired(x) || (x.state in tones && !runsSteps(x.progress));
+export const hasEnded = (x) => hasExpired(x) || (x.state in tones && !runsSteps(x.progress));
 const titleOf = (x) => t(`proposal.kind.${x.kind}`, x);
 const State = ({ of }) => (hasExpired(of) ? html`<${Badge}>${t('proposal.expired')}<//>`
   : html`<${Badge} tone=${tones[of.state] ?? 'warn'}>${t(`proposal.state.${of.state}`)}<//>`);
 const ownVote = (votes) => votes.find((x) => x.node === live.session.home);
-const Vote = ({ of }) => (of ? html`<${Badge} tone=${of.approve ? 'good' : 'bad'}>${t(`proposal.vote.${of.approve}`)}<//>`
+export const Vote = ({ of }) => (of ? html`<${Badge} tone=${of.approve ? 'good' : 'bad'}>${t(`proposal.vote.${of.approve}`)}<//>`
   : html`<span class="muted">${t('proposal.vote.none')}</span>`);
 
 const rulesFor = (rules, contract) => rules.find((x) => x.contract === contract) ?? rules.find((x) => x.contract === '*')
@@ -57,12 +57,19 @@ function median(verdicts, field) {
   return all[all.length >> 1] ?? 0;
 }
 
-async function loadProposals() {
-  const [proposals, changes] = await Promise.all([rowsOf('mesh.proposals'), rowsOf('mesh.progress')]);
+/** Those in progress come first, then the newest. */
+export async function loadProposals(query) {
+  const [proposals, changes] = await Promise.all([rowsOf('mesh.proposals', query), rowsOf('mesh.progress')]);
   const progress = new Map(changes.map((x) => [x.proposal, x]));
   return proposals.map((x) => ({ ...x, progress: progress.get(x.id) }))
     .sort((a, b) => hasEnded(a) - hasEnded(b) || b.height - a.height || b.position - a.position);
 }
+
+export const proposalLine = (proposal) => html`
+  <${Line} href=${to(['proposal', proposal.id])} end=${html`<${State} of=${proposal} />`}
+    note=${runsSteps(proposal.progress) ? t(`phase.${proposal.progress.phase}`) : `${proposal.proposer} · ${time(proposal.time_ms)}`}>
+    ${titleOf(proposal)}
+  <//>`;
 
 export function Proposals() {
   const loaded = useLoad(() => Promise.all([loadMembershipProposals(), loadProposals()]), (lists) => lists.flat().slice(0, maxLines).map((x) => x.id));
@@ -72,11 +79,7 @@ export function Proposals() {
         ${onNodes.length > 0 && html`<${Card} title=${t('proposals.nodes')}>${onNodes.map(membershipLine)}<//>`}
         <${Card} title=${t('proposals.contracts')}>
           ${all.length === 0 && html`<${Empty} hint=${t('proposals.hint')}>${t('proposals.none')}<//>`}
-          ${all.slice(0, maxLines).map((x) => html`
-            <${Line} href=${to(['proposal', x.id])} end=${html`<${State} of=${x} />`}
-              note=${runsSteps(x.progress) ? t(`phase.${x.progress.phase}`) : `${x.proposer} · ${time(x.time_ms)}`}>
-              ${titleOf(x)}
-            <//>`)}
+          ${all.slice(0, maxLines).map(proposalLine)}
           ${all.length > maxLines && html`<footer class="muted">${t('only_first', { n: maxLines })}</footer>`}
         <//>`}
       <//>
@@ -156,6 +159,7 @@ function factsOf(x) {
     against.length > 0 && [t('votes.against'), t('votes.by', { n: against.length, names: list(against) })],
     (own || (isOpen(x) && isVoter(x.mesh, live.session.home))) && [t('vote.own', live.session), html`<${Vote} of=${own} />`],
     isOpen(x) && [t('deadline'), time(x.until_ms)],
+    x.contract !== '*' && [t('contract'), html`<a href=${to(['contract', x.contract])}>${x.contract}</a>`],
   ];
 }
 

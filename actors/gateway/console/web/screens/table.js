@@ -23,6 +23,7 @@ export const TablePage = ({ name, table, tab, conditions, actions, children }) =
       [to(['table', name]), t('rows'), tab === 'rows'],
       [to(['sums', name], conditions), t('sums'), tab === 'sums'],
       [to(['changes', name]), t('changes.latest'), tab === 'changes'],
+      [to(['contract', name.split('.')[0]]), t('contract.link'), false],
     ]} />
     ${table?.retire && html`<p class="muted">${t('table.retire', { name: isolated(labelOf(table, table.retire.by)), n: table.retire.after_days })}</p>`}
     ${children}
