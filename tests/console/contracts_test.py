@@ -77,6 +77,12 @@ def store_mixed_operations():
     return next((block for block in mesh.get(f"/v1/blocks?from={first}&limit=100")["blocks"] if block["operations"] > 120), None)
 
 
+def log_in(**account):
+    browser.driver.get("about:blank")
+    browser.command("Network.clearBrowserCookies", {})
+    browser.open(mesh.link(**account))
+
+
 def setUpModule():
     global mesh, browser, keys, upgraded, restored, freezing, full_block
     scratch = Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
@@ -100,7 +106,7 @@ def setUpModule():
 
     browser = Browser(scratch)
     unittest.addModuleCleanup(browser.driver.quit)
-    browser.open(mesh.link(**MALL))
+    log_in(**MALL)
 
 
 def lines_of(selector):
@@ -138,7 +144,7 @@ class Labels(Screen):
         browser.go("table/mesh.proposals")
         self.assertEqual(browser.texts("h1"), ["提案"])
         browser.find("th", "提案人")
-        browser.find("td", "表决中")
+        browser.find("td", "回退")
 
 
 class Contracts(Screen):
@@ -147,7 +153,7 @@ class Contracts(Screen):
         browser.find("nav a", "Contracts").click()
         browser.find(".line", "subscribers").click()
         browser.find(".declared")
-        self.assertEqual(lines_of(".declared .card:first-child :is(header, dl > div)")[:3], [
+        self.assertEqual(lines_of(".declared .card:nth-child(2) :is(header, dl > div)")[:3], [
             "Subscribers subscribers.subscribers You can read some records Show records",
             "May read everyone at the parties of tier level1 (hq) everyone at the party that “Company” stands for",
             "May add and change everyone at the party that “Company” stands for, but only with the role clerk"])
@@ -181,11 +187,21 @@ class Contracts(Screen):
 
     def test_table_contract_and_open_proposal_link_to_each_other(self):
         browser.go("table/purchases.orders")
-        browser.find("a", "Contract and rights").click()
+        browser.find(".tabs a", "Contract").click()
         browser.find(".line", "Freeze purchases").click()
         browser.find("dd", freezing)
         browser.find("dd a", "purchases").click()
         browser.find(".declared", "Purchase orders")
+
+    def test_an_account_whose_scope_is_one_contract_sees_its_rights_but_no_votes(self):
+        mesh.tally("account", "add", "buyer", "--scope", "read:purchases", "--save")
+        self.addCleanup(log_in, **MALL)
+        log_in(account="buyer")
+        browser.problems()  # the first page asks for more than this scope allows
+        browser.go("contract/purchases")
+        browser.find(".declared dd", "everyone in the mesh")
+        browser.go("contract/purchases/versions")
+        browser.find(".empty", "may not read proposals")
 
 
 class Blocks(Screen):
@@ -217,7 +233,7 @@ class Blocks(Screen):
         browser.go(f"block/{full_block['height']}")
         self.assertEqual(len(browser.texts("tbody tr")), 50)
         browser.find("tbody tr", "Purchase orders × 1")
-        browser.find("footer", "operations of other accounts are not listed")
+        browser.find("footer", "This page skips")
         self.check_screen()
         browser.find("a", "Next page").click()
         browser.find("a", "First page")

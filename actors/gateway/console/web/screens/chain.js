@@ -70,10 +70,11 @@ function titleOfCall(call, contracts) {
 }
 
 function Operations({ block, page, tableOf, contracts }) {
+  const isWhole = page.operations.length + page.left_out === block.operations;
   const changes = (counts) => Object.entries(counts).map(([table, count]) => html`<div><${Name}>${titleOf(tableOf(table))}<//> × ${number(count)}</div>`);
   const link = ({ id, author, call }) => html`
     <a href=${toOperation(id, author, block.height)}>${call ? html`<${Name}>${titleOfCall(call, contracts)}<//>` : t('operation')}</a>
-    <small><code>${call ?? id}</code></small>`;
+    <small class="wide"><code>${call ?? id}</code></small>`;
   return html`
     <${Card} title=${t('operations')}>
       ${block.operations === 0 && html`<${Empty}>${t('block.operations.none')}<//>`}
@@ -84,7 +85,8 @@ function Operations({ block, page, tableOf, contracts }) {
         [t('result'), (operation) => html`<${Result} ...${operation} />`],
         [t('block.changes'), (operation) => changes(operation.changes), 'wrapped'],
       ]} />`}
-      ${page.left_out > 0 && html`<footer class="muted">${t('block.operations.withheld', { n: page.left_out })}</footer>`}
+      ${page.left_out > 0 && html`
+        <footer class="muted">${t(isWhole ? 'block.operations.withheld' : 'block.operations.skipped', { n: page.left_out })}</footer>`}
       <${Pager} name="from" next=${page.next} />
     <//>`;
 }

@@ -4,13 +4,13 @@ const prefixed = (kind, labels) => Object.fromEntries(Object.entries(labels).map
 
 export default {
   ...prefixed('contract', {
-    'audit': ['Audit', '审计'],
-    'distribution': ['Distribution', '分发'],
-    'encryption': ['Encryption', '加密'],
-    'erasure': ['Erasure', '擦除'],
-    'mesh': ['Mesh administration', '网络管理'],
-    'reconciliation': ['Reconciliation', '核对'],
-    'settlement': ['Settlement', '结算'],
+    audit: ['Audit', '审计'],
+    distribution: ['Distribution', '分发'],
+    encryption: ['Encryption', '加密'],
+    erasure: ['Erasure', '擦除'],
+    mesh: ['Mesh administration', '网络管理'],
+    reconciliation: ['Reconciliation', '核对'],
+    settlement: ['Settlement', '结算'],
   }),
   ...prefixed('table', {
     'audit.activity': ['Read activity', '读取活动'],

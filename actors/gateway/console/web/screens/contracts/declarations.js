@@ -39,7 +39,7 @@ const TableCard = ({ table, rights }) => html`
   <${Card} title=${html`<${Title} owner=${table} name=${table.table} />`} actions=${html`
     <${Badge}>${t(`contract.reads.${table.all_rows ? 'all' : table.readable ? 'some' : 'none'}`)}<//>
     ${table.readable && html`<a href=${to(['table', table.table])}>${t('contract.open_table')}</a>`}`}>
-    ${rights.length > 0 && html`<${Facts} of=${rights} />`}
+    ${rights.length > 0 && html`<div class="grantees"><${Facts} of=${rights} /></div>`}
     <details>
       <summary>${t('contract.fields', { n: Object.keys(table.fields).length })}</summary>
       <${Table} rows=${Object.keys(table.fields)} columns=${[

@@ -33,7 +33,7 @@ export function Since({ height }) {
   const [block, setBlock] = useState();
   useLayoutEffect(() => void (height > 0 && get(`/v1/blocks/${height}`).then(setBlock, () => {})), []);
   if (height === 0) return t('contract.genesis');
-  return html`<a href=${to(['block', height])}>${t('block.number', { height })}</a>${block && ` · ${time(block.time_ms)}`}`;
+  return html`<p><a href=${to(['block', height])}>${t('block.number', { height })}</a>${block && ` · ${time(block.time_ms)}`}</p>`;
 }
 
 function Votes({ proposal }) {
@@ -43,7 +43,7 @@ function Votes({ proposal }) {
       <${Table} rows=${votes.toSorted((a, b) => a.time_ms - b.time_ms)} columns=${[
         [t('proposal.node'), ({ node }) => html`<${PartyName} name=${node} />`],
         [t('proposal.vote'), (vote) => html`<${Vote} of=${vote} />${vote.reason && html`<small><${Value} of=${vote.reason} /></small>`}`, 'wrapped'],
-        [t('author'), ({ account }) => html`<${AccountName} name=${account} />`, 'wrapped'],
+        [t('author'), ({ account }) => html`<${AccountName} name=${account} />`, 'wide'],
         [t('time'), (vote) => time(vote.time_ms), 'wrapped'],
       ]} />`}
     <//>`;
