@@ -159,7 +159,7 @@ class Contracts(Screen):
             "May add and change everyone at the party that “Company” stands for, but only with the role clerk"])
         self.assertRegex(lines_of(".declared .commands")[0], "^Change plan change_plan .* with the role clerk Asks for Company, Number, Products$")
         browser.find("summary", "6 fields").click()
-        browser.find("td", "Active, Suspended")
+        self.assertIn("Active, Suspended", lines_of("td"))
         self.check_screen()
 
     def test_tables_that_the_viewer_cannot_use_are_only_counted(self):
@@ -193,7 +193,7 @@ class Contracts(Screen):
         browser.find("dd a", "purchases").click()
         browser.find(".declared", "Purchase orders")
 
-    def test_an_account_whose_scope_is_one_contract_sees_its_rights_but_no_votes(self):
+    def test_an_ordinary_account_sees_rights_and_votes_within_its_scope(self):
         mesh.tally("account", "add", "buyer", "--scope", "read:purchases", "--save")
         self.addCleanup(log_in, **MALL)
         log_in(account="buyer")
@@ -201,7 +201,9 @@ class Contracts(Screen):
         browser.go("contract/purchases")
         browser.find(".declared dd", "everyone in the mesh")
         browser.go("contract/purchases/versions")
-        browser.find(".empty", "may not read proposals")
+        browser.find("td", "too early")
+        browser.go("contract/crm")
+        browser.find(".declared", "1 more table that")
 
 
 class Blocks(Screen):

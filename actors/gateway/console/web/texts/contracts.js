@@ -43,7 +43,6 @@ export default {
     '业务操作可以代其使用者查看、修改和擦除本合约的记录，即使使用者无权直接这样做。'],
   'contract.only_actions': ['no one, except through an action', '无人（通过业务操作的除外）'],
   'contract.no_rights': ['The rights cannot be shown.', '无法显示权限。'],
-  'contract.no_votes': ['Your account may not read proposals and votes.', '您的账号无权查看提案和表决。'],
   'contract.restored': ['Version {version}, restored', '第 {version} 版（回退）'],
   'contract.present': ['Present version', '现行版本'],
   'contract.replaced': ['Replaced', '已被替换'],

@@ -17,14 +17,11 @@ const pauseMs = 5000; // contracts rarely change
 const titleOfContract = ({ contract, builtin }) => (builtin ? `${t(`builtin.contract.${contract}`)} (${contract})` : contract);
 const State = ({ contract }) => html`<${Badge} tone=${contract.state === 'frozen' ? 'warn' : 'good'}>${t(`contract.${contract.state}`)}<//>`;
 const tablesOf = (contract, tables) => tables.filter(({ table }) => contract.tables.includes(table));
-/** The scopes of an account can leave out the contract `mesh`. */
-const mayReadVotes = (tables) => tables.some(({ table, readable }) => table === 'mesh.proposals' && readable);
 
 const InProgress = ({ proposals }) => proposals.length > 0 && html`<${Card} title=${t('contracts.proposed')}>${proposals.map(proposalLine)}<//>`;
 
 async function loadContracts() {
-  const [contracts, tables] = await Promise.all([get('/v1/contracts'), get('/v1/tables')]);
-  const proposals = mayReadVotes(tables) ? await loadProposals() : [];
+  const [contracts, tables, proposals] = await Promise.all([get('/v1/contracts'), get('/v1/tables'), loadProposals()]);
   return { contracts, tables, proposals: proposals.filter((proposal) => !hasEnded(proposal)) };
 }
 
@@ -46,19 +43,20 @@ export function Contracts() {
     <//>`;
 }
 
-/** Without `contract`, the name is only proposed, or unknown. Without `versions`, it is built in, or the account may not read them. */
+/** Without `contract`, the name is only proposed, or unknown. */
 async function loadContract(name) {
   const [contracts, tables, parties] = await Promise.all([get('/v1/contracts'), get('/v1/tables'), loadParties()]);
   const contract = contracts.find((each) => each.contract === name);
-  const hasVotes = mayReadVotes(tables) && !contract?.builtin && /^\w{1,64}$/.test(name);
-  const proposals = hasVotes ? await loadProposals({ contract: name }) : [];
-  return { contract, parties, proposals, tables: contract && tablesOf(contract, tables), versions: contract && hasVotes && await loadVersions(contract, proposals) };
+  // Read afterwards, so that they include the proposal of this version.
+  const proposals = await loadProposals({ contract: name });
+  if (!contract) return { proposals };
+  return { contract, parties, proposals, tables: tablesOf(contract, tables), versions: await loadVersions(contract, proposals) };
 }
 
 function Summary({ contract, versions }) {
   if (contract.builtin) return html`<p class="notice plain">${t('contract.builtin.about')}</p>`;
   // A version can come into force between our requests.
-  const present = versions && versions[0].digest === contract.digest && versions[0];
+  const present = versions[0].digest === contract.digest && versions[0];
   return html`
     <${Card}>
       <${Facts} of=${[

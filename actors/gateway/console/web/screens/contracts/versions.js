@@ -2,7 +2,7 @@
 import { get, rowsOf } from '../../api.js';
 import { t, time } from '../../format.js';
 import { useLoad } from '../../live.js';
-import { Badge, Card, Empty, Facts, Loaded, Pager, Table, Value } from '../../parts/basics.js';
+import { Badge, Card, Facts, Loaded, Pager, Table, Value } from '../../parts/basics.js';
 import { AccountName, PartyName } from '../../parts/party.js';
 import { to } from '../../routes.js';
 import { html, useLayoutEffect, useState } from '../../ui.js';
@@ -65,7 +65,6 @@ const Version = ({ contract, version, digest, height, proposal, isPresent }) => 
 
 /** `from` is the number of newer versions that the page skips. */
 export function Versions({ contract, versions, proposals, from }) {
-  if (!versions) return html`<${Card}><${Empty} icon="hidden">${t('contract.no_votes')}<//><//>`;
   const first = Math.max(Number.parseInt(from) || 0, 0);
   const end = first + pageVersions;
   const others = proposals.filter((proposal) => hasEnded(proposal) && !broughtVersion(proposal));
