@@ -81,7 +81,7 @@ function Operations({ block, page, tableOf, contracts }) {
       ${page.operations.length > 0 && html`<${Table} rows=${page.operations} columns=${[
         [t('block.position'), ({ position }) => number(position + 1), 'wide'],
         [t('action'), link, 'wrapped'],
-        [t('author'), ({ author }) => html`<${AccountName} name=${author} />`, 'wrapped'],
+        [t('author'), ({ author }) => html`<${Name}><${AccountName} name=${author} /><//>`, 'wrapped'],
         [t('result'), (operation) => html`<${Result} ...${operation} />`],
         [t('block.changes'), (operation) => changes(operation.changes), 'wrapped'],
       ]} />`}
