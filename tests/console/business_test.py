@@ -159,11 +159,11 @@ class Business(unittest.TestCase):
         wait_for(lambda: [height for height in browser.texts(".as-of a") if int(height) > int(shown)])
 
     def test_late_deliveries_are_open_or_confirmed_and_each_figure_opens_its_rows(self):
-        for column, state in ((1, "open"), (2, "handed")):
+        for column, state in ((1, "Not confirmed yet"), (2, "Confirmed")):
             self.open("business/late")
             self.assertEqual(figures("by recipient"), {"jiangsu": ["1", "1"]})
             open_figure("by recipient", "jiangsu", column)
-            self.assertIn(state, self.listed_rows(1).lower())
+            self.assertIn(state, self.listed_rows(1))
 
     def test_balances_are_exact_for_each_period_and_currency(self):
         self.open("business/balances")
