@@ -11,6 +11,8 @@ import { Business } from './screens/business/screen.js';
 import { Block, Operation } from './screens/chain.js';
 import { Compare } from './screens/compare/screen.js';
 import { Contract, Contracts } from './screens/contracts/screen.js';
+import { Copies } from './screens/copies.js';
+import { Copy } from './screens/copy.js';
 import { Deliveries } from './screens/deliveries.js';
 import { Discrepancies, Discrepancy } from './screens/discrepancies.js';
 import { Find } from './screens/find.js';
@@ -37,6 +39,8 @@ const Manage = () => html`<${isHosted() ? Accounts : Proposals} />`;
 const screens = new Map(Object.entries({
   overview: [Overview, 'overview'],
   compare: [Compare, 'compare'],
+  copies: [Copies, 'copies'],
+  copy: [Copy, 'copies'],
   mesh: [Mesh, 'mesh'],
   partner: [Partner, 'mesh'],
   admin: [Manage, 'admin'],

@@ -1,12 +1,19 @@
 // The copies of /v1/copies, in words. A `condition` is the state and cause of a copy, or of one of its contracts or tables.
 import { get } from '../api.js';
-import { duration, t } from '../format.js';
+import { duration, shortList, t } from '../format.js';
 import { now, useEvent, useLive, useLoad } from '../live.js';
 import { to } from '../routes.js';
+import { html } from '../ui.js';
+import { Badge, Detail } from './basics.js';
+import { Icon } from './icons.js';
+import { PartyName } from './party.js';
+import { isolated, loadTables, Name, titleOf } from './values.js';
 
 const pauseMs = 4000;
 const timeoutMs = 10000;
 const maxAgeMs = 60000;
+const titlesPauseMs = 30000;
+const maxNamed = 4;
 
 // Several parts of one screen need the copies, so they share a request.
 let request;
@@ -33,4 +40,55 @@ export function conditionText({ state, count, since_ms }, nowMs) {
   if (state === 'differing' && count) return t('copy.state.differing.count', { n: count });
   if (state === 'behind' && since_ms) return t('copy.state.behind.time', { time: duration(nowMs - since_ms) });
   return t(`copy.state.${state}`);
+}
+
+export const causeText = ({ cause }) => t(`copy.cause.${cause}`);
+export const nameOfCopy = ({ kind, name }) => t(`copy.kind.${kind}`, { name: isolated(name) });
+export const tablesOf = (copy) => copy.contracts.flatMap(({ tables }) => tables);
+export const comparedText = ({ compared_ms }, nowMs) => (compared_ms ? t('copy.compared', { time: duration(nowMs - compared_ms) }) : t('copy.not_compared'));
+export const Condition = ({ of, nowMs }) => html`<${Badge} tone=${toneOfCopy(of)}>${conditionText(of, nowMs)}<//>`;
+
+/** Returns a function from the name of a table to its label. The name serves until the labels are there, so that no trouble waits for them. */
+export function useTableTitles() {
+  const { data: tableOf } = useLoad(loadTables, undefined, titlesPauseMs);
+  return (name) => (tableOf ? titleOf(tableOf(name)) : name);
+}
+
+/** In place of the copies, while useCopies has no current ones. */
+export const NoCurrentCopies = ({ from: { isLoading, error } }) => html`
+  <section class="glance ${isLoading ? 'plain' : 'warn'}" aria-busy=${isLoading}>
+    <div class="summary">
+      <${Icon} name=${isLoading ? 'plain' : 'warn'} />
+      ${isLoading ? html`<p>${t('loading')}</p>` : html`
+        <div role="alert"><h2>${t('copies.unknown')}</h2><p>${t('copies.unknown.hint')}</p><${Detail} text=${error?.message} /></div>`}
+    </div>
+  </section>`;
+
+function TroubleLine({ href, party, what, note, condition, nowMs }) {
+  const { since_ms, state } = condition;
+  return html`
+    <a class="line trouble ${toneOfCopy(condition)}" href=${href}>
+      <${Icon} name=${toneOfCopy(condition)} />
+      <span class="grow"><b><${PartyName} name=${party} /></b> ${what}<small>${note}</small></span>
+      <span class="condition">
+        <${Condition} of=${condition} nowMs=${nowMs} />
+        ${since_ms && state !== 'behind' && html`<small>${t('copy.for', { time: duration(nowMs - since_ms) })}</small>`}
+      </span>
+    </a>`;
+}
+
+/** Who, what is wrong, which data, and since when. `titleOfTable` comes from useTableTitles. */
+export function CopyLine({ copy, nowMs, titleOfTable }) {
+  const titles = tablesOf(copy).filter(({ cause }) => cause === copy.cause).map(({ table }) => isolated(titleOfTable(table)));
+  const note = html`${nameOfCopy(copy)}${titles.length > 0 && html` · <${Name}>${shortList(titles, maxNamed)}<//>`}`;
+  return html`<${TroubleLine} href=${toCopy(copy)} party=${copy.party} what=${causeText(copy)} note=${note} condition=${copy} nowMs=${nowMs} />`;
+}
+
+/** For several copies whose only known trouble is that their node is silent. */
+export function SilentNodeLine({ copies, nowMs }) {
+  const [first] = copies;
+  const parties = [...new Set(copies.map(({ party }) => party))];
+  return html`
+    <${TroubleLine} href=${to(['partner', first.node])} party=${first.node} what=${t('copies.of_silent_node', { n: copies.length })}
+      note=${shortList(parties, maxNamed)} condition=${first} nowMs=${nowMs} />`;
 }

@@ -10,7 +10,7 @@ import { Icon } from './icons.js';
 import { AccountName } from './party.js';
 import { Preferences } from './preferences.js';
 
-const sections = ['overview', 'mesh', 'business', 'find', 'compare', 'deliveries', 'statements', 'discrepancies', 'contracts'];
+const sections = ['overview', 'copies', 'mesh', 'business', 'find', 'compare', 'deliveries', 'statements', 'discrepancies', 'contracts'];
 
 function Search({ text = '' }) {
   const input = useRef();

@@ -5,6 +5,7 @@ const circle = (x, y, r) => `M${x - r} ${y}a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r}
 const ring = circle(10, 10, 8);
 const paths = {
   overview: 'M3 3h14v4H3zM3 10h6v7H3zM12 10h5v7h-5z',
+  copies: 'M4 5a6 2.5 0 1 0 12 0a6 2.5 0 1 0-12 0v10a6 2.5 0 0 0 12 0V5M4 10a6 2.5 0 0 0 12 0',
   mesh: `${circle(10, 4, 2)}${circle(4, 15, 2)}${circle(16, 15, 2)}M9 6l-4 7M11 6l4 7M6 15h8`,
   find: `${circle(9, 9, 5.5)}M13 13l4 4`,
   deliveries: 'M3 11l2-7h10l2 7v5H3zM3 11h4l1 2h4l1-2h4',

@@ -4,6 +4,7 @@ import { duration, list, number, t, time } from '../format.js';
 import { live, now, useLive, useLoad } from '../live.js';
 import { MustSign, SetDisplayName } from '../parts/admin.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Unknown, withCode } from '../parts/basics.js';
+import { CopyLine, isInStep, NoCurrentCopies, useCopies, useTableTitles } from '../parts/copies.js';
 import { erasureFindings, findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
 import { Links, Load } from '../parts/network.js';
 import { DisplayName, presentIn } from '../parts/party.js';
@@ -82,12 +83,19 @@ export function Mesh() {
     <//>`;
 }
 
-function Findings({ node }) {
-  const findings = findingsOf(node, live.why);
-  return html`
+/** Of the party `name`: its `node` if it has one, its copies, and those of the parties that it hosts. */
+function Findings({ name, node }) {
+  const findings = node ? findingsOf(node, live.why) : [];
+  const copies = useCopies();
+  const titleOfTable = useTableTitles();
+  const troubled = copies.current?.copies.filter((copy) => !isInStep(copy) && [copy.party, copy.node].includes(name));
+  const isWell = findings.length === 0 && troubled?.length === 0;
+  return (node || !isWell) && html`
     <${Card} title=${t('partner.findings')}>
-      ${findings.length === 0 && html`<${Empty} icon=${live.stale ? 'plain' : 'good'}>${t(live.stale ? 'verdict.stale.hint' : 'partner.well')}<//>`}
+      ${isWell && html`<${Empty} icon="good">${t('partner.well')}<//>`}
       ${findings.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p><${Detail} text=${x.reason} /></div>`)}
+      ${troubled?.map((copy) => html`<${CopyLine} copy=${copy} nowMs=${copies.current.now_ms} titleOfTable=${titleOfTable} />`)}
+      ${!troubled && html`<div class="padded"><${NoCurrentCopies} from=${copies} /></div>`}
     <//>`;
 }
 
@@ -104,7 +112,7 @@ export function Partner({ parts: [name] }) {
     <${Page} title=${name} back=${['#/mesh', t('mesh')]} about=${displayName && html`<${DisplayName} text=${displayName} />`}
       actions=${isOwn && (node || party) && html`<${SetDisplayName} present=${displayName} />`}>
       ${isOwn && html`<${MustSign} />`}
-      ${node && html`<${Findings} node=${node} />`}
+      ${(node || party) && html`<${Findings} name=${name} node=${node} />`}
       ${(node || party) && html`
         <div class="halves">
           ${node && html`

@@ -9,6 +9,7 @@ import { isolated, loadTables, Name, titleOf } from '../parts/values.js';
 import { to, toStatement } from '../routes.js';
 import { html, useState } from '../ui.js';
 import { DropZone } from './compare/drop.js';
+import { Glance } from './copies.js';
 import { atLeast, loadInbox } from './deliveries.js';
 import { causeOf, DiscrepancyState, loadDiscrepancies, nextStep, waitsText } from './discrepancies.js';
 import { loadVotingTasks } from './proposals.js';
@@ -114,8 +115,9 @@ export function Overview() {
   return html`
     <${Page} title=${t('overview')} actions=${html`<${PrintButton} />`}>
       <${AsOf} />
+      <${Glance} />
+      <${Verdict} withAdvice belowCopies />
       <${DropZone} />
-      <${Verdict} withAdvice />
       <${Loaded} from=${loaded}>${(data) => html`
         <div class="halves">
           <${Summary} title=${t('tasks')} lines=${tasksIn(data).map(taskLine)} empty=${t('tasks.none')} complete=${data.complete}
