@@ -42,7 +42,7 @@ SCREENS = {
     "business": "coop", "business/balances": "635.50",
     "deliveries": "A-1", "statements": "625.00", "statement/2026-11/CNY/hq/platform": "7.50",
     "discrepancies": "shop.items", f"discrepancy/{ASKED}": "A-1", f"operation/{RECOUNTED}": "shop.recount",
-    "block/1": "1", "proposals": "admin@hq", "accounts": "clerk",
+    "copies": "tally sync", "block/1": "1", "proposals": "admin@hq", "accounts": "clerk",
     "table/shop.orders": "1,234.50", "record/shop.orders/20261105": "1,234.50",
     "proof/shop.items/A-1": RECOUNTED,
 }

@@ -17,9 +17,9 @@ RESERVE_PORTS = Path(__file__).resolve().parents[1] / "end_to_end/reserve_ports.
 DEADLINE_S = 60  # long, for loaded machines
 
 
-def wait_for(condition, describe=lambda: ""):
+def wait_for(condition, describe=lambda: "", deadline_s=DEADLINE_S):
     """Returns the first true result of `condition`."""
-    end = time.monotonic() + DEADLINE_S
+    end = time.monotonic() + deadline_s
     while not (result := condition()):
         assert time.monotonic() < end, f"timeout: {describe()}"
         time.sleep(0.02)
@@ -32,13 +32,13 @@ def totp(key, steps_ahead=0):
     return f"{int.from_bytes(mac[mac[-1] % 16:][:4]) % 2**31 % 10**6:06}"
 
 
-def run_tests(**numbers):
-    """Runs the tests of the main script, which gets the global `options`. `numbers`: further options, with their defaults."""
+def run_tests(**defaults):
+    """Runs the tests of the main script, which gets the global `options`. `defaults`: further options."""
     script = sys.modules["__main__"]
     parser = argparse.ArgumentParser(description=script.__doc__, epilog="Other options go to unittest, such as -k NAME.")
     parser.add_argument("programs", help="directory with tally and tallyd")
-    for name, default in numbers.items():
-        parser.add_argument(f"--{name}", type=int, default=default)
+    for name, default in defaults.items():
+        parser.add_argument(f"--{name}", type=type(default), default=default)
     script.options, rest = parser.parse_known_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
