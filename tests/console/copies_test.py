@@ -164,6 +164,7 @@ def inject_faults():
 
 def save_pictures(directory):
     directory.mkdir(parents=True, exist_ok=True)
+    browser.command("Emulation.setScrollbarsHidden", {"hidden": True})
     for name, screen in PICTURES.items():
         browser.go(screen)
         for language, theme, (width, height) in itertools.product(("en", "zh"), ("light", "dark"), ((1366, 768), (390, 844))):

@@ -45,7 +45,6 @@ export function conditionText({ state, count, since_ms }, nowMs) {
 export const causeText = ({ cause }) => t(`copy.cause.${cause}`);
 export const nameOfCopy = ({ kind, name }) => t(`copy.kind.${kind}`, { name: isolated(name) });
 export const tablesOf = (copy) => copy.contracts.flatMap(({ tables }) => tables);
-export const comparedText = ({ compared_ms }, nowMs) => (compared_ms ? t('copy.compared', { time: duration(nowMs - compared_ms) }) : t('copy.not_compared'));
 export const Condition = ({ of, nowMs }) => html`<${Badge} tone=${toneOfCopy(of)}>${conditionText(of, nowMs)}<//>`;
 
 /** Returns a function from the name of a table to its label. The name serves until the labels are there, so that no trouble waits for them. */

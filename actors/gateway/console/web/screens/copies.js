@@ -1,9 +1,9 @@
 // Whether everybody has the same data: the one figure, and the grid of parties and contracts behind it.
 import { duration, locale, t } from '../format.js';
 import { live } from '../live.js';
-import { Card, Empty, Page, PrintButton } from '../parts/basics.js';
+import { Card, Empty, Page } from '../parts/basics.js';
 import {
-  comparedText, conditionText, CopyLine, isInStep, nameOfCopy, NoCurrentCopies, SilentNodeLine, tablesOf, toCopy, toneOfCopy, useCopies, useTableTitles,
+  causeText, conditionText, CopyLine, isInStep, nameOfCopy, NoCurrentCopies, SilentNodeLine, tablesOf, toCopy, toneOfCopy, useCopies, useTableTitles,
 } from '../parts/copies.js';
 import { confirmsChanges } from '../parts/health.js';
 import { Icon } from '../parts/icons.js';
@@ -22,7 +22,7 @@ function Figure({ of: { total, in_step, not_compared, copies, now_ms }, children
   const isLive = live.mesh && confirmsChanges(live.mesh);
   const tone = needPerson ? 'bad' : in_step === total && isLive ? 'good' : 'warn';
   const notes = [
-    needPerson > 0 && t('copies.need_person', { n: needPerson }),
+    in_step < total && t(needPerson ? 'copies.need_person' : 'copies.troubled', { n: total - in_step, urgent: needPerson }),
     not_compared > 0 && t('copies.not_compared', { n: not_compared }),
     oldestMs < Infinity && t('copies.oldest', { time: duration(now_ms - oldestMs) }),
     !isLive && t('copies.outdated'),
@@ -77,8 +77,10 @@ function axisOf(cells, field) {
 
 const ContractName = ({ name }) => (name ? html`<${Name}>${name}<//>` : t('copies.no_contract'));
 
+const comparedText = ({ compared_ms }, nowMs) => (compared_ms ? t('copy.compared', { time: duration(nowMs - compared_ms) }) : t('copy.not_compared'));
+
 const Cell = ({ copy, condition, nowMs }) => html`
-  <a class="cell ${toneOfCopy(condition)}" href=${toCopy(copy)}>
+  <a class="cell ${toneOfCopy(condition)}" href=${toCopy(copy)} title=${causeText(condition)}>
     <${Icon} name=${toneOfCopy(condition)} />
     <span class="grow">${conditionText(condition, nowMs)}<small>${nameOfCopy(copy)} · ${comparedText(condition, nowMs)}</small></span>
   </a>`;
@@ -127,7 +129,7 @@ export function Copies() {
   // This screen is rendered after each poll of the mesh, but hundreds of rows change only with the response.
   const grid = useMemo(() => current && html`<${Grid} of=${current} filter=${filter} setFilter=${setFilter} />`, [current, filter, locale]);
   return html`
-    <${Page} title=${t('copies')} about=${t('copies.about')} actions=${html`<${PrintButton} />`}>
+    <${Page} title=${t('copies')} about=${t('copies.about')}>
       ${!current && html`<${NoCurrentCopies} from=${loaded} />`}
       ${current?.total === 0 && html`<${Card}><${Empty} icon="copies" hint=${t('copies.hint')}>${t('copies.none')}<//><//>`}
       ${current?.total > 0 && html`<${Figure} of=${current} />${grid}`}

@@ -3,37 +3,39 @@ import { duration, t, time } from '../format.js';
 import { isGuest, live } from '../live.js';
 import { Shell } from '../parts/admin.js';
 import { Card, Empty, Facts, Line, Page, Table, withCode } from '../parts/basics.js';
-import {
-  causeText, comparedText, Condition, isInStep, nameOfCopy, NoCurrentCopies, tablesOf, toneOfCopy, useCopies, useTableTitles,
-} from '../parts/copies.js';
+import { causeText, Condition, isInStep, nameOfCopy, NoCurrentCopies, tablesOf, toneOfCopy, useCopies, useTableTitles } from '../parts/copies.js';
 import { Icon } from '../parts/icons.js';
 import { AccountName, PartyName } from '../parts/party.js';
 import { Name } from '../parts/values.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 
-// The commands of `tally sync` that help with a cause. For all others, `status` says what to do.
+// The commands of `tally sync` that help with a cause. While a process runs, `status` explains all others.
 const commands = {
   rows_differ: ['verify sync.toml', 'verify sync.toml --repair-from chain   # or: local'],
   unverified: ['verify sync.toml'],
   comparison_failed: ['verify sync.toml'],
   comparison_old: ['verify sync.toml'],
-  silent: ['run sync.toml'],
-  stopped: ['run sync.toml'],
-  not_started: ['run sync.toml'],
 };
+const withoutProcess = ['silent', 'stopped', 'not_started'];
+
+function Commands({ kind, cause }) {
+  if (kind === 'comparison') return html`<small>${withCode(t('copy.commands.comparison'))}</small>`;
+  const hasEnded = withoutProcess.includes(cause);
+  return html`
+    <small>${withCode(t('copy.commands'))}</small>
+    ${(commands[cause] ?? [hasEnded ? 'run sync.toml' : 'status sync.toml']).map((command) => html`<${Shell} line="tally sync ${command}" />`)}
+    ${hasEnded && html`<small>${withCode(t('copy.commands.end'))}</small>`}`;
+}
 
 function Advice({ copy, cause, isNamed }) {
   const isOfNode = cause === 'node_silent';
-  const isOfSync = !isOfNode && copy.kind !== 'comparison';
   return html`
     <div class="change commands">
       ${isNamed && html`<h3>${causeText({ cause })}</h3>`}
       <b>${t(isOfNode ? 'copy.who.node' : 'copy.who.party', copy)}</b>
-      <p>${t(isOfNode || isOfSync ? `copy.advice.${cause}` : 'copy.advice.comparison')}</p>
-      ${isOfSync && live.session.admin && html`
-        <small>${withCode(t('copy.commands'))}</small>
-        ${(commands[cause] ?? ['status sync.toml']).map((command) => html`<${Shell} line="tally sync ${command}" />`)}`}
+      <p>${t(isOfNode || copy.kind !== 'comparison' ? `copy.advice.${cause}` : 'copy.advice.comparison')}</p>
+      ${!isOfNode && live.session.admin && html`<${Commands} kind=${copy.kind} cause=${cause} />`}
     </div>`;
 }
 
@@ -48,6 +50,7 @@ function ToDo({ copy }) {
     <//>`;
 }
 
+const lastCompared = ({ compared_ms }) => (compared_ms ? time(compared_ms) : t('copy.not_compared'));
 const directionOf = ({ sends, receives }) => (sends || receives ? t(`copy.direction.${sends && receives ? 'both' : sends ? 'sends' : 'receives'}`) : '–');
 
 function Details({ copy, nowMs }) {
@@ -62,7 +65,7 @@ function Details({ copy, nowMs }) {
     [t('state'), (table) => html`<${Condition} of=${table} nowMs=${nowMs} />`],
     [t('copy.cause'), (table) => (isInStep(table) ? '–' : causeText(table)), 'wrapped wide'],
     [t('copy.direction'), directionOf, 'wide'],
-    [t('copy.last_compared'), (table) => comparedText(table, nowMs), 'wrapped'],
+    [t('copy.last_compared'), lastCompared, 'wrapped'],
   ];
   return html`
     <section class="glance ${tone}">
@@ -79,7 +82,7 @@ function Details({ copy, nowMs }) {
           [t('copy.party'), html`<a href=${to(['partner', copy.party])}><${PartyName} name=${copy.party} /></a>`],
           [t('copy.node'), html`<a href=${to(['partner', copy.node])}><${PartyName} name=${copy.node} /></a>`],
           copy.account && [t('copy.account'), html`<${AccountName} name=${copy.account} />`],
-          [t('copy.last_compared'), copy.compared_ms ? time(copy.compared_ms) : t('copy.not_compared')],
+          [t('copy.last_compared'), lastCompared(copy)],
         ]} />
       <//>
     </div>
