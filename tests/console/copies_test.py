@@ -61,6 +61,12 @@ class Sync:
     def verify(self, *more):
         return subprocess.run([mesh.programs / "tally", "sync", "verify", self.file, *more], capture_output=True).returncode
 
+    def status(self):
+        """What its node says to the administrator of its party."""
+        node = node_of[self.party]
+        reports = mesh.get("/v1/syncs", node, "admin" if node == self.party else f"admin@{self.party}")
+        return next(report for report in reports if report["account"].endswith(f"@{self.party}"))
+
     def value(self, query):
         return self.database.execute(query).fetchone()[0]
 
@@ -74,7 +80,7 @@ def setUpModule():
     rows = list(csv.DictReader(parties.splitlines()))
     node_of = {row["name"]: row["host"] or row["name"] for row in rows}
     mesh = Mesh(options.programs, scratch / "mesh")
-    mesh.tally("init", mesh.directory, "--parties", scratch / "parties.csv",
+    mesh.tally("init", mesh.directory, "--parties", scratch / "parties.csv", "--operator-may-act",
                "--contract", ROOT / "contracts/library/orders.lua", "--contract", ROOT / "contracts/library/divisions.lua")
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", str(START_S))
@@ -212,8 +218,8 @@ class AllInStep(Screen):
     def test_idle_synchronisations_add_no_blocks(self):
         def wait_for_reports():
             began = time.monotonic()
-            for node in {node_of[party] for party in syncs}:
-                wait_for(lambda: all(sync["age_ms"] < 1000 * (time.monotonic() - began) - 1000 for sync in mesh.get("/v1/syncs", node)))
+            for sync in syncs.values():
+                wait_for(lambda: 1000 * (time.monotonic() - began) > sync.status()["age_ms"])
 
         wait_for_reports()
         height = mesh.get("/v1/status")["height"]
