@@ -259,10 +259,13 @@ class Screens(unittest.TestCase):
         texts = browser.run("""return Promise.all(arguments[0].map((x) => import(`/console/texts/${x}.js`)))
                                  .then((all) => Object.assign({}, ...all.map((x) => x.default)))""", [file.stem for file in WEB.glob("texts/*.js")])
         findings = listed("actors/machines/health/finding.cpp", "wordings(.*)Only the shell", r'\{"(\w+)"')
+        findings = [code for code in findings if not code.startswith(("sync_", "comparison_"))]  # shown from /v1/copies
+        causes = listed("contracts/builtin/copy_reports.hpp", "enum class cause(.*?)};", r"^  (\w+)")
         choices = lambda name, after: listed(f"contracts/builtin/{name}.lua", after + r" = one_of\{(.*?)\}", r'"(\w+)"')
         schemas = mesh.get("/v1/openapi.json")["components"]["schemas"]
         codes = {
             "finding": findings, "advice": findings,
+            "copy.cause": causes, "copy.advice": set(causes) - {"none"},
             "code": listed("messages/results/receipt.hpp", "enum class outcome(.*?)};", r"^  (\w+)")
             + listed("messages/base/result.hpp", "enum class errc(.*?)};", r"^  (\w+)"),
             "cause": listed("tools/tables/reconcile/causes.cpp", "cause_count(.*?)};", '"(.+?)"')

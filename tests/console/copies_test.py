@@ -162,7 +162,7 @@ def inject_faults():
     bypass_capture(syncs[BYPASSED])
     assert syncs[BYPASSED].verify() == 1
     assert compare_file("Jiangsu") == 1
-    expected = {KILLED: "no longer reports", CUT_NODE: "does not answer", CONFLICTING: "conflicts", BYPASSED: "differs", COMPARING: "differs"}
+    expected = {KILLED: "no longer reports", CUT_NODE: "does not report", CONFLICTING: "conflicts", BYPASSED: "differs", COMPARING: "differs"}
     wait_for(lambda: all(text in troubles().get(party, "") for party, text in expected.items()), troubles,
              began + NOTICED_WITHIN_S - time.monotonic())
     print(f"measured: the first page shows all faults after {time.monotonic() - began:.0f} s", flush=True)
@@ -255,7 +255,7 @@ class Faults(Screen):
 
     def test_the_copies_of_a_silent_node_are_one_line_that_leads_to_the_node(self):
         browser.go("overview")
-        self.assertIn(f"2 copies are unknown. platform-002 and {CUT_NODE}", troubles()[CUT_NODE])
+        self.assertIn(f"2 copies is unknown. platform-002 and {CUT_NODE}", troubles()[CUT_NODE])
         self.open_trouble(CUT_NODE)
         browser.find(".change", f"{CUT_NODE} is not connected")
         browser.find(".trouble", "platform-002").click()

@@ -44,7 +44,8 @@ export function conditionText({ state, count, since_ms }, nowMs) {
 
 export const causeText = ({ cause }) => t(`copy.cause.${cause}`);
 export const nameOfCopy = ({ kind, name }) => t(`copy.kind.${kind}`, { name: isolated(name) });
-export const tablesOf = (copy) => copy.contracts.flatMap(({ tables }) => tables);
+/** The conditions of its tables. A contract whose tables the node does not list stands for them, and has no `table`. */
+export const tablesOf = (copy) => copy.contracts.flatMap((contract) => (contract.tables.length ? contract.tables : [contract]));
 export const Condition = ({ of, nowMs }) => html`<${Badge} tone=${toneOfCopy(of)}>${conditionText(of, nowMs)}<//>`;
 
 /** Returns a function from the name of a table to its label. The name serves until the labels are there, so that no trouble waits for them. */
@@ -78,8 +79,8 @@ function TroubleLine({ href, party, what, note, condition, nowMs }) {
 
 /** Who, what is wrong, which data, and since when. `titleOfTable` comes from useTableTitles. */
 export function CopyLine({ copy, nowMs, titleOfTable }) {
-  const titles = tablesOf(copy).filter(({ cause }) => cause === copy.cause).map(({ table }) => isolated(titleOfTable(table)));
-  const note = html`${nameOfCopy(copy)}${titles.length > 0 && html` · <${Name}>${shortList(titles, maxNamed)}<//>`}`;
+  const titles = tablesOf(copy).filter(({ cause }) => cause === copy.cause).map(({ table, contract }) => isolated(contract ?? titleOfTable(table)));
+  const note = html`${nameOfCopy(copy)} · <${Name}>${shortList(titles, maxNamed)}<//>`;
   return html`<${TroubleLine} href=${toCopy(copy)} party=${copy.party} what=${causeText(copy)} note=${note} condition=${copy} nowMs=${nowMs} />`;
 }
 

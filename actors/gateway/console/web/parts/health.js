@@ -8,14 +8,15 @@ import { useCopies } from './copies.js';
 import { Icon } from './icons.js';
 
 const mostNamed = 3;
+const aboutCopy = /^(sync|comparison)_/; // the console shows these from /v1/copies, which all accounts may read
 const serious = ['disconnected', 'silent', 'halted', 'differs', 'contradicts', 'runs_twice'];
 
 export const toneOf = ({ state }) => (state === 'ok' ? 'good' : serious.includes(state) ? 'bad' : 'warn');
 export const sickFirst = (nodes) => ['bad', 'warn', 'good'].flatMap((tone) => nodes.filter((each) => toneOf(each) === tone));
 
-/** Lists {what, advice, reason} for a node of /v1/mesh. Without /v1/why, only its state is known. Copies have lines of their own. */
+/** Lists {what, advice, reason} for a node of /v1/mesh. Without /v1/why, only its state is known. */
 export function findingsOf(node, why) {
-  const found = why?.findings.filter((each) => each.code !== 'copy' && (each.parameters.peer ?? each.node) === node.node) ?? [];
+  const found = why?.findings.filter((each) => !aboutCopy.test(each.code) && (each.parameters.peer ?? each.node) === node.node) ?? [];
   if (found.length === 0 && node.state !== 'ok')
     found.push({ code: node.state, parameters: { blocks: node.lag, height: node.differs_at } });
   return found.map(({ code, parameters }) => {

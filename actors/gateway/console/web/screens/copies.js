@@ -64,9 +64,7 @@ export function Glance() {
   return html`<${Figure} of=${current}><${Troubles} of=${current} /><//>`;
 }
 
-/** One for each contract of a copy. A copy that has not named its tables yet must not be missing, so it gets a column without a contract. */
-const cellsOf = (copy) => (copy.contracts.length ? copy.contracts : [{ ...copy, contract: '' }])
-  .map((condition) => ({ copy, condition, party: copy.party, contract: condition.contract }));
+const cellsOf = (copy) => copy.contracts.map((condition) => ({ copy, condition, party: copy.party, contract: condition.contract }));
 
 /** Groups the cells into rows or columns: by their worst state, and then by name. */
 function axisOf(cells, field) {
@@ -74,8 +72,6 @@ function axisOf(cells, field) {
   return Array.from(Map.groupBy(cells, (cell) => cell[field]), ([name, group]) => ({ name, cells: group, rank: rank(group) }))
     .sort((a, b) => a.rank - b.rank || a.name.localeCompare(b.name, 'en', { numeric: true }));
 }
-
-const ContractName = ({ name }) => (name ? html`<${Name}>${name}<//>` : t('copies.no_contract'));
 
 const comparedText = ({ compared_ms }, nowMs) => (compared_ms ? t('copy.compared', { time: duration(nowMs - compared_ms) }) : t('copy.not_compared'));
 
@@ -92,7 +88,7 @@ const Row = ({ party, cells, contracts, nowMs }) => html`
     ${contracts.map(({ name }) => {
       const own = cells.filter(({ contract }) => contract === name);
       return own.length === 0 ? html`<td />` : html`
-        <td><span class="contract"><${ContractName} name=${name} /></span>${own.map((cell) => html`<${Cell} ...${cell} nowMs=${nowMs} />`)}</td>`;
+        <td><span class="contract"><${Name}>${name}<//></span>${own.map((cell) => html`<${Cell} ...${cell} nowMs=${nowMs} />`)}</td>`;
     })}
   </tr>`;
 
@@ -115,7 +111,7 @@ function Grid({ of: { copies, now_ms }, filter, setFilter }) {
       ${parties.length === 0 ? html`<${Empty}>${t('copies.no_match')}<//>` : html`
         <div class="scroll">
           <table>
-            <thead><tr><th scope="col">${t('copy.party')}</th>${contracts.map(({ name }) => html`<th scope="col"><${ContractName} name=${name} /></th>`)}</tr></thead>
+            <thead><tr><th scope="col">${t('copy.party')}</th>${contracts.map(({ name }) => html`<th scope="col"><${Name}>${name}<//></th>`)}</tr></thead>
             <tbody>${parties.map((row) => html`<${Row} key=${row.name} party=${row.name} cells=${row.cells} contracts=${contracts} nowMs=${now_ms} />`)}</tbody>
           </table>
         </div>`}

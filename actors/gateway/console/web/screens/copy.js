@@ -19,8 +19,9 @@ const commands = {
 };
 const withoutProcess = ['silent', 'stopped', 'not_started'];
 
-function Commands({ kind, cause }) {
-  if (kind === 'comparison') return html`<small>${withCode(t('copy.commands.comparison'))}</small>`;
+function Commands({ copy, cause }) {
+  // Only a recorded comparison needs a person, and has a name of its own.
+  if (copy.kind === 'comparison') return copy.needs_person && html`<small>${withCode(t('copy.commands.comparison'))}</small>`;
   const hasEnded = withoutProcess.includes(cause);
   return html`
     <small>${withCode(t('copy.commands'))}</small>
@@ -35,7 +36,7 @@ function Advice({ copy, cause, isNamed }) {
       ${isNamed && html`<h3>${causeText({ cause })}</h3>`}
       <b>${t(isOfNode ? 'copy.who.node' : 'copy.who.party', copy)}</b>
       <p>${t(isOfNode || copy.kind !== 'comparison' ? `copy.advice.${cause}` : 'copy.advice.comparison')}</p>
-      ${!isOfNode && live.session.admin && html`<${Commands} kind=${copy.kind} cause=${cause} />`}
+      ${!isOfNode && live.session.admin && html`<${Commands} copy=${copy} cause=${cause} />`}
     </div>`;
 }
 
@@ -61,7 +62,7 @@ function Details({ copy, nowMs }) {
     copy.count > 0 && copy.state !== 'differing' && t('copy.waiting', { n: copy.count }),
   ];
   const columns = [
-    [t('table'), ({ table }) => html`<a href=${to(['table', table])}><${Name}>${titleOfTable(table)}<//></a>`, 'wrapped'],
+    [t('table'), ({ table, contract }) => html`<${Name}>${contract ?? html`<a href=${to(['table', table])}>${titleOfTable(table)}</a>`}<//>`, 'wrapped'],
     [t('state'), (table) => html`<${Condition} of=${table} nowMs=${nowMs} />`],
     [t('copy.cause'), (table) => (isInStep(table) ? '–' : causeText(table)), 'wrapped wide'],
     [t('copy.direction'), directionOf, 'wide'],
@@ -81,12 +82,12 @@ function Details({ copy, nowMs }) {
           [t('state'), html`<${Condition} of=${copy} nowMs=${nowMs} />`],
           [t('copy.party'), html`<a href=${to(['partner', copy.party])}><${PartyName} name=${copy.party} /></a>`],
           [t('copy.node'), html`<a href=${to(['partner', copy.node])}><${PartyName} name=${copy.node} /></a>`],
-          copy.account && [t('copy.account'), html`<${AccountName} name=${copy.account} />`],
+          [t('copy.account'), html`<${AccountName} name=${copy.account} />`],
           [t('copy.last_compared'), lastCompared(copy)],
         ]} />
       <//>
     </div>
-    ${copy.contracts.length > 0 && html`<${Card} title=${t('tables')}><${Table} columns=${columns} rows=${tablesOf(copy)} /><//>`}`;
+    <${Card} title=${t('tables')}><${Table} columns=${columns} rows=${tablesOf(copy)} /><//>`;
 }
 
 export function Copy({ parts: [party, kind, name] }) {
