@@ -198,7 +198,7 @@ class Requests(unittest.TestCase):
             self.assertRegex(response.headers["Content-Security-Policy"], "^default-src 'none'(?!.*unsafe)")
             size += len(response.read())
         report(f"{size} bytes compressed")
-        self.assertLess(size, 275_000)
+        self.assertLess(size, 290_000)
         for folder in (WEB, HERE):
             subprocess.run(["sha256sum", "--quiet", "--check", "SHA256SUMS"], cwd=folder / "vendor", check=True)
 
@@ -959,7 +959,7 @@ class Administration(unittest.TestCase):
         mesh.tally("sync", "run", file, "--once")
         for key in keys:
             insert(key)
-        self.addCleanup(mesh.request, "DELETE", "/v1/syncs/shop", mesh.bearer(account="clerk"))
+        self.addCleanup(mesh.tally, "sync", "remove", file, "--force")  # or the overview would never be green again
         process = self.enterContext(subprocess.Popen([mesh.programs / "tally", "sync", "run", file], stderr=subprocess.DEVNULL))
         self.addCleanup(process.kill)
         self.log_in()

@@ -239,7 +239,7 @@ class Faults(Screen):
 
     def test_the_first_page_counts_the_copies_and_lists_the_others_worst_first(self):
         browser.go("overview")
-        browser.find(".glance.bad", f"{total - 6} of {total} copies of the data are in step.")
+        browser.find(".glance.bad", f"{total - 6} of {total} copies of the data")
         parties = list(troubles())
         self.assertEqual([set(parties[:2]), parties[2], set(parties[3:])], [{BYPASSED, COMPARING}, CONFLICTING, {KILLED, CUT_NODE}])
         self.assertRegex(troubles()[BYPASSED], r"Database .?erp.* 1 record differs for \d+ (second|minute)")

@@ -1,7 +1,7 @@
 // The copies of /v1/copies, in words. A `condition` is the state and cause of a copy, or of one of its contracts or tables.
 import { get } from '../api.js';
 import { duration, shortList, t } from '../format.js';
-import { now, useEvent, useLive, useLoad } from '../live.js';
+import { live, now, useEvent, useLive, useLoad } from '../live.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 import { Badge, Detail } from './basics.js';
@@ -87,8 +87,9 @@ export function CopyLine({ copy, nowMs, titleOfTable }) {
 /** For several copies whose only known trouble is that their node is silent. */
 export function SilentNodeLine({ copies, nowMs }) {
   const [first] = copies;
+  const link = live.mesh?.nodes.find(({ node, up }) => node === first.node && !up);
   const parties = [...new Set(copies.map(({ party }) => party))];
   return html`
     <${TroubleLine} href=${to(['partner', first.node])} party=${first.node} what=${t('copies.of_silent_node', { n: copies.length })}
-      note=${shortList(parties, maxNamed)} condition=${first} nowMs=${nowMs} />`;
+      note=${shortList(parties, maxNamed)} condition=${{ ...first, since_ms: link?.since_ms || undefined }} nowMs=${nowMs} />`;
 }
