@@ -5,10 +5,11 @@ import builtin from './texts/builtin.js';
 import business from './texts/business.js';
 import contracts from './texts/contracts.js';
 import copies from './texts/copies.js';
+import picture from './texts/picture.js';
 import screens from './texts/screens.js';
 import tables from './texts/tables.js';
 
-const texts = new Map(Object.entries({ ...admin, ...builtin, ...business, ...contracts, ...copies, ...screens, ...tables }));
+const texts = new Map(Object.entries({ ...admin, ...builtin, ...business, ...contracts, ...copies, ...picture, ...screens, ...tables }));
 const forOperators = /^(upgrade|membership|phase|proposals|parties)\./;
 const formats = new Map();
 export let locale;

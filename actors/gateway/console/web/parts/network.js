@@ -30,13 +30,30 @@ function Cell({ from, to, us }) {
   return html`<${Mark} kind=${us === null ? 'unknown' : us === down ? 'down' : 'up'} />`;
 }
 
-/** Names the links that one of their ends reports as down. A node without any link is named only once. */
+/**
+ * A link is down if one of its ends says so. `alone` names the nodes without any link, and `cut` has the pairs of names of the other
+ * links that are down. `up`, `unknown` and `total` count links.
+ */
+export function surveyLinks(nodes) {
+  const links = nodes.flatMap((from, i) => nodes.flatMap((to, j) => {
+    if (i >= j || (!from.voter && !to.voter)) return [];
+    const claims = [from.round_trip_us[j], to.round_trip_us[i]].filter((us) => us !== null);
+    return { ends: [from.node, to.node], claims };
+  }));
+  const broken = links.filter(({ claims }) => claims.includes(down));
+  const endsOf = (some) => new Set(some.flatMap(({ ends }) => ends));
+  const [affected, linked] = [endsOf(broken), endsOf(links.filter(({ claims }) => claims.some((us) => us !== down)))];
+  const unknown = links.filter(({ claims }) => claims.length === 0).length;
+  return {
+    alone: nodes.map(({ node }) => node).filter((name) => affected.has(name) && !linked.has(name)),
+    cut: broken.map(({ ends }) => ends).filter((ends) => ends.every((name) => linked.has(name))),
+    up: links.length - broken.length - unknown, unknown, total: links.length,
+  };
+}
+
 function Problems({ nodes }) {
-  const claims = (i, j) => [nodes[i].round_trip_us[j], nodes[j].round_trip_us[i]].filter((us) => us !== null);
-  const isCut = (i, j) => claims(i, j).includes(down);
-  const isAlone = nodes.map((_, i) => nodes.some((_, j) => isCut(i, j)) && nodes.every((_, j) => claims(i, j).every((us) => us === down)));
-  const alone = nodes.filter((_, i) => isAlone[i]).map((x) => x.node);
-  const cut = nodes.flatMap((a, i) => nodes.filter((_, j) => i < j && !isAlone[i] && !isAlone[j] && isCut(i, j)).map((b) => `${a.node} ↔ ${b.node}`));
+  const { alone, cut: pairs } = surveyLinks(nodes);
+  const cut = pairs.map((ends) => ends.join(' ↔ '));
   const line = (text, all) => all.length > 0 && html`
     <p>
       <${Badge} tone="bad">${t(text)}<//> <${Name}>${list(all.slice(0, maxNamedLinks))}<//>
@@ -64,13 +81,18 @@ const Matrix = ({ nodes }) => html`
     <small class="actions">${['down', 'unknown', 'up'].map((kind) => html`<span>${marks[kind][0]} ${t(`links.${kind}`)}</span>`)}</small>
   </footer>`;
 
-export function Links() {
+/** As useLoad. `current` has the nodes of the response, unless it is out of date. */
+export function useLinks() {
   const loaded = usePolled('/v1/mesh/links', 2000);
-  const isStale = useLive().stale || Boolean(loaded.error);
+  return { ...loaded, current: useLive().stale || loaded.error ? undefined : loaded.data?.nodes };
+}
+
+export function Links({ from: loaded }) {
+  const { data, current } = loaded;
   // The screen is rendered every second, and the matrix can have 16,000 cells.
-  const matrix = useMemo(() => loaded.data && html`
-    <${Matrix} nodes=${loaded.data.nodes.map((x) => (isStale ? { ...x, round_trip_us: x.round_trip_us.map(() => null) } : x))} />`,
-  [loaded.data, isStale, locale]);
+  const matrix = useMemo(() => data && html`
+    <${Matrix} nodes=${current ?? data.nodes.map((node) => ({ ...node, round_trip_us: node.round_trip_us.map(() => null) }))} />`,
+  [data, current, locale]);
   return html`<${Card} title=${t('links')}><${Loaded} from=${loaded}>${() => matrix}<//><//>`;
 }
 

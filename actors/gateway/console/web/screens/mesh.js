@@ -6,12 +6,13 @@ import { MustSign, SetDisplayName } from '../parts/admin.js';
 import { Badge, BlockLink, Card, Detail, Empty, Facts, Line, Loaded, Page, Unknown, withCode } from '../parts/basics.js';
 import { CopyLine, isInStep, NoCurrentCopies, useCopies, useTableTitles } from '../parts/copies.js';
 import { erasureFindings, findingsOf, keyFindings, sickFirst, toneOf, Verdict } from '../parts/health.js';
-import { Links, Load } from '../parts/network.js';
+import { Links, Load, useLinks } from '../parts/network.js';
 import { DisplayName, presentIn } from '../parts/party.js';
 import { Usage } from '../parts/usage.js';
 import { to } from '../routes.js';
 import { html } from '../ui.js';
 import { HostedParties, OpenLists, PartyFacts } from './parties.js';
+import { Picture } from './picture/picture.js';
 
 const mostLargeTiles = 8;
 const partiesPauseMs = 5000;
@@ -46,36 +47,33 @@ const Upgrade = ({ of: { mesh_version, upgrade } }) => html`
     </div>
   <//>`;
 
-function briefly(node, mesh) {
-  if (node.differs_at) return t('differs.at', node);
-  if (!node.up || live.stale) return linkOf(node, mesh);
-  return [t(node.node === mesh.node ? 'link.self' : 'link.connected'), ' · ', lagOf(node)];
-}
-
 const MeshFindings = ({ title, of }) => of.length > 0 && html`
   <${Card} title=${title}>${of.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`;
 
+// A large mesh has tiles only in place of the picture, which needs the parties. A node that bootstraps cannot list them.
 export function Mesh() {
   const { mesh, session, why } = useLive();
   const parties = useParties();
+  const links = useLinks();
   const dense = mesh?.nodes.length > mostLargeTiles;
   return html`
     <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span><a class="button" href="#/proposals">${t('proposals')}</a>`}>
       <${Verdict} withAdvice=${!dense} />
-      ${mesh && html`
-        <div class="tiles ${dense ? 'dense' : ''}">
+      ${mesh && parties.data && html`<${Picture} parties=${parties.data.parties} links=${links} />`}
+      ${mesh && (!dense || (parties.error && !parties.data)) && html`
+        <div class="tiles">
           ${sickFirst(mesh.nodes).map((node) => html`
             <a key=${node.node} class="card tile ${toneOf(node)}" href=${to(['partner', node.node])}>
               <div class="name"><b title=${node.node}>${node.node}</b><${State} of=${node} /></div>
               <${DisplayName} text=${node.display_name} />
-              ${dense ? html`<small>${briefly(node, mesh)}</small>` : html`<${Facts} of=${factsOf(node, mesh)} />`}
+              <${Facts} of=${factsOf(node, mesh)} />
             </a>`)}
         </div>`}
       ${mesh?.upgrade && html`<${Upgrade} of=${mesh} />`}
       <${MeshFindings} title=${t('keys')} of=${keyFindings(why)} />
       <${MeshFindings} title=${t('open_erasures')} of=${erasureFindings(why)} />
-      <${Loaded} from=${parties}>${(all) => html`<${OpenLists} ...${all} /><${HostedParties} parties=${presentIn(all)} />`}<//>
-      <${Links} />
+      <${Loaded} from=${parties}>${(all) => html`<${OpenLists} ...${all} />`}<//>
+      <${Links} from=${links} />
       <${Load} />
       <${Usage} />
       ${mesh?.height > 0 && html`

@@ -100,7 +100,6 @@ export default {
   'nodes': ['{n} nodes', '共 {n} 个'],
   'link': ['Link', '链路'],
   'link.self': ['This node', '本节点'],
-  'link.connected': ['Connected', '已连接'],
   'link.up': ['Up for {time}', '已连接 {time}'],
   'link.down': ['Down for {time}', '已中断 {time}'],
   'link.never': ['Not seen since start', '启动后尚未连上'],

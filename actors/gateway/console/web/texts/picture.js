@@ -1,0 +1,41 @@
+// The picture of the mesh: [English, Chinese].
+export default {
+  'picture': ['Nodes, parties and copies', '节点、参与方与数据副本'],
+  'picture.counts': ['{nodes} {nodes|node|nodes}, {hosted} hosted {hosted|party|parties}', '{nodes} 个节点，{hosted} 个托管参与方'],
+  'picture.names': ['Show all names', '显示全部名称'],
+  'picture.tier.level1': ['Level 1', '一级'],
+  'picture.tier.level2': ['Level 2', '二级'],
+  'picture.tier.level3': ['Level 3', '三级'],
+  'picture.tier.service': ['Service', '服务层'],
+  'picture.nodes': ['{n} {n|node|nodes}', '{n} 个节点'],
+  'picture.hosts': ['Hosts ({tier})', '托管（{tier}）'],
+  'picture.unknown': ['Unknown', '状态未知'],
+  'picture.more': ['and {n} more', '另有 {n} 个'],
+  'picture.cut': ['No link to {names}', '与 {names} 链路中断'],
+  'picture.cut.many': ['No link to {n} nodes', '与 {n} 个节点链路中断'],
+
+  // Legend
+  'picture.hosted': ['Hosted party', '托管的参与方'],
+  'picture.in_step': ['Copy in step', '副本同步正常'],
+  'picture.links.up': ['{n} of {total} {total|link|links} up', '{total} 条链路中 {n} 条正常'],
+  'picture.links.unknown': ['{n} unknown', '{n} 条未知'],
+  'picture.links.none': ['Links unknown', '链路状态未知'],
+
+  // Under a contract
+  'picture.contract': ['Show who writes and who receives', '查看谁写入、谁接收'],
+  'picture.contract.all': ['All contracts', '全部合约'],
+  'picture.contract.none': ['There is no such contract, or you may read none of its tables.', '该合约不存在，或您无权查看其中任何一张表。'],
+  'picture.write.all': ['May write or call actions', '可写入或执行业务操作'],
+  'picture.write.own': ['May write own records only', '仅可写入本方记录'],
+  'picture.read.all': ['May read', '可读取'],
+  'picture.read.own': ['May read own records only', '仅可读取本方记录'],
+  'picture.no_rights': ['No rights on the tables that you may read', '对您可查看的表没有权限'],
+  'picture.sends': ['Sends', '发送'],
+  'picture.receives': ['Receives', '接收'],
+  'picture.both': ['Sends and receives', '发送并接收'],
+  'picture.copies.sends': ['Copies that send', '发送数据的副本'],
+  'picture.copies.receives': ['Copies that receive', '接收数据的副本'],
+  'picture.failed.copies': ['The state of the copies is unknown.', '无法获知副本的状态。'],
+  'picture.failed.contracts': ['The contracts could not be listed.', '无法列出合约。'],
+  'picture.failed.rights': ['The rights under this contract are unknown.', '无法获知该合约的权限。'],
+};
