@@ -1015,6 +1015,14 @@ class LinksAndLoad(unittest.TestCase):
             cells = lambda: "".join("1" if x[0].isdigit() else x for x in browser.texts(".matrix tbody td"))
             wait_for(lambda: cells() == expected.replace(" ", ""), cells)
 
+        def ends_of_lines():
+            """The nodes of the picture that the broken links touch."""
+            return browser.run("""
+              const touches = (a, b) => a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
+              const ends = Array.from(document.querySelectorAll('.cuts circle'), (end) => end.getBoundingClientRect());
+              return Array.from(document.querySelectorAll('[data-node]'))
+                .filter((node) => ends.some((end) => touches(end, node.getBoundingClientRect()))).map((node) => node.dataset.node);""")
+
         browser.open(mesh.link(account="clerk"))
         browser.go("mesh")
         wait_for_matrix("–111 1–11 11–1 111–")
@@ -1022,6 +1030,10 @@ class LinksAndLoad(unittest.TestCase):
         try:
             wait_for_matrix("–111 1–✕1 1✕–1 111–")
             browser.find(".card p", "coop ↔ platform")
+            browser.find("[data-node=coop]", "No link to platform")
+            for width in (390, 1366):
+                browser.resize(width, 768)
+                wait_for(lambda: ends_of_lines() == ["coop", "platform"], ends_of_lines)
             self.assertEqual(browser.violations(), [])
             mesh.tally("shell", "hq", "-c", "fault cut service --for 5min")
             wait_for_matrix("–11✕ 1–✕1 1✕–1 ???–")
@@ -1029,6 +1041,7 @@ class LinksAndLoad(unittest.TestCase):
             mesh.tally("shell", "coop", "-c", "fault cut platform --for 1ms")
             mesh.tally("shell", "hq", "-c", "fault cut service --for 1ms")
         wait_for_matrix("–111 1–11 11–1 111–")
+        self.assertEqual(ends_of_lines(), [])
 
     def test_load_is_measured_without_a_browser_and_drawn(self):
         def busy_step():
@@ -1147,12 +1160,14 @@ class SessionsAndFailures(unittest.TestCase):
         browser.open(large.link())
         browser.go("mesh")
         browser.find(".verdict.bad", "too few nodes")
-        self.assertEqual(len(browser.texts(".tile")), 31)
+        self.assertEqual(len(browser.texts(".station")), 31)
         self.assertEqual(browser.violations(), [])
-        self.assertLessEqual(browser.run("return document.querySelector('.tiles').getBoundingClientRect().bottom"), 768)
+        self.assertLessEqual(browser.run("return document.querySelector('.picture').getBoundingClientRect().bottom"), 768)
         own_links = lambda: browser.texts(".matrix tbody tr:first-child td")
         wait_for(lambda: own_links() == ["–"] + 30 * ["✕"], own_links)  # unknown just after the start
         self.assertEqual(browser.texts(".matrix td").count("?"), 30 * 30)
+        self.assertEqual(browser.texts(".station.bad .state"), 30 * ["Not connected"])
+        self.assertEqual(browser.texts(".legend .links"), ["0 of 465 links up; 435 unknown"])
         browser.resize(375, 700)
         self.assertLessEqual(browser.run("return document.documentElement.scrollWidth"), 375)
         browser.resize(1366, 768)
@@ -1160,6 +1175,7 @@ class SessionsAndFailures(unittest.TestCase):
         browser.find(".verdict", "This node does not answer")
         browser.find(".stale", "Out of date since")
         wait_for(lambda: browser.texts(".matrix td").count("?") == 31 * 30)
+        self.assertEqual(browser.texts(".station .state") + browser.texts(".legend .links"), 31 * ["Unknown"] + ["Links unknown"])
 
 
 if __name__ == "__main__":

@@ -17,7 +17,7 @@ import subprocess
 import tempfile
 import time
 import unittest
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 from browser import Browser
@@ -151,6 +151,22 @@ def troubles():
     return {line.split()[0]: " ".join(line.split()) for line in browser.texts(".glance .line")}
 
 
+def in_picture(screen):
+    """What the picture of the mesh says about the party or copy that leads to this screen."""
+    return browser.find(f".node [href='#/{screen}']").accessible_name
+
+
+@contextmanager
+def copies_blocked():
+    browser.command("Network.enable", {})
+    browser.command("Network.setBlockedURLs", {"urls": ["*/v1/copies"]})
+    try:
+        yield
+    finally:
+        browser.command("Network.setBlockedURLs", {"urls": []})
+        browser.problems()
+
+
 @functools.cache
 def inject_faults():
     """Returns when the first page, which is not loaded again meanwhile, shows them all."""
@@ -205,15 +221,32 @@ class AllInStep(Screen):
     def test_nothing_is_green_while_the_copies_cannot_be_loaded(self):
         browser.go("overview")
         self.assert_all_green()
-        browser.command("Network.enable", {})
-        browser.command("Network.setBlockedURLs", {"urls": ["*/v1/copies"]})
-        try:
+        with copies_blocked():
             browser.find(".glance", "The state of the copies is unknown.")
             wait_for(lambda: not browser.texts(".verdict.good, .glance.good"))
-        finally:
-            browser.command("Network.setBlockedURLs", {"urls": []})
         self.assert_all_green()
-        browser.problems()
+
+    def test_the_picture_shows_who_writes_and_who_receives_under_a_contract(self):
+        browser.go("mesh")
+        self.assertEqual(len(browser.texts(".node .copy.good")), total)
+        browser.find("[name=contract] [value=orders]").click()
+        browser.driver.refresh()
+        browser.find(".roles", "May write or call actions")
+        self.assertRegex(in_picture("partner/hq"), "; May write or call actions; May read$")
+        self.assertRegex(in_picture(f"partner/{KILLED}"), "; May write own records only; May read own records only$")
+        self.assertRegex(in_picture(f"copy/{KILLED}/database/erp"), "; In step; Receives$")
+        self.assertEqual(browser.texts(f".node [href^='#/copy/{CONFLICTING}/']"), [])  # it has only divisions
+        self.assertEqual(browser.violations(), [])
+        browser.find("[name=contract] [value=divisions]").click()
+        self.assertRegex(in_picture(f"copy/{CONFLICTING}/database/erp"), "; Sends and receives$")
+
+    def test_the_picture_has_no_green_copy_while_the_copies_cannot_be_loaded(self):
+        browser.go("mesh")
+        browser.find(".node .copy.good")
+        with copies_blocked():
+            browser.find(".picture .notice", "The state of the copies is unknown.")
+            self.assertEqual(browser.texts(".node .copy.good"), [])
+            self.assertRegex(in_picture("copy/hq/database/erp"), "; Unknown$")
 
     def test_idle_synchronisations_add_no_blocks(self):
         def wait_for_reports():
@@ -275,6 +308,21 @@ class Faults(Screen):
         self.assertEqual([cell.splitlines()[0] for cell in browser.texts(".cell")], ["Unknown", "Unknown"])
         browser.find(".cell").click()
         browser.find(".glance h2", "no longer reports")
+
+    def test_the_picture_names_the_copies_in_trouble_at_their_nodes(self):
+        browser.go("mesh")
+        browser.find(f"[data-node={CUT_NODE}] .state", "Not connected")
+        self.assertEqual(len(browser.texts(".node .copy:not(.good)")), 6)
+        self.assertRegex(browser.find(f"[data-node={node_of[BYPASSED]}]").text, rf"{BYPASSED}\s(erp\s)?1 record differs")
+        self.assertRegex(browser.find(f"[data-node={node_of[KILLED]}]").text, rf"{KILLED}\s(erp\s)?Silent")
+        browser.find(f".node [href^='#/copy/{KILLED}/']").click()
+        browser.find(".glance h2", "no longer reports")
+
+    def test_the_picture_has_nothing_of_a_contract_that_the_account_may_not_read(self):
+        self.use_account("service", "clerk")
+        browser.go("mesh?contract=orders")
+        browser.find(".picture", "you may read none of its tables")
+        self.assertEqual((browser.texts("[name=contract] option"), browser.texts(".roles")), (["All contracts", "divisions"], []))
 
     def test_the_page_of_a_working_node_names_its_copies_in_trouble(self):
         self.use_account("hq", "admin")

@@ -8,11 +8,13 @@ export default {
   'picture.tier.level3': ['Level 3', '三级'],
   'picture.tier.service': ['Service', '服务层'],
   'picture.nodes': ['{n} {n|node|nodes}', '{n} 个节点'],
-  'picture.hosts': ['Hosts ({tier})', '托管（{tier}）'],
+  'picture.hosts': ['{tier}, hosted', '托管的{tier}参与方'],
   'picture.unknown': ['Unknown', '状态未知'],
+  'picture.silent': ['Silent', '不再上报'],
+  'picture.stopped': ['Stopped', '已停止'],
   'picture.more': ['and {n} more', '另有 {n} 个'],
-  'picture.cut': ['No link to {names}', '与 {names} 链路中断'],
-  'picture.cut.many': ['No link to {n} nodes', '与 {n} 个节点链路中断'],
+  'picture.cut': ['No link to {names}', '与 {names} 断开'],
+  'picture.cut.many': ['No link to {n} nodes', '与 {n} 个节点断开'],
 
   // Legend
   'picture.hosted': ['Hosted party', '托管的参与方'],

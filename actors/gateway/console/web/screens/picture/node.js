@@ -16,7 +16,9 @@ const maxNamedPeers = 2;
 const toParty = ({ party }) => to(['partner', party]);
 const toneIn = (view, copy) => (view.areCopiesCurrent ? toneOfCopy(copy) : 'plain');
 const directionOf = ({ sends, receives }) => (sends || receives) && t(`picture.${sends && receives ? 'both' : sends ? 'sends' : 'receives'}`);
-const factsOf = (copy, view) => [conditionText(copy, view.nowMs), view.isDirected && directionOf(copy)].filter(Boolean);
+// "Unknown" alone would not tell a process that has ended from one that we cannot hear.
+const stateText = (copy, view) => (['silent', 'stopped'].includes(copy.cause) ? t(`picture.${copy.cause}`) : conditionText(copy, view.nowMs));
+const factsOf = (copy, view) => [stateText(copy, view), view.isDirected && directionOf(copy)].filter(Boolean);
 
 function describe({ party, display_name, role, state }) {
   const rights = Object.entries(role ?? {}).filter(([, extent]) => extent !== 'none').map(([right, extent]) => t(`picture.${right}.${extent}`));
@@ -33,7 +35,7 @@ function Copy({ of: copy, view }) {
   return html`
     <a class="copy ${toneIn(view, copy)}" href=${toCopy(copy)} title=${description} aria-label=${description}>
       <${CopyMark} of=${copy} isDirected=${view.isDirected} />
-      ${view.isDetailed && html`<span><bdi translate=${false}>${copy.name}</bdi> <small>${facts.join(' · ')}</small></span>`}
+      ${view.isDetailed && html`<bdi translate=${false}>${copy.name}</bdi><small>${facts.map((fact) => html`<span>${fact}</span>`)}</small>`}
     </a>`;
 }
 
@@ -61,8 +63,7 @@ function CopyNotes({ parties, view }) {
   return html`
     ${copies.slice(0, maxNotes).map((copy) => html`
       <a key=${toCopy(copy)} class="note ${toneOfCopy(copy)}" href=${toCopy(copy)}>
-        <${CopyMark} of=${copy} />
-        <span><b translate=${false}>${copy.party === parties[0].party ? copy.name : copy.party}</b> ${conditionText(copy, view.nowMs)}</span>
+        <span><b translate=${false}>${copy.party === parties[0].party ? copy.name : copy.party}</b> ${stateText(copy, view)}</span>
       </a>`)}
     ${copies.length > maxNotes && html`<a class="note plain" href="#/copies">${t('picture.more', { n: copies.length - maxNotes })}</a>`}`;
 }
@@ -73,7 +74,7 @@ export function Node({ of: party, hosted, namesHosted, view }) {
   const lostPeers = view.cuts.filter((pair) => pair.includes(party.party)).map((pair) => pair.find((name) => name !== party.party));
   return html`
     <li class="station ${tone}">
-      <div class="node ${party.party === live.mesh.node ? 'self' : ''}" data-node=${party.party}>
+      <div class="node" data-node=${party.party}>
         <div class="owner">
           <${PartyLink} of=${party} hasMark=${party.role} hasName view=${view} />
           <${Copies} of=${party} view=${view} />
@@ -86,10 +87,10 @@ export function Node({ of: party, hosted, namesHosted, view }) {
                 <${PartyLink} of=${member} hasMark hasName=${namesHosted} view=${view} /><${Copies} of=${member} view=${view} />
               </div>`)}
           </div>`)}
-        ${(view.isDetailed || tone !== 'good' || !health.voter) && html`<p class="note state"><${Icon} name=${tone} /><span>${state}</span></p>`}
+        ${(tone !== 'good' || !health.voter) && html`<p class="note state"><${Icon} name=${tone} /><span>${state}</span></p>`}
         ${lostPeers.length > 0 && html`
           <p class="note bad">
-            <${CutMark} />
+            ${view.isDetailed && html`<${CutMark} />`}
             <span>${lostPeers.length > maxNamedPeers ? t('picture.cut.many', { n: lostPeers.length }) : t('picture.cut', { names: list(lostPeers) })}</span>
           </p>`}
         ${!view.isDetailed && view.areCopiesCurrent && html`<${CopyNotes} parties=${[party, ...hosted]} view=${view} />`}

@@ -36,7 +36,7 @@ function useQuery() {
 function shownCopies({ data, current }, contract) {
   return (data?.copies ?? []).flatMap((copy, rank) => {
     const condition = contract ? copy.contracts.find((part) => part.contract === contract.contract) : copy;
-    return condition ? { ...condition, party: copy.party, kind: copy.kind, name: copy.name, rank, ...(!current && { state: 'unknown' }) } : [];
+    return condition ? { ...condition, party: copy.party, kind: copy.kind, name: copy.name, rank, ...(!current && { state: 'unknown', cause: 'none' }) } : [];
   });
 }
 
@@ -91,7 +91,7 @@ function Tier({ name, nodes, hostedBy, view }) {
 
 /** `parties` is the list of /v1/parties, and `links` the result of useLinks. */
 export function Picture({ parties: listed, links }) {
-  useLive();
+  const { stale } = useLive();
   const [query, setQuery] = useQuery();
   const loadedCopies = useCopies();
   const contracts = useContracts();
@@ -134,10 +134,10 @@ export function Picture({ parties: listed, links }) {
     <div class="picture" aria-busy=${isBusy}>
       <${Card} title=${t('picture')} actions=${controls}>
         ${[[loadedCopies, 'copies'], [contracts, 'contracts'], [rightsJob, 'rights']].map(([{ error, retry }, name]) =>
-          error && error.code !== 'offline' && html`<${Problem} error=${error} retry=${retry}>${t(`picture.failed.${name}`)}<//>`)}
+          error && !stale && html`<${Problem} error=${error} retry=${retry}>${t(`picture.failed.${name}`)}<//>`)}
         ${query.contract && contracts.data && !contract && html`<p class="padded muted">${t('picture.contract.none')}</p>`}
         ${contract && html`<${Roles} parties=${present} copies=${loadedCopies.current && copies} />`}
-        <div class="tiers ${view.isDetailed ? 'detailed' : 'compact'} ${nodes.length <= maxNodesInOneRow ? 'one-row' : ''}">
+        <div class="tiers ${view.isDetailed ? 'detailed' : 'compact'} ${nodes.length <= maxNodesInOneRow ? 'one-row' : ''} ${roles ? 'with-roles' : ''}">
           ${tiers.filter((tier) => nodesOf.has(tier)).map((tier) => html`
             <${Tier} key=${tier} name=${tier} nodes=${nodesOf.get(tier)} hostedBy=${hostedBy} view=${view} />`)}
           <${Cuts} of=${view.cuts} />
