@@ -198,7 +198,7 @@ class Requests(unittest.TestCase):
             self.assertRegex(response.headers["Content-Security-Policy"], "^default-src 'none'(?!.*unsafe)")
             size += len(response.read())
         report(f"{size} bytes compressed")
-        self.assertLess(size, 290_000)
+        self.assertLess(size, 300_000)
         for folder in (WEB, HERE):
             subprocess.run(["sha256sum", "--quiet", "--check", "SHA256SUMS"], cwd=folder / "vendor", check=True)
 

@@ -233,12 +233,20 @@ class AllInStep(Screen):
         browser.driver.refresh()
         browser.find(".roles", "May write or call actions")
         self.assertRegex(in_picture("partner/hq"), "; May write or call actions; May read$")
-        self.assertRegex(in_picture(f"partner/{KILLED}"), "; May write own records only; May read own records only$")
+        self.assertRegex(in_picture(f"partner/{KILLED}"), "; May write or call actions for own records; May read own records only$")
         self.assertRegex(in_picture(f"copy/{KILLED}/database/erp"), "; In step; Receives$")
         self.assertEqual(browser.texts(f".node [href^='#/copy/{CONFLICTING}/']"), [])  # it has only divisions
         self.assertEqual(browser.violations(), [])
         browser.find("[name=contract] [value=divisions]").click()
         self.assertRegex(in_picture(f"copy/{CONFLICTING}/database/erp"), "; Sends and receives$")
+
+    def test_the_picture_has_nothing_of_a_contract_that_the_account_may_not_read(self):
+        mesh.tally("account", "add", "geographer", "--scope", "read:divisions", "--save")
+        self.use_account("hq", "geographer")
+        browser.problems()  # the first page asks for tables beyond this scope
+        browser.go("mesh?contract=orders")
+        browser.find(".picture", "you may read none of its tables")
+        self.assertEqual((browser.texts("[name=contract] option"), browser.texts(".roles")), (["All contracts", "divisions"], []))
 
     def test_the_picture_has_no_green_copy_while_the_copies_cannot_be_loaded(self):
         browser.go("mesh")
@@ -314,15 +322,9 @@ class Faults(Screen):
         browser.find(f"[data-node={CUT_NODE}] .state", "Not connected")
         self.assertEqual(len(browser.texts(".node .copy:not(.good)")), 6)
         self.assertRegex(browser.find(f"[data-node={node_of[BYPASSED]}]").text, rf"{BYPASSED}\s(erp\s)?1 record differs")
-        self.assertRegex(browser.find(f"[data-node={node_of[KILLED]}]").text, rf"{KILLED}\s(erp\s)?Silent")
+        self.assertRegex(browser.find(f"[data-node={node_of[KILLED]}]").text, rf"{KILLED}\s(erp\s)?No reports")
         browser.find(f".node [href^='#/copy/{KILLED}/']").click()
         browser.find(".glance h2", "no longer reports")
-
-    def test_the_picture_has_nothing_of_a_contract_that_the_account_may_not_read(self):
-        self.use_account("service", "clerk")
-        browser.go("mesh?contract=orders")
-        browser.find(".picture", "you may read none of its tables")
-        self.assertEqual((browser.texts("[name=contract] option"), browser.texts(".roles")), (["All contracts", "divisions"], []))
 
     def test_the_page_of_a_working_node_names_its_copies_in_trouble(self):
         self.use_account("hq", "admin")

@@ -4,13 +4,14 @@ import { html, useLayoutEffect, useRef, useState } from '../../ui.js';
 /** More lines would hide the nodes, each of which also says which links it has lost. */
 const maxLines = 12;
 const bendPx = 34;
+const clearancePx = 4; // from the last line of text in a node
 
 /** The four points of a curve from the lower edge of the upper box to the top of the other. In one row, it is an arc above both. */
 function curveBetween(boxes, origin) {
   const [upper, lower] = boxes.toSorted((a, b) => a.top - b.top || a.left - b.left);
   const isOneRow = lower.top < upper.bottom;
   const shift = upper.left < lower.left ? 0.25 : -0.25;
-  const from = [upper.left + (0.5 + shift) * upper.width - origin.left, (isOneRow ? upper.top : upper.bottom) - origin.top];
+  const from = [upper.left + (0.5 + shift) * upper.width - origin.left, (isOneRow ? upper.top : upper.bottom + clearancePx) - origin.top];
   const to = [lower.left + (0.5 - shift) * lower.width - origin.left, lower.top - origin.top];
   return [from, [from[0], from[1] + (isOneRow ? -bendPx : bendPx)], [to[0], to[1] - bendPx], to];
 }

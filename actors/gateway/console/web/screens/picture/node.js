@@ -62,8 +62,8 @@ function CopyNotes({ parties, view }) {
   copies.sort((a, b) => a.rank - b.rank);
   return html`
     ${copies.slice(0, maxNotes).map((copy) => html`
-      <a key=${toCopy(copy)} class="note ${toneOfCopy(copy)}" href=${toCopy(copy)}>
-        <span><b translate=${false}>${copy.party === parties[0].party ? copy.name : copy.party}</b> ${stateText(copy, view)}</span>
+      <a key=${toCopy(copy)} class="note ${toneOfCopy(copy)} ${copy.party === parties[0].party ? 'own' : ''}" href=${toCopy(copy)}>
+        <span><b translate=${false}>${copy.party === parties[0].party ? copy.name : copy.party}</b> <span>${stateText(copy, view)}</span></span>
       </a>`)}
     ${copies.length > maxNotes && html`<a class="note plain" href="#/copies">${t('picture.more', { n: copies.length - maxNotes })}</a>`}`;
 }

@@ -54,12 +54,14 @@ function Roles({ parties, copies }) {
     const holders = parties.filter(({ role }) => role?.[right] === extent);
     return holders.length > 0 && html`
       <li><${PartyMark} role=${{ write: 'none', read: 'none', [right]: extent }} />
-        <span>${t(`picture.${right}.${extent}`)} <b>${holdersText(holders, parties)}</b></span></li>`;
+        <span>${t(`picture.${right}.${extent}`)}<b>${holdersText(holders, parties)}</b></span></li>`;
   }));
   const directions = copies && ['sends', 'receives'].map((direction) => html`
     <li class="plain"><${CopyMark} of=${{ kind: 'database', [direction]: true }} isDirected />
-      <span>${t(`picture.copies.${direction}`)} <b>${number(copies.filter((copy) => copy[direction]).length)}</b></span></li>`);
-  return html`<ul class="legend roles">${rights}${directions}</ul>`;
+      <span>${t(`picture.copies.${direction}`)}<b>${number(copies.filter((copy) => copy[direction]).length)}</b></span></li>`);
+  const outsider = parties.find(({ role }) => role?.write === 'none' && role.read === 'none');
+  return html`
+    <ul class="legend roles">${rights}${outsider && html`<li><${PartyMark} role=${outsider.role} />${t('picture.no_rights')}</li>`}${directions}</ul>`;
 }
 
 const Legend = ({ links }) => html`
