@@ -50,7 +50,13 @@ const Upgrade = ({ of: { mesh_version, upgrade } }) => html`
 const MeshFindings = ({ title, of }) => of.length > 0 && html`
   <${Card} title=${title}>${of.map((x) => html`<div class="change"><b>${x.what}</b><p>${x.advice}</p></div>`)}<//>`;
 
-// A large mesh has tiles only in place of the picture, which needs the parties. A node that bootstraps cannot list them.
+/** A node that bootstraps cannot list the parties, but it knows the nodes. */
+function NodesOnly({ links }) {
+  const nodes = useLoad(async () => (await get('/v1/nodes')).nodes.filter(({ state }) => state)
+    .map(({ node, tier, display_name }) => ({ party: node, tier, display_name, state: 'active' })), undefined, partiesPauseMs);
+  return html`<${Loaded} from=${nodes}>${(parties) => html`<${Picture} parties=${parties} links=${links} isPartial />`}<//>`;
+}
+
 export function Mesh() {
   const { mesh, session, why } = useLive();
   const parties = useParties();
@@ -59,8 +65,8 @@ export function Mesh() {
   return html`
     <${Page} title=${t('mesh')} actions=${html`<span class="muted">${t('mesh.about', session)}</span><a class="button" href="#/proposals">${t('proposals')}</a>`}>
       <${Verdict} withAdvice=${!dense} />
-      ${mesh && parties.data && html`<${Picture} parties=${parties.data.parties} links=${links} />`}
-      ${mesh && (!dense || (parties.error && !parties.data)) && html`
+      ${mesh && (parties.data ? html`<${Picture} parties=${parties.data.parties} links=${links} />` : parties.error && html`<${NodesOnly} links=${links} />`)}
+      ${mesh && !dense && html`
         <div class="tiles">
           ${sickFirst(mesh.nodes).map((node) => html`
             <a key=${node.node} class="card tile ${toneOf(node)}" href=${to(['partner', node.node])}>

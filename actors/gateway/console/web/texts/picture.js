@@ -2,6 +2,7 @@
 export default {
   'picture': ['Nodes, parties and copies', '节点、参与方与数据副本'],
   'picture.counts': ['{nodes} {nodes|node|nodes}, {hosted} hosted {hosted|party|parties}', '{nodes} 个节点，{hosted} 个托管参与方'],
+  'picture.partial': ['Only the nodes are known so far', '目前仅能获知节点的情况'],
   'picture.names': ['Show all names', '显示全部名称'],
   'picture.tier.level1': ['Level 1', '一级'],
   'picture.tier.level2': ['Level 2', '二级'],

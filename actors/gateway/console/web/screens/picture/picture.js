@@ -91,8 +91,8 @@ function Tier({ name, nodes, hostedBy, view }) {
     </div>`;
 }
 
-/** `parties` is the list of /v1/parties, and `links` the result of useLinks. */
-export function Picture({ parties: listed, links }) {
+/** `parties` is the list of /v1/parties, and `links` the result of useLinks. With `isPartial`, the hosted parties are not known. */
+export function Picture({ parties: listed, links, isPartial }) {
   const { stale } = useLive();
   const [query, setQuery] = useQuery();
   const loadedCopies = useCopies();
@@ -122,7 +122,7 @@ export function Picture({ parties: listed, links }) {
   const isBusy = loadedCopies.isLoading || !(contracts.data || contracts.error) || Boolean(contract && !rights && !rightsJob.error);
 
   const controls = html`
-    <span class="muted">${t('picture.counts', { nodes: nodes.length, hosted: present.filter(({ host }) => host).length })}</span>
+    <span class="muted">${t(isPartial ? 'picture.partial' : 'picture.counts', { nodes: nodes.length, hosted: present.filter(({ host }) => host).length })}</span>
     ${!isSmall && html`
       <label class="choice">
         <input type="checkbox" name="names" checked=${view.isDetailed} onChange=${(event) => setQuery({ names: event.target.checked ? 'all' : undefined })} />
@@ -136,7 +136,7 @@ export function Picture({ parties: listed, links }) {
     <div class="picture" aria-busy=${isBusy}>
       <${Card} title=${t('picture')} actions=${controls}>
         ${[[loadedCopies, 'copies'], [contracts, 'contracts'], [rightsJob, 'rights']].map(([{ error, retry }, name]) =>
-          error && !stale && html`<${Problem} error=${error} retry=${retry}>${t(`picture.failed.${name}`)}<//>`)}
+          error && !stale && !isPartial && html`<${Problem} error=${error} retry=${retry}>${t(`picture.failed.${name}`)}<//>`)}
         ${query.contract && contracts.data && !contract && html`<p class="padded muted">${t('picture.contract.none')}</p>`}
         ${contract && html`<${Roles} parties=${present} copies=${loadedCopies.current && copies} />`}
         <div class="tiers ${view.isDetailed ? 'detailed' : 'compact'} ${nodes.length <= maxNodesInOneRow ? 'one-row' : ''} ${roles ? 'with-roles' : ''}">
