@@ -14,7 +14,7 @@ const rightsByDigest = new Map();
  * The job `diff` reads the rights from the source. The declarations of a built-in contract would mislead:
  * they give most actions to anyone, and leave the real check to the program.
  */
-async function loadRights({ contract, digest, builtin }) {
+export async function loadRights({ contract, digest, builtin }) {
   if (builtin) return [];
   if (!rightsByDigest.has(digest)) {
     const present = await get(`/v1/contracts/${contract}`);

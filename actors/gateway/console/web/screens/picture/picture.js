@@ -83,7 +83,7 @@ function Tier({ name, nodes, hostedBy, view }) {
   const hostedCount = nodes.reduce((sum, { party }) => sum + (hostedBy.get(party)?.length ?? 0), 0);
   const namesHosted = view.isDetailed || hostedCount <= maxNamedInTier;
   return html`
-    <div class="tier ${hostedCount > 0 ? 'hosting' : ''}">
+    <div class="band ${hostedCount > 0 ? 'hosting' : ''}">
       <h3>${t(`picture.tier.${name}`)}<small>${t('picture.nodes', { n: nodes.length })}</small></h3>
       <ul>
         ${nodes.map((node) => html`<${Node} key=${node.party} of=${node} hosted=${hostedBy.get(node.party) ?? []} namesHosted=${namesHosted} view=${view} />`)}

@@ -1,8 +1,8 @@
 // Which parties a contract lets write and read.
 import { get } from '../../api.js';
-import { runJob } from '../../jobs.js';
 import { useLoad } from '../../live.js';
 import { useLayoutEffect, useState } from '../../ui.js';
+import { loadRights } from '../contracts/declarations.js';
 
 const pauseMs = 10000;
 const writingRights = ['store', 'delete', 'erase', 'call'];
@@ -22,19 +22,13 @@ export function useRights(contract) {
   const version = contract && String([contract.digest, contract.tables]);
   const [outcome, setOutcome] = useState({});
   const [attempt, setAttempt] = useState(0);
-
-  async function load(signal) {
-    const { source } = await get(`/v1/contracts/${encodeURIComponent(contract.contract)}`);
-    const { after } = await runJob('diff', { before: '', after: source }, { signal });
-    return after.filter((owner) => owner.action || contract.tables.includes(owner.table)).flatMap((owner) => owner.rights);
-  }
-
   useLayoutEffect(() => {
     if (!contract) return;
-    const job = new AbortController();
-    const finish = (result) => job.signal.aborted || setOutcome({ version, ...result });
-    load(job.signal).then((rights) => finish({ rights }), (error) => finish({ error }));
-    return () => job.abort();
+    let isWanted = true;
+    const finish = (result) => isWanted && setOutcome({ version, ...result });
+    const isVisible = (owner) => owner.action || contract.tables.includes(owner.table);
+    loadRights(contract).then((owners) => finish({ rights: owners?.filter(isVisible).flatMap((owner) => owner.rights) }), (error) => finish({ error }));
+    return () => (isWanted = false);
   }, [version, attempt]);
   return { ...(contract && outcome.version === version && outcome), retry: () => setAttempt(attempt + 1) };
 }
