@@ -950,12 +950,11 @@ class Administration(unittest.TestCase):
 
         outbox = lambda: database.execute("select status, attempts from tally_outbox order by number").fetchall()
         count = lambda key: mesh.get(f"/v1/tables/shop.items/rows/{key}")["row"]["count"]
-        keys, file = ["S-1", "S-2", "S-3", "S-4"], scratch / "sync.toml"
+        keys, file = ["S-1", "S-2", "S-3", "S-4"], scratch / "shop.toml"
         mesh.store("items", *({"id": key, "count": 1} for key in keys))
         database = sqlite3.connect(scratch / "shop.db", isolation_level=None, timeout=60)
         self.addCleanup(database.close)
         mesh.tally("sync", "init", file, "--db", f"sqlite3://{scratch}/shop.db", "--as", "clerk", "--mirror", "shop.notes")
-        file.write_text(re.sub(r"(?m)^name = .*", 'name = "shop"', file.read_text()))
         mesh.tally("sync", "run", file, "--once")
         for key in keys:
             insert(key)
