@@ -14,6 +14,7 @@ import os
 import signal
 import sqlite3
 import subprocess
+import sys
 import tempfile
 import time
 import unittest
@@ -33,6 +34,8 @@ KILLED, CONFLICTING, BYPASSED, COMPARING, CUT_NODE = "platform-001", "beijing", 
 PICTURES = {
     "overview": "overview", "copies": "copies", "copy-killed": f"copy/{KILLED}/database/erp",
     "copy-conflict": f"copy/{CONFLICTING}/database/erp", "mesh": "mesh", "node-cut-off": f"partner/{CUT_NODE}",
+    "mesh-orders": "mesh?contract=orders", "business": "business", "late": "business/late", "balances": "business/balances",
+    "contracts": "contracts", "contract": "contract/orders", "versions": "contract/orders/versions",
 }
 
 
@@ -88,6 +91,8 @@ def setUpModule():
     mesh.tally("account", "add", "clerk", "--save", "--node", "service")  # its tier may not read orders
     store_province("37", "山东省")
     store_province("32", "江苏省")
+    if options.pictures:
+        pass_orders()
 
     orders, provinces = ("--mirror", "orders.orders", "--mirror", "orders.steps"), ("--mirror", "divisions.provinces")
     own_provinces = ("--both-ways", "provinces=divisions.provinces")
@@ -100,6 +105,17 @@ def setUpModule():
     browser = Browser(scratch)
     unittest.addModuleCleanup(browser.driver.quit)
     log_in()
+
+
+def pass_orders():
+    """Gives the screens of the business something to show."""
+    mesh.tally("settle", "currency", "CNY", "--decimals", "2", "--limit", "100000000")
+    mesh.tally("settle", "open", time.strftime("%Y-%m"))
+    subprocess.run([sys.executable, "-B", ROOT / "configs/examples/carrier/run_orders.py", mesh.directory, scratch / "parties.csv"],
+                   env={"PATH": str(mesh.programs), "PYTHONPATH": str(ROOT / "tools/client/python")}, stdout=subprocess.DEVNULL, check=True)
+    order = mesh.get("/v1/tables/orders.orders/rows?limit=1")["rows"][0]["row"]
+    last_change = mesh.get("/v1/tables/orders.orders/history?limit=1")["changes"][0]
+    PICTURES.update(order="record/orders.orders/{province}/{platform}/{order_id}".format(**order), block=f"block/{last_change['height']}")
 
 
 def store_province(code, name):

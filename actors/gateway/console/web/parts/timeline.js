@@ -17,7 +17,7 @@ const maxRecipients = 6;
 const pauseMs = 30000; // tiers rarely change
 
 const partyOf = ({ author }) => author.split('@')[1];
-const tierTitle = (tier) => t(hasText(`timeline.${tier}`) ? `timeline.${tier}` : 'unknown');
+const tierTitle = (tier) => t(hasText(`tier.${tier}`) ? `tier.${tier}` : 'unknown');
 const shortTime = (ms) => time(ms, { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit' });
 const elapsed = (ms) => (ms < 1000 ? t('timeline.instant') : duration(ms));
 

@@ -45,10 +45,6 @@ export default {
     '正数为该方应收，负数为该方应付。各账期单独计算，未扣除已付款项，不含有异议的账目。点击数字可查看对应的对账单。'],
 
   'timeline': ['Time line', '流转过程'],
-  'timeline.level1': ['Level 1', '一级'],
-  'timeline.level2': ['Level 2', '二级'],
-  'timeline.level3': ['Level 3', '三级'],
-  'timeline.service': ['Service', '服务节点'],
   'timeline.taken': ['{time} later', '用时 {time}'],
   'timeline.instant': ['<1 second', '<1 秒'],
   'timeline.span': ['From the first step to the latest: {time}', '从第一步到最近一步共 {time}'],

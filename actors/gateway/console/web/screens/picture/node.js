@@ -81,7 +81,7 @@ export function Node({ of: party, hosted, namesHosted, view }) {
         </div>
         ${Array.from(Map.groupBy(hosted, ({ tier }) => tier), ([tier, members]) => html`
           <div class="guests ${namesHosted ? 'named' : ''}">
-            ${(tier !== party.tier || view.isDetailed) && html`<small>${t('picture.hosts', { tier: t(`picture.tier.${tier}`) })}</small>`}
+            ${(tier !== party.tier || view.isDetailed) && html`<small>${t('picture.hosts', { tier: t(`tier.${tier}`) })}</small>`}
             ${members.map((member) => html`
               <div key=${member.party} class="guest">
                 <${PartyLink} of=${member} hasMark hasName=${namesHosted} view=${view} /><${Copies} of=${member} view=${view} />

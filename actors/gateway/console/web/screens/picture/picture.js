@@ -45,7 +45,7 @@ function holdersText(holders, parties) {
   const isWhole = (tier) => parties.every((party) => party.tier !== tier || holders.includes(party));
   const wholeTiers = tiers.filter((tier) => isWhole(tier) && holders.filter((party) => party.tier === tier).length > 1);
   const others = holders.filter((party) => !wholeTiers.includes(party.tier));
-  return shortList([...wholeTiers.map((tier) => t(`picture.tier.${tier}`)), ...others.map(({ party }) => party)], maxNamedHolders);
+  return shortList([...wholeTiers.map((tier) => t(`tier.${tier}`)), ...others.map(({ party }) => party)], maxNamedHolders);
 }
 
 /** Explains the symbols of a contract, and says who has each. */
@@ -84,7 +84,7 @@ function Tier({ name, nodes, hostedBy, view }) {
   const namesHosted = view.isDetailed || hostedCount <= maxNamedInTier;
   return html`
     <div class="band ${hostedCount > 0 ? 'hosting' : ''}">
-      <h3>${t(`picture.tier.${name}`)}<small>${t('picture.nodes', { n: nodes.length })}</small></h3>
+      <h3>${t(`tier.${name}`)}<small>${t('picture.nodes', { n: nodes.length })}</small></h3>
       <ul>
         ${nodes.map((node) => html`<${Node} key=${node.party} of=${node} hosted=${hostedBy.get(node.party) ?? []} namesHosted=${namesHosted} view=${view} />`)}
       </ul>
