@@ -114,7 +114,7 @@ def pass_orders():
     subprocess.run([sys.executable, "-B", ROOT / "configs/examples/carrier/run_orders.py", mesh.directory, scratch / "parties.csv"],
                    env={"PATH": str(mesh.programs), "PYTHONPATH": str(ROOT / "tools/client/python")}, stdout=subprocess.DEVNULL, check=True)
     order = mesh.get("/v1/tables/orders.orders/rows?limit=1")["rows"][0]["row"]
-    last_change = mesh.get("/v1/tables/orders.orders/history?limit=1")["changes"][0]
+    last_change = mesh.get("/v1/tables/orders.orders/changes?limit=1")["changes"][0]
     PICTURES.update(order="record/orders.orders/{province}/{platform}/{order_id}".format(**order), block=f"block/{last_change['height']}")
 
 
