@@ -161,7 +161,7 @@ bool copy_reporter::advance(const copy_facts& copy, tracked_copy& tracked, insta
                          std::move(purpose)};
     tracked.submitted_ms = now.monotonic_ms;
   }
-  return !stored || (tracked.is_confirmed && differs_ms <= max_wrong_ms);
+  return (tracked.is_confirmed || !stored) && differs_ms <= max_wrong_ms;
 }
 
 copy_reporter::budget& copy_reporter::budget_of(const copy_reports::copy_id& id,

@@ -62,14 +62,9 @@ private:
     }
     for (auto& comparison : comparisons_[party]) {
       const auto& table = comparison.tables.front().table;
-      // Administrators can read the keys of reports, so these must not name a table.
       if (comparison.id.source == copy_reports::source::ad_hoc)
         comparison.id.name =
-            ad_hoc_names.contains(table)
-                ? ad_hoc_names[table]
-                : hash(digest_kind::record,
-                       {as_bytes("ad hoc " + party + " " + table), context_.link_key.seed()})
-                      .short_hex();
+            ad_hoc_names.try_emplace(table, secret_name(party, table)).first->second;
       copies_[comparison.id].observed = comparison;
     }
 
@@ -87,6 +82,13 @@ private:
     for (const auto& [name, ended] : processes)
       context_.observed_syncs.remove({.party = party, .name = name});
     return {};
+  }
+
+  /// Administrators can read the keys of reports, so these must not reveal a table. The prefix
+  /// makes it a valid name, which begins with a letter.
+  std::string secret_name(const std::string& party, const std::string& table) const {
+    const auto subject = "ad hoc " + party + " " + table;
+    return "file-" + hash(digest_kind::record, {as_bytes(subject), context_.link_key.seed()}).short_hex();
   }
 
   /// A party that has moved here has left its comparisons at its former host. What these have

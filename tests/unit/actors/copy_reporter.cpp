@@ -91,6 +91,14 @@ BOOST_AUTO_TEST_CASE(a_node_that_cannot_correct_a_report_stops_vouching) {
   BOOST_TEST(vouches);
 }
 
+BOOST_AUTO_TEST_CASE(a_node_whose_first_report_on_a_copy_never_arrives_stops_vouching) {
+  is_cut_off = true;
+  copy = {.id = {.party = "hq", .name = "crm"}};
+  observe(cause::rows_differ);
+  run(30);
+  BOOST_TEST(!vouches);
+}
+
 BOOST_AUTO_TEST_CASE(a_process_that_died_with_its_node_is_never_vouched_for_as_in_step) {
   reporter = health::copy_reporter("hq");
   copy.observed.reset();
