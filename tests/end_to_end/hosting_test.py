@@ -156,9 +156,9 @@ class Victim:
         self.admin.perform("shop.store", table="orders", row={"owner": party, "id": "hidden-key", "note": "hidden note"})
         self.admin.perform("shop.distribute", table="orders", key=[party, "hidden-key"], to={"party": party})
         self.webhook = self.admin.ask("POST", "/v1/webhooks?url=http://127.0.0.2:1/hidden&kinds=contract")["id"]
-        for name in ("nightly", "hidden-name"):
+        for name, table in (("nightly", "shop.cards"), ("hidden-name", "shop.orders")):  # all readers of a table see its copies
             self.admin.ask("POST", f"/v1/syncs/{name}", SYNC)
-            self.admin.ask("POST", f"/v1/comparisons/{name}", COMPARISON)
+            self.admin.ask("POST", f"/v1/comparisons/{name}", {**COMPARISON, "table": table})
         self.admin.perform("reconciliation.open", subject="shop.cards", height=self.receipt["height"], cause="hidden cause", rows=1, keys="C", to="coop")
         self.discrepancy = self.admin.get("/v1/discrepancies")["discrepancies"][0]["id"]
 
@@ -184,7 +184,7 @@ HARMLESS = {"isAlive": "/livez", "isReady": "/readyz", "getMetrics": "/metrics",
                 "getStatus": "status", "getUsage": "usage", "listTables": "tables", "listBlocks": "blocks?from=1&limit=100", "getBlock": "blocks/1",
                 "listEpochs": "epochs", "listContracts": "contracts", "getContract": "contracts/shop", "getSession": "session",
                 "listParties": "parties", "getLinks": "mesh/links", "getLoad": "mesh/load", "getJobs": "jobs", "getMesh": "mesh",
-                "listNodes": "nodes", "getEncryption": "encryption", "getDigests": "digest"}.items()}}
+                "listNodes": "nodes", "listCopies": "copies", "getEncryption": "encryption", "getDigests": "digest"}.items()}}
 NOT_SENT = {"getDescription",  # the test reads it
             "logIn", "logOut", "createLogInLink", "noteActivity",  # they take no name, so they reach only the caller's own sessions
             "beginOidcLogin", "logInWithOidc", "openInvitation", "acceptInvitation", "logInWithPassword"}  # they ignore who sends them

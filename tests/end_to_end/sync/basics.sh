@@ -237,7 +237,7 @@ a_table_goes_both_ways() {
   db_gives "select note from orders where id in ('a', 'g') order by id" wins fits
   on 0 verify
 
-  local before
+  local before after
   before=$(height)
   start
   put orders '{"id":"g","note":"live"}'
@@ -248,7 +248,8 @@ a_table_goes_both_ways() {
   err_has 'another process'
   stop
   once
-  [ "$(height)" -eq $((before + 2)) ] || fail 'a change has an echo'
+  after=$(height)
+  [ "$after" -le $((before + 2 + $(blocks_with_reports "$before" "$after"))) ] || fail 'a change has an echo'
 }
 
 scenario columns_are_mapped

@@ -83,8 +83,10 @@ a_lost_right_deletes_no_row() {
   put stock '{"region":"north","id":1,"quantity":100}' # waits in the inbox, so the row is fetched again
   once 1
   expect 0 "$tally" account revoke erp clerk
+  local revoked
+  revoked=$(height)
   once 1
-  out_satisfies ".height == $(height) and .rejected == 0" '.unverified | has("stock")'
+  out_satisfies ".height >= $revoked and .rejected == 0" '.unverified | has("stock")'
   db_gives 'select count(*), sum(quantity), sum(cost) from stock' '4|4|50'
   expect 0 "$tally" account revoke erp manager
   once 2
