@@ -88,7 +88,9 @@ private:
   /// makes it a valid name, which begins with a letter.
   std::string secret_name(const std::string& party, const std::string& table) const {
     const auto subject = "ad hoc " + party + " " + table;
-    return "file-" + hash(digest_kind::record, {as_bytes(subject), context_.link_key.seed()}).short_hex();
+    return "file-"
+           + hash(digest_kind::record, {as_bytes(subject), context_.link_key.seed()})
+                 .short_hex();
   }
 
   /// A party that has moved here has left its comparisons at its former host. What these have
