@@ -26,6 +26,7 @@ from mesh import Mesh, run_tests, wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 NOTICED_WITHIN_S = 120  # the promise to headquarters
+ORDERS = 36  # only for the pictures
 START_S = 900  # dozens of nodes share the processors of one machine
 
 KILLED, CONFLICTING, BYPASSED, COMPARING, CUT_NODE = "platform-001", "beijing", "billing", "logistics", "tianjin"
@@ -108,10 +109,13 @@ def setUpModule():
 
 
 def pass_orders():
-    """Gives the screens of the business something to show."""
+    """Gives the screens of the business something to show: an order for each of the first platforms."""
+    lines = (scratch / "parties.csv").read_text().splitlines(keepends=True)
+    platforms = [line for line in lines if line.startswith("platform-")]
+    (scratch / "ordering.csv").write_text("".join(line for line in lines if line not in platforms[ORDERS:]))
     mesh.tally("settle", "currency", "CNY", "--decimals", "2", "--limit", "100000000")
     mesh.tally("settle", "open", time.strftime("%Y-%m"))
-    subprocess.run([sys.executable, "-B", ROOT / "configs/examples/carrier/run_orders.py", mesh.directory, scratch / "parties.csv"],
+    subprocess.run([sys.executable, "-B", ROOT / "configs/examples/carrier/run_orders.py", mesh.directory, scratch / "ordering.csv"],
                    env={"PATH": str(mesh.programs), "PYTHONPATH": str(ROOT / "tools/client/python")}, stdout=subprocess.DEVNULL, check=True)
     order = mesh.get("/v1/tables/orders.orders/rows?limit=1")["rows"][0]["row"]
     last_change = mesh.get("/v1/tables/orders.orders/changes?limit=1")["changes"][0]
