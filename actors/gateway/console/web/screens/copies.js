@@ -17,7 +17,8 @@ const worstFirst = ['differing', 'waiting', 'unknown', 'behind', 'in_step'];
 
 function Figure({ of: { total, in_step, not_compared, copies, now_ms }, children }) {
   const needPerson = copies.filter((copy) => copy.needs_person).length;
-  const oldestMs = copies.flatMap(tablesOf).reduce((oldest, { compared_ms = Infinity }) => Math.min(oldest, compared_ms), Infinity);
+  const oldestMs = copies.filter(isInStep).flatMap(tablesOf)
+    .reduce((oldest, { compared_ms = Infinity }) => Math.min(oldest, compared_ms), Infinity);
   // Reports travel on the chain, so none arrives while the mesh stands still.
   const isLive = live.mesh && confirmsChanges(live.mesh);
   const tone = needPerson ? 'bad' : in_step === total && isLive ? 'good' : 'warn';
