@@ -141,8 +141,17 @@ def log_in(node="hq", account="manager"):
 
 
 def change_links(command):
-    peers = set(node_of.values()) - {CUT_NODE}
-    mesh.tally("shell", CUT_NODE, "-c", "; ".join(command.format(peer) for peer in peers))
+    """A node takes only 20 such commands a second, so those that it refuses are repeated."""
+    peers = sorted(set(node_of.values()) - {CUT_NODE})
+    for first in range(0, len(peers), 10):
+        commands = "; ".join(command.format(peer) for peer in peers[first:first + 10])
+        wait_for(lambda: subprocess.run([mesh.programs / "tally", "shell", CUT_NODE, "--mesh", mesh.directory, "-c", commands],
+                                        capture_output=True).returncode == 0)
+
+
+def cut_off_node():
+    """A cut lasts for ten minutes at most, so each test and each picture renews it."""
+    change_links("fault cut {} --for 10min")
 
 
 def leave_conflict(sync):
@@ -193,7 +202,7 @@ def inject_faults():
     browser.go("overview")
     began = time.monotonic()
     syncs[KILLED].kill()
-    change_links("fault cut {} --for 60min")
+    cut_off_node()
     leave_conflict(syncs[CONFLICTING])
     bypass_capture(syncs[BYPASSED])
     assert syncs[BYPASSED].verify() == 1
@@ -208,6 +217,7 @@ def save_pictures(directory):
     directory.mkdir(parents=True, exist_ok=True)
     browser.command("Emulation.setScrollbarsHidden", {"hidden": True})
     for name, screen in PICTURES.items():
+        cut_off_node()
         browser.go(screen)
         for language, theme, (width, height) in itertools.product(("en", "zh"), ("light", "dark"), ((1366, 768), (390, 844))):
             browser.prefer(language, theme)
@@ -293,6 +303,9 @@ class Faults(Screen):
     @classmethod
     def setUpClass(cls):
         inject_faults()
+
+    def setUp(self):
+        cut_off_node()
 
     def open_trouble(self, party):
         browser.go("overview")
