@@ -1,4 +1,5 @@
 // Metrics in the text format of Prometheus 0.0.4.
+#include "actors/gateway/rest/handlers.hpp"
 #include "actors/gateway/routing/route.hpp"
 #include "actors/runtime/tables/erasure_reader.hpp"
 #include "messages/base/clock.hpp"
