@@ -107,19 +107,19 @@ BOOST_AUTO_TEST_CASE(a_node_cannot_invent_copies_or_tables) {
 }
 
 BOOST_AUTO_TEST_CASE(a_delayed_report_on_a_copy_does_not_replace_a_newer_one) {
-  const auto stored = [&] {
+  const auto on_chain = [&] {
     return copy_reports::report::from_row(
         row("distribution.copy_reports", {"hq", "recorded", "nightly"}));
   };
   must(report_copy("hq", "node", copy_reports::cause::loading, 0));
-  const auto first_height = stored().height;
+  const auto first_height = on_chain().height;
   next_block();
   must(report_copy("hq", "node", copy_reports::cause::silent, first_height));
   next_block();
 
   must(report_copy("hq", "node", copy_reports::cause::none, first_height));
 
-  BOOST_TEST(to_string(stored().tables.at(0).why) == "silent");
+  BOOST_TEST(to_string(on_chain().tables.at(0).why) == "silent");
 }
 
 BOOST_AUTO_TEST_CASE(a_recipient_named_twice_gets_one_delivery) {
