@@ -184,8 +184,8 @@ static std::vector<copy_report> copies_out_of_step(const node::context& context)
   const auto viewer = contracts::principal_named(rules->mesh(), name, "admin@" + name);
   const auto list = node::list_copies(
       {*context.ledger, rules, *context.links, context.stale_for().has_value(), viewer});
+  if (!list) return {{.node = name, .state = "unknown", .cause = "node_silent"}};
   std::vector<copy_report> reports;
-  if (!list) return reports;
   const auto now_ms = node::now().wall_ms;
   std::set<std::string> silent_nodes; // one copy stands for all of its node
   for (const auto& copy : list->copies) {

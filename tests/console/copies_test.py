@@ -89,7 +89,7 @@ def setUpModule():
     unittest.addModuleCleanup(mesh.tally, "down", "--force")
     mesh.tally("up", "--timeout", str(START_S))
     mesh.tally("account", "add", "manager", "--save")
-    mesh.tally("account", "add", "clerk", "--save", "--node", "service")  # its tier may not read orders
+    mesh.tally("account", "add", "clerk", "--save", "--node", "service")  # it may read only orders of its own party
     store_province("37", "山东省")
     store_province("32", "江苏省")
     if options.pictures:

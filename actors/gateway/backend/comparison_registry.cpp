@@ -12,6 +12,18 @@ static bool is_ad_hoc(const api::comparison& last) {
   return last.name.find('.') != std::string::npos;
 }
 
+/// Forgets the oldest of a full group. One that was equal goes first, so that new comparisons
+/// cannot push a difference out of sight.
+static void make_room(std::vector<api::comparison>& all,
+                      const std::function<bool(const api::comparison&)>& is_in_group,
+                      std::ptrdiff_t max_size) {
+  if (std::ranges::count_if(all, is_in_group) < max_size) return;
+  const auto equal = std::ranges::find_if(all, [&](const api::comparison& last) {
+    return is_in_group(last) && last.result == "equal";
+  });
+  all.erase(equal != all.end() ? equal : std::ranges::find_if(all, is_in_group));
+}
+
 static std::int64_t time_ago_ms(std::chrono::days age) {
   return wall_clock_ms() - std::chrono::milliseconds(age).count();
 }
@@ -57,10 +69,8 @@ result<void> comparison_registry::note_ad_hoc(const std::string& account,
     std::erase_if(next, [&](const api::comparison& earlier) {
       return is_of_party(earlier) && earlier.table == table;
     });
-    if (std::ranges::count_if(next, is_of_party) >= max_ad_hoc_of_party)
-      next.erase(std::ranges::find_if(next, is_of_party));
-    else if (std::ranges::count_if(next, is_ad_hoc) >= max_ad_hoc)
-      next.erase(std::ranges::find_if(next, is_ad_hoc));
+    make_room(next, is_of_party, max_ad_hoc_of_party);
+    make_room(next, is_ad_hoc, max_ad_hoc);
     const api::comparison_report found{.table = table,
                                        .result = differences == 0 ? "equal" : "different",
                                        .differences = differences};

@@ -21,7 +21,7 @@ public:
   static constexpr std::ptrdiff_t max_of_node = 256;
   /// A hosted party counts as one account, and gets no room beyond this total.
   static constexpr std::size_t max_with_hosted = 1024;
-  /// Beyond this, the oldest ad hoc comparison is forgotten.
+  /// Beyond this, an old ad hoc comparison is forgotten.
   static constexpr std::ptrdiff_t max_ad_hoc_of_party = 64, max_ad_hoc = 4096;
   /// Both are longer than a month, so that a monthly comparison stays. Between the two, a
   /// recorded one is reported as too old.

@@ -105,12 +105,9 @@ result<api::nothing> post_comparison_result(const call& handled,
   if (compared.name && !is_name(*compared.name, true))
     return make_error(errc::malformed, "the name must have up to 64 of a-z, 0-9, - and _");
   // One with a name is recorded by a request of its own, which also has the causes.
-  if (!compared.name && compared.is_partial != true && handled.caller.is_at_home()) {
-    const auto noted = handled.api.node.comparisons->note_ad_hoc(
-        handled.caller.full_name(), handled.path[0], compared.differences);
-    if (!noted && noted.error().code != errc::storage) // comparisons go on with a full disk
-      return noted.error();
-  }
+  if (!compared.name && compared.is_partial != true && handled.caller.is_at_home())
+    TALLYMESH_CHECK(handled.api.node.comparisons->note_ad_hoc(
+        handled.caller.full_name(), handled.path[0], compared.differences));
   handled.caller.trail->set_result(compared);
   return api::nothing();
 }

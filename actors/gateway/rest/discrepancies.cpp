@@ -52,7 +52,9 @@ result<api::nothing> post_comparison(const call& handled, api::comparison_report
   // That the table is missing is a failure worth recording.
   if (const auto context = handled.context(); context.rules->find_table(report.table)) {
     TALLYMESH_CHECK(context.readable_table(report.table));
-  } else { // but nobody would see it under such a table, and it replaces the earlier result
+  } else {
+    // Nobody may see a comparison of a missing table, so this failure would make the earlier
+    // result vanish from /v1/copies. It therefore keeps the earlier table.
     for (const auto& earlier : node.comparisons->all())
       if (report.result == "failed" && earlier.account == caller.full_name()
           && earlier.name == handled.path[0])

@@ -1,5 +1,5 @@
-// The duty to report on the chain how the copies of this node's parties are doing. It gathers
-// the facts; machines/health/copy_reporter.hpp explains what is reported when.
+// Reports on the chain how the copies of this node's parties are doing. This file gathers the
+// facts; machines/health/copy_reporter.hpp explains what is reported when.
 #pragma once
 
 #include "actors/maintenance/duty.hpp"

@@ -1,5 +1,7 @@
 // What this node has heard about the copies of its parties. The gateway writes it, and the
-// maintenance actor reports its changes on the chain. It is only in memory. Any thread.
+// maintenance actor reports its changes on the chain. It is only in memory. Many workers of the
+// gateway write it while they answer a request, and it must outlast a restart of either actor,
+// so it is in the node's context and not in an actor. Any thread.
 #pragma once
 
 #include "contracts/builtin/copy_reports.hpp"

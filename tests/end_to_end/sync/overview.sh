@@ -27,10 +27,12 @@ a_problem_is_shown_at_its_table_and_only_to_its_readers() {
 
   expect 0 "$tally" account add visitor --save
   causes_are '{"trade.items": ["rejected", 2], "trade.orders": ["refused", 1]}' visitor || fail "$(cat "$scratch/out")"
-  for table in erasure.copies distribution.copy_reports; do
-    "$tally" history table $table --as visitor -o json > seen 2>&1 || true
-    ! grep people seen || fail "$table names a table that the account may not read"
-  done
+  expect 0 "$tally" history table erasure.copies -o json
+  out_has trade.people
+  expect 0 "$tally" history table erasure.copies --as visitor -o json
+  out_satisfies '.changes | length > 0 and (tostring | contains("people") | not)'
+  expect 2 "$tally" history table distribution.copy_reports --as visitor
+  err_has forbidden
   stop
 }
 

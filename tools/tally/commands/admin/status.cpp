@@ -212,14 +212,13 @@ exit_code run_status(status_options options, const invocation& args) {
 
 void add_status(command& program) {
   const auto status_settings = std::make_shared<status_options>();
-  auto& status =
-      program.add("status",
-                  "Show the state of all nodes, and which copies are in step.\nNodes on "
-                  "other hosts are shown as "
-                  "a node here sees them. The exit code is 1 if a node\nis "
-                  "unreachable, is not connected, has halted or runs twice.",
-                  {"tally status mesh", "tally status mesh -o json",
-                   "tally status --url http://127.0.0.1:8700 --token TOKEN"});
+  auto& status = program.add("status",
+                             "Show the state of all nodes, and which copies are in "
+                             "step.\nNodes on other hosts are shown as a node here sees them. "
+                             "The exit code is 1 if a node\nis unreachable, is not connected, "
+                             "has halted or runs twice.",
+                             {"tally status mesh", "tally status mesh -o json",
+                              "tally status --url http://127.0.0.1:8700 --token TOKEN"});
   status.optional_argument("DIR", status_settings->directory,
                            "Mesh directory (default: --mesh)");
   status_settings->where.declare_for_nodes(status, false);
