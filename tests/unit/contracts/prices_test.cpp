@@ -277,7 +277,7 @@ void add_rows(priced_mesh& mesh, examples& all) {
     for (const auto& table : entry.declared.tables)
       report.tables.push_back({.table = table.full_name, .compared_ms = 1});
   std::ranges::sort(report.tables, {}, &copy_reports::table_report::table);
-  add(all, "distribution.report_copy", report.to_arguments(0), "node");
+  all.emplace("distribution.report_copy", example{report.to_arguments(0), "node"});
   add(all, "distribution.end_transaction", {{"id", bytes(16)}});
   add(all, "distribution.expire_transaction",
       {{"party", me}, {"account", "admin"}, {"slot", n(0)}, {"deadline_ms", n(1)}}, "node");
