@@ -24,7 +24,9 @@ test_size(timeout_s 900 900 3600) # ends a test that hangs; its own deadlines ar
 
 # extended(NAME...): only `tools/test extended` runs these tests, and builds these targets. For variations of other tests,
 # for long ones, and for those that need the optimised build or the packages of the section [extended].
+# `tools/test extended` builds only extended_tests, so that must also depend on whatever else these tests run.
 add_custom_target(extended_tests)
+add_dependencies(extended_tests tally tallyd tally_lab tallymesh_client)
 function(extended)
   foreach(name IN LISTS ARGN)
     if(TARGET ${name})
@@ -40,6 +42,7 @@ endfunction()
 # extended_cases(TEST NAME FILTER): moves the cases of Boost.Test that FILTER selects into the extended test TEST_NAME.
 function(extended_cases test name filter)
   set_tests_properties(${test} PROPERTIES ENVIRONMENT BOOST_TEST_RUN_FILTERS=!${filter})
+  add_dependencies(extended_tests ${test})
   get_test_property(${test} LABELS labels)
   add_test(NAME ${test}_${name} COMMAND ${test} --run_test=${filter})
   set_tests_properties(${test}_${name} PROPERTIES LABELS "${labels};extended" TIMEOUT ${timeout_s})
@@ -48,6 +51,12 @@ endfunction()
 # Tests whose time limits do not hold while others use the processor. They come first, so that no core waits for them.
 function(run_alone)
   set_tests_properties(${ARGN} PROPERTIES RUN_SERIAL ON COST 1000)
+endfunction()
+
+# Long tests that keep a core busy. They start first, so that none runs alone at the end. But if all of them started at
+# once, each would get only a fraction of a core, and miss its deadlines on a slow machine. So each counts as two tests.
+function(heavy)
+  set_tests_properties(${ARGN} PROPERTIES COST 100 PROCESSORS 2)
 endfunction()
 
 # Sets NAME to the turn of `tools/test`, counted from 0 to COUNT - 1.

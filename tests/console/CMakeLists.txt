@@ -1,11 +1,11 @@
 # The console in a real browser; see README.md.
 function(console_test name script)
   add_test(NAME ${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/${script}_test.py $<TARGET_FILE_DIR:tallyd> ${ARGN})
-  set_tests_properties(${name} PROPERTIES LABELS console TIMEOUT ${timeout_s} COST 100) # long tests start first
+  set_tests_properties(${name} PROPERTIES LABELS console TIMEOUT ${timeout_s})
+  heavy(${name})
 endfunction()
 
 console_test(console console)
-set_tests_properties(console PROPERTIES COST 200)
 foreach(script audit business clerk compare contracts forget jobs parties sums)
   console_test(console_${script} ${script})
 endforeach()

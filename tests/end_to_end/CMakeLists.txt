@@ -53,6 +53,7 @@ add_custom_command(OUTPUT ${modules}/node_modules/.package-lock.json
   DEPENDS ${clients}/package.json ${clients}/package-lock.json)
 add_custom_target(client_modules DEPENDS ${modules}/node_modules/.package-lock.json)
 extended(cut_power client_modules)
+add_dependencies(extended_tests count_syncs make_workbook mock_kafka unit_objects)
 
 # --- Scripts
 
@@ -129,10 +130,10 @@ mesh_test(own_exports $<TARGET_FILE:make_workbook>)
 mesh_test(hostile_text)
 mesh_test(workbooks)
 mesh_test(databases)
-set_tests_properties(end_to_end_databases PROPERTIES COST 100) # long tests start first
 mesh_test(sql)
 mesh_test(reconcile)
 mesh_test(discrepancies)
+heavy(end_to_end_databases end_to_end_reconcile)
 
 # Contracts
 mesh_test(contract_life)
@@ -211,7 +212,7 @@ function(sync_groups name place)
   endif()
   foreach(database ${databases})
     sync_test(${database}_${name} run ${database} ${ARGN})
-    set_tests_properties(end_to_end_sync_${database}_${name} PROPERTIES COST 100)
+    heavy(end_to_end_sync_${database}_${name})
   endforeach()
 endfunction()
 sync_groups(basics 0 basics process)
@@ -239,6 +240,7 @@ foreach(database postgresql mariadb sqlite)
   sync_test(${database}_definitions run ${database} definitions)
 endforeach()
 sync_test(kafka run sqlite kafka)
+heavy(end_to_end_sync_log end_to_end_sync_kafka end_to_end_sync_postgresql_definitions)
 foreach(database postgresql mariadb)
   sync_test(${database}_kafka run ${database} kafka)
 endforeach()

@@ -31,6 +31,7 @@ foreach(program tally tally_admin tally_job tally_sync tallyd)
   tallymesh_target(next_${program})
   set_target_properties(next_${program} PROPERTIES OUTPUT_NAME ${file} RUNTIME_OUTPUT_DIRECTORY ${next} LINKER_LANGUAGE CXX)
   target_link_libraries(next_${program} PRIVATE tallymesh_next ${libraries})
+  add_dependencies(extended_tests next_${program})
 endforeach()
 
 # The release after that one has no link protocol in common with this build.

@@ -12,6 +12,8 @@ function(mutate patch source)
       -D MUTATED=${mutated} -P ${CMAKE_CURRENT_SOURCE_DIR}/mutate.cmake
     DEPENDS ${source} ${patch} mutate.cmake
     COMMENT "Applying ${name}.patch" VERBATIM)
+  # Only the extended tests compile this file. Each build writes it, so that a stale patch is noticed at once.
+  add_custom_target(${name}_mutated ALL DEPENDS ${mutated})
 endfunction()
 mutate(consensus consensus/machine.cpp)
 mutate(consensus_leaders consensus/leaders.cpp)
