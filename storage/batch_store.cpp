@@ -205,7 +205,8 @@ result<void> batch_store::replace_through(std::span<const lane_tip> cut,
         const auto end = key_of(batch_place(tip.lane, tip.seq + 1));
         for (cursor at(t, in); at.seek(first) && order_of(at.key(), end) < 0;) {
           at.erase();
-          t.note_erased(); // no erasure finds it in the free pages
+          // The batch stays in the free pages, where no later erasure could find it.
+          t.note_erased();
         }
       }
     for (const auto& each : added)
@@ -213,7 +214,8 @@ result<void> batch_store::replace_through(std::span<const lane_tip> cut,
   });
 }
 
-/// For functions that go through all batches.
+/// Moves the batches of the journal to LMDB, for functions that go through batches with a
+/// cursor.
 result<void> batch_store::empty_journal() const {
   const std::lock_guard one_at_a_time(writing_);
   TALLYMESH_TRY(const bool is_empty,
@@ -259,8 +261,9 @@ std::optional<std::pair<bytes, bytes>> batch_store::archived_at(const batch_plac
   return found;
 }
 
-/// Writes wait for reads, so batches are decoded from a copy. The archive comes second, because
-/// a batch enters it before it leaves the store.
+/// Returns a copy, so that the caller decodes it after the read has ended: writes wait for
+/// reads. The archive is searched second, because a batch enters it before it leaves the store.
+/// In the other order, we could miss a batch that moves in between.
 std::optional<bytes> batch_store::copy_of(const lane_tip& tip) const {
   const auto key = key_of(tip);
   auto live = or_fail(records_->read([&](const journaled::snapshot& now) {
@@ -300,7 +303,9 @@ void batch_store::prune(std::span<const copied_batch> archived, bool is_erasure)
         t.erase(batches, key);
       if (!t.get(forks, place) || has_prefix(t, place)) continue;
       t.erase(forks, place);
-      t.note_erased(); // no later erasure finds the batch that was not ordered
+      // The lane has forked here, and only the batch that a block has ordered is archived. No
+      // later erasure could find the other one in the free pages.
+      t.note_erased();
     }
   }));
 }
@@ -410,7 +415,9 @@ result<bool> batch_store::has_batch_without_block() const {
 result<std::size_t> batch_store::erase(std::span<const batch_place> places, const picker& which,
                                        std::size_t max_bytes, bool only_live,
                                        const std::function<result<void>()>& before_writing) {
-  // Not `writing_`, so that new batches need not wait for the decoding.
+  // Two erasures must not edit the same batch, or the second would write back what the first
+  // has erased. We do not lock `writing_` yet, so that new batches need not wait for the
+  // decoding.
   const std::lock_guard no_other_erasure(erasing_);
   std::map<bytes, bytes> edited;
   std::size_t done = 0;

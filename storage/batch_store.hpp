@@ -1,5 +1,16 @@
 // Stores the batches of all lanes. Owned by the mempool actor; the contract executor reads from
 // it. Threads: any, one write at a time.
+//
+// Blocks only name batches, so the operations themselves are here. A node announces a batch
+// after `put` has returned, and peers count on it: once a quorum has announced it, a block can
+// include it. If the nodes kept it only in memory and lost power, the chain could have a final
+// block that no node can execute.
+//
+// A batch is in the journal at first, then in LMDB, and at last in the archive. In the first
+// two it is *live*. It enters each of them before it leaves the previous one, and reads search
+// the archive last. An erasure makes an archived batch live again, so the live one is the
+// newer. If a faulty node has signed several batches for one seq, the store can have several,
+// and lists their lane and seq in the database `forks`.
 #pragma once
 
 #include "messages/protocol/batch.hpp"
@@ -38,10 +49,11 @@ public:
   /// S25: removes void batches and stores their successors; atomic and synced.
   result<void> replace(std::span<const lane_tip> removed, std::span<const batch_ptr> added);
 
-  /// S40.5: removes all batches up to `cut`, and stores these instead; atomic and synced.
+  /// S40.5: for a node that has joined from a checkpoint. Removes all batches up to `cut`, and
+  /// stores `added` instead; atomic and synced.
   result<void> replace_through(std::span<const lane_tip> cut, std::span<const batch_ptr> added);
 
-  /// True for any batch at a place that is archived.
+  /// If the lane and seq are archived, it is true for any digest, because it reads no segment.
   result<bool> contains(const lane_tip& tip) const;
   /// Errors: not_found, damaged, storage.
   result<batch_ptr> get(const lane_tip& tip) const;
@@ -64,8 +76,9 @@ public:
   /// Up to `limit` places after `after` that have had more than one batch.
   result<std::vector<batch_place>> forks_after(batch_place after, std::size_t limit) const;
 
-  /// Whether it has a batch of a block in the gap that is not fetched yet, so that no index
-  /// leads to it: a deferred one from the checkpoint, or one whose block a crash has lost.
+  /// Whether the store has a batch whose block is in the gap and not fetched yet: a deferred
+  /// batch from the checkpoint, or one that was fetched just before a crash. No index leads to
+  /// such a batch, so an erasure would miss it, and the node must confirm none (S41.4).
   result<bool> has_batch_without_block() const;
 
   /// Erases the arguments of the operations that `which` selects, in all batches at these
@@ -92,15 +105,18 @@ private:
     lane_tip tip;
     std::uint64_t checksum = 0; ///< of its value
   };
-  /// Until `visit` returns false. Without the batches in the journal.
+  /// Visits the batches of a lane after `after_seq`, up to `last_seq`, until `visit` returns
+  /// false. It does not see the journal; call `empty_journal` first if that matters.
   void walk_live(node_index lane, std::uint64_t after_seq, std::uint64_t last_seq,
                  const std::function<bool(const lane_tip&, bytes_view value)>& visit) const;
-  /// Also checks the value.
+  /// Also verifies the checksums of the value.
   static digest parent_of(const lane_tip& tip, bytes_view value);
-  /// Deletes those that have not changed since they were copied. `is_erasure`: they must also
-  /// leave the file.
+  /// Deletes the batches that the archiver has copied. One that an erasure has changed since
+  /// then stays, because the segment has the older content. `is_erasure`: the deleted data must
+  /// also leave the free pages of the file.
   void prune(std::span<const copied_batch> archived, bool is_erasure = false);
-  /// Key and value. `if_held`: it is no error if the node lacks the block.
+  /// Key and value of the archived batch; none if it is not archived. If its block is in the
+  /// gap or was given up, this fails, but with `if_held` it returns none.
   std::optional<std::pair<bytes, bytes>> archived_at(const batch_place& place,
                                                      bool if_held = false) const;
   std::optional<bytes> copy_of(const lane_tip& tip) const;
@@ -113,8 +129,8 @@ private:
   const ledger* const chain_;
   std::unique_ptr<environment> env_;
   std::unique_ptr<journaled> records_;
-  /// New batches until `descend` has returned them, so that the executor need not decode them
-  /// again.
+  /// New batches stay here until `descend` has returned them, so that the executor need not
+  /// decode them again.
   mutable std::deque<batch_ptr> recent_;
   mutable std::size_t recent_bytes_ = 0;
   mutable std::mutex recent_mutex_;

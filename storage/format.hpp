@@ -1,5 +1,10 @@
 // The formats of the stores, and how their records are converted (README.md, "Formats"). The
 // code of the stores knows only the newest format. Any thread.
+//
+// Nodes install a new release one after the other, and an operator may have to go back. If the
+// new release wrote its own format at once, the previous one could no longer open the stores.
+// So a file keeps its format until the mesh version of the next one is in force. Until then,
+// each record is converted when it is read or written.
 #pragma once
 
 #include "messages/base/bytes.hpp"
@@ -18,7 +23,7 @@ struct stored_record {
 
 /// Leads from one format to the next. A function gets the record in the format that it leaves.
 struct format_change {
-  mesh_version since = 0;
+  mesh_version since = 0; ///< the first version that has the next format
   /// They return the value in the next and in the previous format; none if it stays as it is.
   std::optional<bytes> (*up)(const stored_record&), (*down)(const stored_record&);
   /// The same for the key; they get no value. If the database is read in ranges, they must keep

@@ -173,6 +173,8 @@ bytes execution_view::with_parts(const std::map<std::uint32_t, receipt>& receipt
     out.raw(encoding.subspan(copied, offset - copied));
     copied = offset;
   };
+  // Copies the parts of one kind. A replacement can have another size, so each entry of the
+  // directory gets its offset anew. The loop includes the entry that ends the list.
   const auto add = [&](part_kind kind, const auto& replacements) {
     auto next = replacements.begin();
     for (std::uint32_t index = 0; index <= count(kind); ++index, entry += part_entry_bytes) {

@@ -90,7 +90,7 @@ std::string hex_name(bytes_view key);
 
 constexpr std::size_t checksum_bytes = 8;
 
-/// To find out whether a value has changed.
+/// A hash of the whole value, to find out later whether it has changed. It is not stored.
 std::uint64_t checksum_of(bytes_view value);
 /// Checksum, then `content`.
 bytes seal_record(const record_kind& kind, bytes_view key, bytes_view content);
@@ -109,6 +109,7 @@ T decode_record(const record_kind& kind, bytes_view key, bytes_view content) {
 
 // --- records with an encoding of their own
 
+/// A block as the vote log and the ledger store it.
 struct block_record {
   bytes body;
   node_index leader = 0;
@@ -155,10 +156,13 @@ private:
   mutable std::array<checked_piece, 6> recent_;
 };
 
-/// Whether it is the first change of its key, and not erased.
+/// Whether this is the first change of its key, and its row is not erased. The values that it
+/// stores are the *first values* of the key.
 bool has_first_values(const change& x);
-/// In the ledger, its `after` is packed as an empty row, because the table or the second change
-/// has these values. Segments include them.
+/// Most rows are stored once and never change, so their values would be in the ledger twice: in
+/// the table and in the execution. So the ledger packs such a change with an empty `after`, and
+/// `first_values_reader` takes the values from the table, or from the second change. Segments
+/// of the archive include them.
 enum class first_values { omitted, included };
 
 /// An execution as it is stored: the canonical encoding, and a directory of all receipts and

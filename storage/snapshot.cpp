@@ -18,7 +18,8 @@ namespace fs = std::filesystem;
 
 constexpr const char *ledger_dump = "ledger.dump", *batches_dump = "batches.dump";
 
-/// Ends early after an error, because streams do not pass exceptions on.
+/// Offers a dump as a stream. A stream does not pass exceptions on, so after an error it just
+/// ends, and the caller must check `last_part`.
 class dump_buffer : public std::streambuf {
 public:
   explicit dump_buffer(store_dump& dump) : dump_(dump) {}
@@ -58,7 +59,8 @@ std::string read_journal(const fs::path& from) {
       fail(errc::storage, "cannot read " + from.string() + "; start the backup again");
     return all;
   };
-  // A read that overlaps a write can see a part of it.
+  // The node may be writing an entry, and we could see a part of it. So we read until two reads
+  // are equal.
   auto content = read();
   for (auto again = read(); again != content; again = read())
     content = again;
@@ -77,9 +79,10 @@ block_height pass_ledger(const fs::path& directory, const snapshot_reader& read,
   return field_reader{last_block}.integer<block_height>();
 }
 
-/// A batch of the ledger's cut is in the journal, or has moved from there to data.mdb.
+/// Batches move from the journal to data.mdb, so the journal is copied first. In the other
+/// order, a batch that moves in between would be in neither copy.
 void pass_batches(const fs::path& directory, const snapshot_reader& read) {
-  const data_file_lock no_rebuild(directory, LOCK_SH); // it also wipes the journal
+  const data_file_lock no_rebuild(directory, LOCK_SH); // a rewrite also wipes the journal
   std::istringstream entries(read_journal(directory / "journal"));
   or_fail(read("batches/journal", entries));
   store_dump dump(directory);

@@ -1,6 +1,15 @@
 // Copies ledger, batch store and archive of a node, which may be running, and creates stores
 // from such copies (README.md, "Snapshots"). For `tally backup create` and `tally backup
 // restore`; never call it in a process that has these stores open. Any thread.
+//
+// The files are copied one after the other while the node goes on, so their order matters. If
+// the batches were copied first, the ledger could then get a block with a newer batch, and the
+// restored node would lack it. So the ledger is first, and the batches follow. A lock keeps the
+// archiver from moving records meanwhile, because they could leave a store before it is copied,
+// for a segment that the copied ledger does not list.
+//
+// The vote log is no part of a snapshot: with an old one, a node could contradict its own
+// votes.
 #pragma once
 
 #include "messages/base/result.hpp"

@@ -1,6 +1,16 @@
 // Stores what consensus must not forget (S15, S16): own votes and proposals, and the blocks and
 // certificates that they depend on. Owned by the consensus actor. Threads: any, one write at a
 // time.
+//
+// Suppose that a node votes for block A, crashes, and forgets it. After the restart it could
+// vote for block B in the same view. It would then act as a faulty node, and with f others it
+// could help to finalize two different blocks. So a vote is sent only after `append` has
+// returned, and the log refuses a different vote for the same view and kind, whatever consensus
+// asks for.
+//
+// A log that is missing, or that was restored from an older copy, has forgotten votes, too.
+// `open` detects the first case and `begin` the second, and the node then votes no more with
+// this key.
 #pragma once
 
 #include "messages/base/keys.hpp"
@@ -37,11 +47,12 @@ public:
   /// copy, so its keys must not vote again). Others: damaged, storage.
   result<std::uint64_t> begin(node_index owner, std::uint64_t used);
 
-  /// The functions below are about this epoch from now on; at first about that of `domain`.
-  /// Pruning also forgets all earlier epochs.
+  /// Sets the epoch to which the functions below refer. At first it is that of `domain`. The
+  /// next pruning also removes the records of all earlier epochs.
   void enter(std::uint32_t epoch);
 
-  /// S30.4: removes the records of all later epochs; synced.
+  /// S30.4: removes the records of all later epochs; synced. A recovery has given these epochs
+  /// up, and their numbers are used again.
   result<void> forget_later_epochs();
 
   /// Atomic and synced. A record can be stored again. A second, different vote for the

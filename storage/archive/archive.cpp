@@ -12,7 +12,8 @@ namespace {
 
 constexpr std::size_t max_cache_bytes = 32 << 20, max_cached_chunks = 256;
 constexpr std::size_t max_page_chunk_bytes = 16 << 20, max_page_chunks = 32;
-/// The archiver ends an outage earlier, unless it is switched off.
+/// The archiver ends an outage as soon as it reaches `remote` again. This limit is for the case
+/// that the archiver is switched off.
 constexpr std::chrono::seconds max_outage{60};
 constexpr const char* archived_reason = "archived";
 constexpr const char* given_up_reason = "given_up";
@@ -168,8 +169,10 @@ const segment_records& archive_read::chunk(const segment& entry, std::size_t num
     }
     at = chunks_.emplace(id, cached).first;
   }
-  // Only now, because an erasure may have replaced the segment while it was loaded. Clients do
-  // not learn where the archive is.
+  // A failed load is reported only here, in the next attempt. An erasure may have replaced the
+  // segment during the load and removed its object; the new snapshot then names another chunk,
+  // and we never get here. The cause is left out, because it would tell clients where the
+  // archive is.
   if (!at->second) {
     archive_.suspect(entry.last);
     fail_to_read(entry, at->second.error().code == errc::damaged

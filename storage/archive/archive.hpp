@@ -1,5 +1,11 @@
 // Reads the records that have moved into segments (README.md, "Reading"). Owned by the ledger.
 // Internal to storage/; any thread.
+//
+// A segment can be in a bucket, where a request can take seconds or hang. Suppose that a reader
+// waited for it inside a transaction of the ledger. A write that must grow the map would wait
+// for that reader, and all new readers for the write: an outage of the bucket would stop the
+// node. So `archive_read` loads chunks only between transactions, and only on threads that have
+// called `allow_archive_reads`.
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"
@@ -24,15 +30,19 @@ public:
 
   /// The whole object. Fails with damaged, or with the errors of object_store.
   bytes download(const segment& entry);
-  /// Throws nothing. The same errors.
+  /// Reads and decrypts one chunk, and adds it to the cache. Returns the errors of `download`
+  /// instead of throwing them.
   result<chunk_ptr> load(const segment& entry, std::size_t number);
   chunk_ptr cached(const chunk_id& id); ///< null if it must be loaded
   void clear_cache();
 
-  /// Why reads of `remote` fail without trying; none if they do not.
+  /// After a request to `remote` has found it unavailable, reads fail at once, so that each
+  /// does not wait for its own timeout. Returns the error of that request; none if there is no
+  /// outage.
   std::optional<error> outage();
   void set_outage(std::optional<error> cause);
-  /// The last heights of segments that reads have found damaged or missing.
+  /// A read that cannot load a chunk names its segment here, by the last height. The archiver
+  /// takes these segments and checks them.
   void suspect(block_height last);
   std::set<block_height> take_suspects();
 
@@ -64,8 +74,10 @@ private:
   std::set<block_height> suspects_;
 };
 
-/// The chunks of one read. No transaction waits for the archive: it fails when it lacks a
-/// chunk, and is repeated when that is loaded.
+/// One read of the ledger that may need the archive. When `find` lacks a chunk, it notes which,
+/// and throws. That ends the transaction. `run` then loads the chunk and begins again, with a
+/// new snapshot. The chunks stay in this object, so the next attempt finds them even if the
+/// cache has dropped them.
 class archive_read {
 public:
   explicit archive_read(archive& source) : archive_(source) {}
@@ -88,7 +100,7 @@ public:
                                         const bytes& key);
   /// Fails in the same way unless the history is complete from this height on.
   static void require_no_gap(const transaction& tx, block_height height);
-  /// True if a page should end, because it holds many chunks in memory.
+  /// True if a paged read should end its page, because it holds many chunks in memory.
   static bool is_full(const transaction& tx);
 
 private:
@@ -109,7 +121,7 @@ private:
 /// Such an error, for a block that is in the gap or was given up.
 struct lacking_block : failure {};
 
-/// False if `read` has needed a block that the node lacks.
+/// Calls `read`. Returns false instead of failing if it needs a block that the node lacks.
 bool unless_lacking(const auto& read) {
   try {
     read();

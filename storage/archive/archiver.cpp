@@ -14,9 +14,11 @@ namespace {
 
 constexpr std::int64_t survey_interval_ms = 86'400'000;
 constexpr std::int64_t check_interval_ms = 90 * survey_interval_ms;
-/// A damaged segment is read again after 2 s, and a further millisecond for so many bytes.
+/// A damaged segment is read again, in case an operator has repaired it: after 2 s, and a
+/// further millisecond for each 200 bytes that the last check has read.
 constexpr std::int64_t recheck_ms = 2'000, rechecked_bytes_per_ms = 200;
-/// Updates wait for the end of a round of erasures, unless it has reached so many segments.
+/// While erasures are under way, they may edit an outdated segment again. So it is not written
+/// anew yet, unless an update is requested or this many segments are outdated.
 constexpr std::size_t max_waiting_updates = 8;
 /// A segment must leave so much of the disk to the stores.
 constexpr std::uint64_t spare_disk_bytes = 64 << 20;
@@ -70,10 +72,13 @@ segment archiver::entry_of(block_height last) const {
   return or_fail(env_.read([&](const auto& tx) { return segment_at(tx, last).value(); }));
 }
 
-/// Before each write, so that an outage costs no more than this.
+/// Makes the archive ready for writing, or fails. Steps call it before their expensive work, so
+/// that they fail cheaply during an outage.
 void archiver::prepare() {
   if (!archive_.remote) return or_fail(archive_.local->prepare());
   if (const auto cause = archive_.outage()) throw failure{*cause};
+  // If a directory that should have segments is gone, we must not create it again: new segments
+  // would go to the empty mount point.
   if (!archive_.location.is_bucket() && known_.size() > to_move_.size()
       && !std::filesystem::exists(archive_.location.url))
     fail(errc::storage, archive_.location.url + " has vanished; is its file system mounted?");
@@ -82,6 +87,7 @@ void archiver::prepare() {
   or_fail(ready);
 }
 
+/// During an outage, sends a cheap request to find out whether `remote` answers again.
 bool archiver::end_outage() {
   if (!archive_.outage()) return false;
   const auto listed = archive_.remote->list("none");
@@ -90,7 +96,8 @@ bool archiver::end_outage() {
   return false;
 }
 
-/// Compares the catalogue with the names of the objects.
+/// At the start and once a day: reads the catalogue into `known_`, and compares it with the
+/// names of the objects. Notes the segments that must be checked or moved.
 bool archiver::survey() {
   if (now_ms_ < next_survey_ms_) return false;
   if (archive_.remote && !known_.empty()) prepare();
@@ -122,7 +129,8 @@ bool archiver::survey() {
 
 // --- writing
 
-/// Agreement and a recovery need no block before it.
+/// The height of the newest live block that has a finalization. Agreement and a recovery need
+/// no block before it.
 block_height archiver::finalized_height() const {
   return or_fail(env_.read([&](const read_transaction& tx) -> block_height {
     cursor at(tx, blocks);
@@ -133,7 +141,8 @@ block_height archiver::finalized_height() const {
   }));
 }
 
-/// Deferred operations need their batches.
+/// Whether a batch up to `cut` has a deferred operation. The executor will still read that
+/// batch, and execution must never need the archive.
 bool archiver::has_deferred(const std::vector<lane_tip>& cut) const {
   for (const auto& node : or_fail(ledger_.blocks.usage()))
     for (const auto& deferred : node.backlog)
@@ -141,6 +150,7 @@ bool archiver::has_deferred(const std::vector<lane_tip>& cut) const {
   return false;
 }
 
+/// Adds the next block to `measured`, with the sizes of its live records and batches.
 void archiver::extend(extent& measured, const stored_block& next) const {
   const auto count = [&](const auto&, bytes_view value) {
     measured.size_bytes += value.size();
@@ -156,6 +166,8 @@ void archiver::extend(extent& measured, const stored_block& next) const {
   std::erase_if(measured.cut, [](const lane_tip& tip) { return tip.seq == 0; });
 }
 
+/// Archives the oldest live blocks, once enough of them are old enough to fill a segment.
+/// `next_` keeps what is measured so far, so that a call reads only the blocks that are new.
 bool archiver::add_segment() {
   const auto archived = or_fail(ledger_.catalogue.archived_through());
   const auto cut_before = archived == 0 ? std::vector<lane_tip>() : entry_of(archived).cut;
@@ -175,6 +187,7 @@ bool archiver::add_segment() {
 }
 
 /// Whether the stores have all blocks of a damaged segment, or enough for a segment of the gap.
+/// `restored_` then describes them. Otherwise `wanted_` begins with the next block to fetch.
 bool archiver::is_restored(const segment& missing) {
   if (std::exchange(restored_first_, missing.first) != missing.first)
     restored_ = {missing.first - 1, missing.cut_before};
@@ -195,7 +208,9 @@ bool archiver::is_restored(const segment& missing) {
   return true;
 }
 
-/// S41.3. Damaged segments are first, because the gap can take days.
+/// S41.3: turns fetched blocks into a segment, which replaces a damaged one or the start of the
+/// gap. If blocks are still missing, it names them in `wanted_`, or drops them if they are
+/// given up. Damaged segments are first, because the gap can take days.
 bool archiver::replace_missing() {
   wanted_ = {};
   const auto gap = or_fail(env_.read(last_of_gap));
@@ -207,7 +222,9 @@ bool archiver::replace_missing() {
   auto entry = entry_of(damaged_.empty() ? gap : *damaged_.begin());
   const bool is_whole = is_restored(entry);
   if (given_up_ && given_up_->heights.first != wanted_.first) given_up_.reset();
-  // What was fetched before the blocks that are given up becomes a short segment first.
+  // If a part of the gap was fetched before the blocks that are given up, it becomes a short
+  // segment now, and the next call drops the rest. Of a damaged segment, that part is dropped
+  // too.
   const bool drops = given_up_ && (!entry.is_gap() || wanted_.first == entry.first);
   if ((!is_whole && !given_up_) || has_deferred(drops ? entry.cut : restored_.cut)
       || finalized_height() <= (drops ? entry.last : restored_.last))
@@ -232,9 +249,13 @@ bool archiver::replace_missing() {
   return true;
 }
 
-/// S41.6. Nothing of these blocks may stay, because no erasure could find it.
+/// S41.6: replaces `missing`, or its first part, by an entry that is given up. All live records
+/// of these blocks and their batches go, too. The node counts the blocks as lacking from now
+/// on, so no erasure could find what stayed of them.
 void archiver::drop(const segment& missing, const given_up_blocks& lost) {
-  prepare(); // a file system that is not mounted is no reason
+  // If the file system of the archive is not mounted, its segments only seem to be lost. This
+  // fails then, before we throw their keys away.
+  prepare();
   segment entry{missing.first, missing.last, missing.cut_before, missing.cut};
   entry.checked_ms = now_ms_;
   std::optional<segment> rest;
@@ -251,7 +272,9 @@ void archiver::drop(const segment& missing, const given_up_blocks& lost) {
     entry.last = lost.heights.last;
     entry.cut = lost.cut;
     rest = {entry.last + 1, missing.last, entry.cut, missing.cut};
-    // It stays damaged, but the key of the old object must go.
+    // The rest must remain a damaged segment, so that it is fetched. But the key of the old
+    // object must go, because that object also has the dropped blocks. So the rest gets a new
+    // name and key, for an object that is never written.
     if (missing.has_object()) encrypt_segment({{bytes{0}, {}}}, *rest);
   }
   const auto no_fetched_blocks = ledger_.catalogue.lock_for_restoring();
@@ -287,6 +310,7 @@ void archiver::drop(const segment& missing, const given_up_blocks& lost) {
   wanted_ = {};
 }
 
+/// Writes the object and reads it back, because it is about to become the node's only copy.
 void archiver::upload(const std::string& name, bytes_view object) {
   if (!archive_.location.is_bucket()) {
     const auto directory =
@@ -300,7 +324,10 @@ void archiver::upload(const std::string& name, bytes_view object) {
     fail(errc::storage, "the archive returns " + name + " with other content than it has got");
 }
 
-/// `entry` has no name if it is new. `present`: the records of its object.
+/// Writes a version of a segment, and deletes the live records that it has. README.md,
+/// "Writing", says what a crash after each step leaves. `entry` has no name if it is new.
+/// `present`: the records of its present object. `rest_of_gap`: what remains of the gap, if
+/// `entry` is its start.
 void archiver::write(segment entry, segment_records present, const segment* rest_of_gap) {
   prepare();
   const auto old_name = entry.name;
@@ -310,6 +337,8 @@ void archiver::write(segment entry, segment_records present, const segment* rest
   if (draft.is_changed()) {
     const auto object = encrypt_segment(draft.records(), entry);
     entry.checked_ms = now_ms_;
+    // The new name counts as discarded until the catalogue has it. So after a crash in between,
+    // the object is removed.
     or_fail(env_.write([&](auto& tx) { tx.put(discarded, as_bytes(entry.name), {}); }));
     upload(entry.name, object);
     or_fail(env_.write([&](write_transaction& tx) {
@@ -329,6 +358,8 @@ void archiver::write(segment entry, segment_records present, const segment* rest
   draft.prune();
 }
 
+/// Removes one object that the catalogue does not name. The ledger is synced first: otherwise a
+/// power loss could bring back an entry whose object is gone.
 bool archiver::remove_discarded() {
   const auto name = or_fail(env_.read([](const read_transaction& tx) {
     cursor at(tx, discarded);
@@ -343,7 +374,8 @@ bool archiver::remove_discarded() {
   return problem_.empty();
 }
 
-/// After a restore, or when the archive has got another place.
+/// Moves one segment from the data directory to `remote`. Segments are left there by the
+/// restore of a backup, or from the time before `remote` was configured.
 bool archiver::move_local() {
   if (to_move_.empty()) return false;
   prepare();
@@ -363,6 +395,8 @@ bool archiver::move_local() {
 
 // --- erasing
 
+/// For blocks and then for each lane, it finds the next live record within the archived range,
+/// notes the segment, and continues after that segment.
 std::set<block_height> archiver::outdated_segments(const ledger& chain,
                                                    const batch_store& batches) {
   std::set<block_height> found;
@@ -393,6 +427,9 @@ std::set<block_height> archiver::outdated_segments(const ledger& chain,
   return found;
 }
 
+/// Writes one outdated segment anew. It works in rounds: a round begins with the newest ticket
+/// and the segments that are outdated then, and the ticket is fulfilled when all of these are
+/// written. So further erasures cannot put it off for ever.
 bool archiver::update_outdated() {
   if (to_update_.empty()) {
     updating_ = requested_;
@@ -407,7 +444,9 @@ bool archiver::update_outdated() {
     return known_.contains(each) && !damaged_.contains(each);
   });
   if (next == to_update_.end()) {
-    to_update_.clear(); // nothing is confirmed, but later erasures reach the other segments
+    // The remaining segments cannot be read, so this ticket is not fulfilled. We end the round
+    // all the same, so that later erasures reach the other segments.
+    to_update_.clear();
     return false;
   }
   const auto last = *next;
@@ -435,7 +474,8 @@ void archiver::set_checked(segment entry, std::int64_t at_ms) {
     or_fail(env_.write([&](write_transaction& tx) { put_segment(tx, entry); }));
 }
 
-/// Notes whether the segment is damaged.
+/// Downloads the object and verifies all its chunks. Any failure other than unavailable marks
+/// the segment as damaged, also in the catalogue, so that its blocks are fetched.
 bytes archiver::verified_object(const segment& entry) {
   std::int64_t read_bytes = 0;
   auto object = environment::guarded([&] {

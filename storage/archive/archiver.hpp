@@ -1,6 +1,26 @@
 // Moves old blocks, executions and batches into segments, writes these anew after erasures, and
 // checks them (README.md). At most one for a ledger. One thread, which has called
 // allow_archive_reads. The stores must outlive it.
+//
+// Without it, the stores would grow with the whole history. Each call of `work` runs all steps
+// once, and a step that fails does not keep the others from running. What matters after a
+// restart is in the ledger: the catalogue, the names in `discarded`, and the live records. The
+// sets below are only lists of work, which `survey` and the steps fill again.
+//
+// An entry of the catalogue is in one of these states:
+//
+// - Intact: it has an object. It is *outdated* while the stores have live records of its range,
+//   usually because an erasure has edited them. Then it is written anew.
+// - Damaged: its object is missing or cannot be read. Its blocks are fetched from peers.
+// - The gap: the blocks before the checkpoint from which the node has joined. They are fetched,
+//   too, and become segments from the lowest height on.
+// - Given up: the voters have decided that no node needs these blocks (S41.6).
+//
+// Invariant: a live record is deleted only when the catalogue names an object that has the same
+// content and was read back, or when its block is given up. Suppose that the archiver copies an
+// execution, an erasure then edits the live record, and the archiver deletes that record. The
+// erased row would be back. So it deletes only records that have not changed since it copied
+// them.
 #pragma once
 
 #include "messages/protocol/wire.hpp"
@@ -35,7 +55,7 @@ struct archive_status {
   std::uint64_t updated = 0;         ///< see `request_update`
 };
 
-/// S41.6
+/// S41.6: an order to stop waiting for missing blocks, because the voters have given them up.
 struct given_up_blocks {
   height_range heights; ///< from archive_status::wanted on
   /// If more are missing after them: the full cut and the edge of the log after the last one.
@@ -45,7 +65,8 @@ struct given_up_blocks {
 
 class archiver {
 public:
-  /// However old they are. The verification of contracts reads 65 blocks.
+  /// This many blocks stay in the stores, however old they are. The verification of a proposed
+  /// contract reads them.
   static constexpr block_height min_live_blocks = 65;
 
   archiver(ledger& chain, batch_store& batches, archive_settings settings);
@@ -56,12 +77,14 @@ public:
   bool work(std::int64_t now_ms);
   archive_status status() const;
 
-  /// The status gets this ticket when no segment that the ledger can decrypt has what was
-  /// erased from the stores before this call.
+  /// Asks to write all outdated segments anew. `archive_status::updated` gets this ticket when
+  /// no segment that the ledger can decrypt has anything that was erased from the stores before
+  /// this call.
   void request_update(std::uint64_t ticket) { requested_ = ticket; }
-  /// Whether that holds already. Any thread.
+  /// True if no segment is outdated or being written, so `request_update` is not needed. Any
+  /// thread.
   static result<bool> is_current(const ledger& chain, const batch_store& batches);
-  /// Nothing happens unless it still wants these blocks.
+  /// A later `work` drops these blocks, if they still begin at `archive_status::wanted`.
   void give_up(given_up_blocks blocks) { given_up_ = std::move(blocks); }
 
 private:
@@ -112,10 +135,12 @@ private:
   // Segments are named by their last height.
   std::map<block_height, known_segment> known_;
   std::set<block_height> to_check_, damaged_, to_move_, to_update_;
-  std::uint64_t requested_ = 0, updating_ = 0, updated_ = 0; ///< tickets
+  /// Tickets of `request_update`: the newest one, the one that `to_update_` will fulfil, and
+  /// the last one that is fulfilled.
+  std::uint64_t requested_ = 0, updating_ = 0, updated_ = 0;
   height_range wanted_;
   std::optional<given_up_blocks> given_up_;
-  // These are not in `known_`.
+  // The gap and the ranges that were given up have no object, so they are not in `known_`.
   height_range gap_;
   std::set<height_range> dropped_;
   extent next_, restored_; ///< for a new segment, and for one that was missing

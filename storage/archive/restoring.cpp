@@ -25,6 +25,8 @@ result<std::optional<missing_blocks>> catalogue_store::missing_from(block_height
         return std::nullopt; // the caller is ahead of a segment that was damaged again
       missing.cut_before = to_block(height_key(height - 1), *before).full_cut;
     }
+    // The root of the log at the end of the segment. Fetched blocks are verified against it
+    // (S41.1).
     const auto edge = log_edge(t, entry->last);
     missing.log_root = edge.back().second;
     for (auto left = std::next(edge.rbegin()); left != edge.rend(); ++left)

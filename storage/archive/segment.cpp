@@ -17,17 +17,20 @@ constexpr record_kind segment_kind{"ledger", "segment", height_name};
 
 constexpr std::string_view gap_key = "gap", given_up_key = "given up";
 
-/// The first byte of a key. A peer that catches up reads blocks without their executions.
+/// The first byte of a key. A chunk has records of only one group, so a peer that catches up
+/// reads blocks without their executions.
 enum record_group : std::uint8_t { block_group, execution_group, batch_group };
 
-/// Each key encrypts only one object, so the number of a chunk is enough.
+/// A nonce must never repeat under one key. Each key encrypts only one object, so the number of
+/// the chunk is enough.
 bytes nonce_of(std::size_t chunk_number) {
   auto nonce = height_key(chunk_number);
   nonce.resize(crypto_aead_chacha20poly1305_ietf_NPUBBYTES);
   return nonce;
 }
 
-/// Names sort by height.
+/// The heights are padded, so that names sort by height. The random part gives each version of
+/// a segment its own name, so a new one never overwrites the one in use.
 std::string new_name(const segment& entry) {
   const auto padded = [](block_height height) {
     const auto digits = std::to_string(height);
@@ -158,7 +161,8 @@ std::optional<segment> segment_at(const transaction& tx, block_height height) {
 }
 
 std::optional<segment> segment_with(const transaction& tx, node_index lane, std::uint64_t seq) {
-  // It begins with the last segment, because most batches are newer.
+  // A binary search over heights, since the cuts only grow. It tries the last segment first,
+  // because most batches that are asked for are newer than the archive.
   for (block_height low = 1, high = archived_height(tx), next = high; low <= high;
        next = std::midpoint(low, high)) {
     auto entry = segment_at(tx, next).value();

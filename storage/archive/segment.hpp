@@ -19,9 +19,10 @@ struct chunk_entry {
   }
 };
 
-/// An entry of the catalogue. That of a node which has joined begins with a gap: an entry
-/// without an object, for the blocks up to its checkpoint. Blocks that were given up have such
-/// an entry, too (S41.6).
+/// An entry of the catalogue. The entries cover all heights from 1 to the last archived one.
+/// Two kinds have no object: the *gap*, which stands for the blocks that a node has not fetched
+/// since it joined from a checkpoint, and blocks that were given up (S41.6). `checked_ms` tells
+/// them apart: it is 0 whenever the blocks must be fetched.
 struct segment {
   block_height first = 0, last = 0;
   std::vector<lane_tip> cut_before{}, cut{}; ///< it has the batches between them
@@ -64,7 +65,8 @@ void put_segment(write_transaction& tx, const segment& entry);
 block_height archived_height(const transaction& tx);
 /// The last height of the gap; 0 if there is none.
 block_height last_of_gap(const transaction& tx);
-/// The same, or the last height that was given up. The history is complete only above it.
+/// The last height that is in the gap or was given up; 0 if there is none. The history is
+/// complete only above it.
 block_height last_incomplete(const transaction& tx);
 /// None if the block or batch is not archived.
 std::optional<segment> segment_at(const transaction& tx, block_height height);

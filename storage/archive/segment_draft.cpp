@@ -11,10 +11,12 @@ using namespace ledger_records;
 
 namespace {
 
-/// In one transaction, for which the node's writes wait.
+/// The limit for one transaction. The node's other writes wait for it, so it must be short.
 constexpr std::size_t max_pruned_records = 256;
 
-/// Whether the block has a subtree of the log that the blocks after `last` need.
+/// Whether the block has a subtree of the log that the blocks after `last` need. The largest
+/// subtree that ends at `height` has 2^n leaves, where n is the number of trailing zero bits.
+/// It is needed until its right sibling of the same size is complete.
 bool is_on_edge_of_log(block_height height, block_height last) {
   return last - height < block_height{1} << std::countr_zero(height);
 }
@@ -47,6 +49,8 @@ void segment_draft::add(const bytes& key, bytes value) {
   present = std::move(value);
 }
 
+/// Reads each live record in a transaction of its own, and verifies it, so that no damage is
+/// carried into the segment.
 void segment_draft::add_blocks(archive& old, const segment& entry,
                                const std::string& kept_table) {
   auto next_key = height_key(entry.first);
@@ -109,7 +113,9 @@ void segment_draft::prune(write_transaction& tx, const live_record& record) cons
     tx.erase(blocks, record.key);
 }
 
-/// Oldest first, because a live execution can have first values in a later one.
+/// Blocks go oldest first. A live execution can lack its first values, and take them from a
+/// later one (see `first_values`). If the later one left first, a read of the live one would
+/// need the archive.
 void segment_draft::prune() {
   in_slices(live_blocks_, [&](std::span<const live_record> slice) {
     or_fail(ledger_.write([&](write_transaction& tx) {

@@ -18,6 +18,8 @@ constexpr const char *joining_name = "joining", *joined_name = "joined";
 
 bytes progress_key() { return checkpoint_key(0, checkpoint_record::progress); }
 
+/// Makes the checkpoint's block the head of the ledger, and enters all heights up to it as the
+/// gap.
 void load_header(write_transaction& t, const checkpoint_header& header) {
   const auto height = header.block->content.height;
   const auto key = height_key(height);
@@ -50,7 +52,8 @@ void load_rows(write_transaction& t, const checkpoint_rows& run) {
     put_row(content, {each.last, each.created}, each.row, table->names);
     put_sealed(value, row_kind, key, content);
     at.append(key, value);
-    if (each.erased) t.put(hidden, key, {}); // S40.4
+    // S40.4: the peers had only the digest, because a later block has erased the row.
+    if (each.erased) t.put(hidden, key, {});
     table->records += exists;
   }
   t.put(tables, as_bytes(run.table), to_value(as_bytes(run.table), *table));
@@ -153,7 +156,8 @@ result<void> checkpoint_loader::finish() {
   });
 }
 
-/// The batch store stays, because peers rely on what the node has announced (S15).
+/// The ledger is replaced, but the batch store is only edited. The node may have announced
+/// batches above the checkpoint, and peers rely on it to keep them (S15).
 result<bool> checkpoint_loader::install(const std::filesystem::path& data,
                                         const signing_domain& domain) {
   return environment::guarded([&] {

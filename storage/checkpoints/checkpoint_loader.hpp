@@ -1,5 +1,13 @@
 // Makes a ledger from the verified chunks of a checkpoint, in the directory `joining` beside
 // the node's stores, and then puts it in their place (README.md, "Joining"). One thread.
+//
+// A ledger with half a checkpoint has tables that no block ever produced. If the node loaded
+// chunks into its own ledger and then crashed, it would start with these tables. So the new
+// ledger is built aside, and the directories tell the state:
+//
+// - `joining` exists: loading. Each transaction stores its chunks with the progress.
+// - `joined/ledger` exists: the new ledger is complete, and the next start installs it.
+// - Only `joined` is left: it is installed, and the node calls `discard`.
 #pragma once
 
 #include "messages/history/history.hpp"
@@ -13,7 +21,7 @@ namespace tallymesh::storage {
 struct join_progress {
   checkpoint_id checkpoint;
   std::uint64_t chunks = 0; ///< that are stored
-  digest rest;              ///< of the others
+  digest rest;              ///< of the chunks that are still to load
 
   template <class Archive>
   void serialize(Archive& a) {
@@ -37,9 +45,9 @@ public:
   const join_progress& progress() const { return progress_; }
   /// The next chunks, in one transaction.
   result<void> add(std::span<const checkpoint_chunk> chunks);
-  /// It has no indexes yet.
+  /// The new ledger. It has no indexes until the caller has added their entries.
   ledger& loaded() { return *ledger_; }
-  /// Can be repeated. Fastest with many entries at once.
+  /// Adds entries of indexes. Can be repeated. Fastest with many entries at once.
   result<void> add_entries(std::span<const index_change> entries);
   /// From now on, `install` replaces the node's ledger.
   result<void> finish();

@@ -12,7 +12,8 @@ using namespace ledger_records;
 
 namespace {
 
-// S39.3. The size of an erased row is not known, so rows are counted.
+// S39.3: all nodes must cut the state into the same chunks. A node that has erased a row no
+// longer knows its size, so chunks are limited by the number of rows, not by bytes.
 constexpr std::size_t chunk_rows = 512, chunk_operations = 8192,
                       chunk_author_bytes = 256 * 1024;
 /// What one transaction reads or writes.
@@ -84,6 +85,8 @@ checkpoint_header checkpoint_store::header_of(block_height height) const {
   }));
 }
 
+/// Reads up to `chunk_rows` rows of one table, in as many short transactions as that takes.
+/// Tables that had no keys at `height` are skipped.
 checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& next) const {
   checkpoint_rows found;
   struct step {
@@ -119,6 +122,7 @@ checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& ne
     }
     found.table = done.table;
     std::ranges::move(done.rows, std::back_inserter(found.rows));
+    // At the end of a table, we continue with the smallest name after it.
     next.table = done.next_key ? done.table : done.table + '\0';
     next.key = done.next_key.value_or(bytes());
     if (!done.next_key && !found.rows.empty()) break;
@@ -126,6 +130,8 @@ checkpoint_rows checkpoint_store::read_rows(block_height height, chunk_start& ne
   return found;
 }
 
+/// Reads the ids that were in use at the checkpoint. An id can have been used again since then
+/// (S42.1), so its record lists several receipts, and we take the newest one up to that height.
 checkpoint_operations checkpoint_store::read_operations(const checkpoint_header& header,
                                                         chunk_start& next) const {
   checkpoint_operations found;
@@ -163,7 +169,8 @@ checkpoint_authors checkpoint_store::read_block_authors(block_height height,
   }));
 }
 
-/// Parts without records are left out, so that later records cannot change the chunks.
+/// Parts without records are left out. Otherwise a table or an id that was added after the
+/// checkpoint could add an empty chunk, and change the digest.
 std::optional<checkpoint_part> checkpoint_store::read_part(block_height height,
                                                            chunk_start& next) const {
   if (next.part == handovers_part) {
@@ -215,7 +222,8 @@ result<checkpoint_chunk> checkpoint_store::chunk(block_height height,
 
 // --- hashing
 
-/// Blocks get their record in `authors` when they are archived, or else here.
+/// A checkpoint has the authors of all its blocks. Archived blocks have their record in
+/// `authors` already. This writes the next ones for blocks that are still live.
 void checkpoint_store::add_authors(block_height height) {
   std::vector<std::pair<block_height, bytes>> added;
   auto next = hashing_.next_authors;
@@ -257,7 +265,8 @@ void checkpoint_store::add_chunks(block_height height) {
   hashing_.unlinked = hashing_.chunks += added.size();
 }
 
-/// From the last chunk to the first.
+/// The digest of a chunk covers that of the next one, so that a joining node can verify each
+/// chunk as it arrives (S39.3). So we compute them from the last chunk to the first.
 void checkpoint_store::link_chunks(block_height height) {
   const auto end = hashing_.unlinked - std::min<std::uint64_t>(hashing_.unlinked, step_records);
   digest rest;
@@ -294,7 +303,7 @@ result<bool> checkpoint_store::hash_next(block_height height) {
 
 // --- pruning
 
-/// Each function returns true if it has nothing left to do.
+/// This and the next two functions each do one short step, and return true if nothing is left.
 bool checkpoint_store::prune_checkpoints(block_height oldest) {
   const auto is_old = [&](cursor& at) {
     return at.seek({}) && field_reader{at.key()}.integer<block_height>() < oldest;
@@ -332,13 +341,17 @@ bool checkpoint_store::prune_operations(block_height horizon) {
   return false;
 }
 
+/// Removes the transient ranges that have retired up to `through`. Without them, a read at an
+/// earlier height would silently lack rows. So their table notes the height, and such reads
+/// fail.
 bool checkpoint_store::prune_retired(block_height through) {
   auto& next = pruning_.next_retired;
   if (!next) return true;
   std::vector<bytes> old;
   std::map<std::uint16_t, block_height> forgotten; // by table
   or_fail(ledger_.files().file.read([&](const read_transaction& t) {
-    // A live execution needs the record for its first values.
+    // A live execution can lack the first values of a row that has retired since, and finds
+    // them through the range. So we keep all ranges from the oldest live block on.
     if (cursor live(t, blocks); live.seek({}))
       through = std::min(through, field_reader{live.key()}.integer<block_height>() - 1);
     visit_step(t, retired, next, [&](bytes_view key, bytes_view value) {

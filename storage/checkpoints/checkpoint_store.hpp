@@ -1,6 +1,17 @@
 // Reads the state of a checkpoint in chunks, computes its digest, and removes what no
 // checkpoint needs any more (README.md). The stores must outlive it. Threads: each has its own
 // object, and has called allow_archive_reads; only one of them writes.
+//
+// A checkpoint is no copy of the state. The ledger stores where each chunk begins, and reads
+// the chunk as of the checkpoint's height whenever it is needed, while later blocks are
+// appended. So a chunk must not depend on anything that happens later, or that differs between
+// nodes. If chunks were cut by the size of their rows, for example, a node that has erased a
+// row would cut them elsewhere, and its digest would differ from the certified one.
+//
+// `hash_next` goes through three phases: it completes the records of `authors`, hashes the
+// chunks from the first to the last, and links their digests from the last to the first. The
+// digest of the state is stored last, and `chunk` fails before that. The progress is
+// only in memory, so a restart begins again.
 #pragma once
 
 #include "messages/history/history.hpp"
@@ -12,7 +23,7 @@ namespace tallymesh::storage {
 
 /// Where a chunk begins.
 struct chunk_start {
-  std::uint8_t part = 0;    ///< index in checkpoint_part; beyond them at the end
+  std::uint8_t part = 0;    ///< index in checkpoint_part; its size at the end
   std::uint64_t number = 0; ///< of a handover or a batch; the height for authors
   std::string table = {};
   bytes key = {};
@@ -31,7 +42,7 @@ public:
   /// The checkpoints whose state the ledger has, ascending. `chunks` is 0 for those whose
   /// digest is not computed yet.
   result<std::vector<checkpoint_id>> list() const;
-  /// Other error: not_found.
+  /// Also fails with not_found, if there is no such chunk or the digest is not computed yet.
   result<checkpoint_chunk> chunk(block_height height, std::uint64_t number) const;
 
   /// Computes the next part of the digest, in a few milliseconds. True if `list` has it now.
@@ -54,7 +65,8 @@ private:
   };
   // These throw.
   checkpoint_header header_of(block_height height) const;
-  /// Moves `next` to the following chunk. None at the end.
+  /// Reads the chunk that begins at `next`, and moves `next` to the following one. None at the
+  /// end.
   std::optional<checkpoint_part> read_part(block_height height, chunk_start& next) const;
   checkpoint_rows read_rows(block_height height, chunk_start& next) const;
   checkpoint_operations read_operations(const checkpoint_header& header,

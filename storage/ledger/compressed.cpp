@@ -14,7 +14,8 @@ constexpr std::size_t sizes_bytes = checksum_bytes + 4 + 4;
 /// Compressing less would delay single operations and save little.
 constexpr std::size_t min_compressed_bytes = 1024;
 
-/// With it, a piece at another place has a wrong checksum.
+/// The checksum of a piece covers this key. So if the list of ends is damaged and leads to
+/// another piece, that piece fails its check.
 bytes piece_key(bytes_view key, std::size_t index) {
   bytes out(key.begin(), key.end());
   put_integer(out, static_cast<std::uint32_t>(index));
@@ -103,12 +104,15 @@ bytes compressed_view::read(std::size_t offset, std::size_t size) const {
   return out;
 }
 
+/// The plain content of a piece, valid until the next call. It moves to the front of `recent_`,
+/// and replaces the oldest one if it is new there. `keep`: see `expand_piece`.
 bytes_view compressed_view::piece(std::size_t index, bool keep) const {
   const auto found =
       std::ranges::find(recent_.begin(), recent_.end() - 1, index, &checked_piece::index);
   std::rotate(recent_.begin(), found, found + 1);
   auto& [known_index, plain, expanded] = recent_.front();
   if (known_index == index) return plain;
+  // The slot stays invalid if one of the checks below throws.
   known_index = SIZE_MAX;
   const auto end_of = [&](std::size_t i) {
     return field_reader{ends_.subspan(4 * i)}.integer<std::uint32_t>();

@@ -1,6 +1,21 @@
 // Stores executed blocks, their results, and the tables with indexes and history. The ledger
 // writer appends to it; all else goes through one of its parts. Threads: any, one append at a
 // time. An append can have to wait for all current reads, so reads should be short.
+//
+// After a restart, the node continues from the head of the ledger. If a block were stored
+// without its rows, or rows without their block, the node would skip operations or execute them
+// twice, and its tables would differ from those of the others. So `append` writes all that
+// follows from a block in one transaction.
+//
+// Invariants:
+//
+// - Each appended block follows the head, and was executed on the head's tables.
+// - The present rows and indexes are those after the head. They never need the archive.
+// - The record of a row names its last change, and each change names the previous one. History
+//   and reads at old heights follow these links into the executions.
+// - An account's operation id has at most one receipt above the horizon (S42.1).
+// - From the append that stores an order to erase, reads return its content as erased, although
+//   `erasure_store` removes it only later.
 #pragma once
 
 #include "messages/objects/object_store.hpp"
@@ -31,7 +46,7 @@ struct ledger_commit {
   std::vector<history_cursor> erasures = {};        ///< that the block orders, in their order
   std::vector<mention> mentions = {};
   block_height id_horizon = 0; ///< its operations can reuse the ids up to this height (S42.1)
-  bool is_checkpoint = false;  ///< S39
+  bool is_checkpoint = false;  ///< the state after it is a checkpoint (S39)
 };
 
 struct index_name {
@@ -102,11 +117,15 @@ public:
   catalogue_store catalogue{files()};
 
   /// Stores consecutive blocks in one transaction; with a handover it is always synced (S24).
+  /// Returns whether it has put scattered keys into a sorted run; reads give the same results
+  /// with and without.
+  /// `is_searched`: true for an index that each write of a row searches. That would be slow
+  /// with runs, so it gets none.
+  /// `dropped`: indexes that nobody reads any more, as of before these blocks. Each append
+  /// removes some of their entries, which is cheaper than leaving all to the steps of the
+  /// change.
   /// Errors: conflict (a block that does not follow the last one, an operation that was
-  /// executed before), storage. Returns whether it has put scattered keys into a sorted run;
-  /// reads give the same results with and without. `is_searched`: each write of a row searches
-  /// this index, which would be slow with runs. `dropped`: indexes that nobody reads any more,
-  /// as of before these blocks. They lose some entries in advance.
+  /// executed before), storage.
   result<bool> append(std::span<const ledger_commit> commits,
                       const index_predicate& is_searched = {},
                       std::span<const index_name> dropped = {});

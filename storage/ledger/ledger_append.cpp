@@ -1,3 +1,5 @@
+// Writes blocks into the ledger: new ones for `ledger::append`, and fetched ones from the past
+// for `catalogue_store::restore`.
 #include "messages/results/prefetch.hpp"
 #include "storage/archive/segment.hpp"
 #include "storage/ledger/compact_row.hpp"
@@ -71,7 +73,10 @@ struct operation_write {
   block_height id_horizon;
 };
 
-/// One transaction. Numbers and counters of tables are read once and written at the end.
+/// Writes the blocks of one transaction. `append` stores the records of a block at once, but
+/// only collects its ids, rows and index entries. `finish` writes these in key order, and each
+/// row once, however often the blocks have changed it. Numbers and counters of tables are read
+/// once and written at the end. It keeps pointers into the commits, which must outlive it.
 class appender {
 public:
   appender(write_transaction& t, const ledger_head& genesis)
@@ -217,6 +222,8 @@ void appender::collect_entries(std::span<const index_change> entries) {
   }
 }
 
+/// Enters each range of retirements in `retired`. A transient range of a fetched block is not
+/// entered; its table only notes that reads below this height must fail.
 void appender::put_retired(const execution& result, bool is_restored) {
   const std::span changes(result.changes);
   for (std::uint32_t first = 0, end = 0; first < changes.size(); first = end) {
@@ -247,7 +254,9 @@ void appender::append(const ledger_commit& x, bytes_view packed) {
   head_ = head_of(*x.block, x.full_cut, x.execution);
 }
 
-/// A live execution stays, because an erasure has written it.
+/// Stores a fetched block below the head. The present rows and ids already include its effects,
+/// so only the indexes of the history are written. If the ledger has a live execution of this
+/// height, that one stays: an erasure has written it, and the fetched one could undo that.
 void appender::restore(const ledger_commit& commit, bytes_view packed) {
   const auto& result = *commit.result;
   const auto height = result.height;
@@ -261,7 +270,8 @@ void appender::restore(const ledger_commit& commit, bytes_view packed) {
   note_restored(t_, height);
   if (height > last_of_gap(t_)) return; // a damaged segment leaves the indexes intact
   put_retired(result, true);
-  // The number of earlier changes of a row is not known, so the salt selects its versions.
+  // `versions` should have every 16th change of a row, but we do not know how many came before
+  // this one. So we select one change in 16 at random, with the block's salt as the seed.
   std::seed_seq seed(result.salt.raw.begin(), result.salt.raw.end());
   std::minstd_rand random(seed);
   for (std::uint32_t i = 0; i < result.changes.size(); ++i) {
@@ -284,18 +294,22 @@ void appender::put_operations() {
     if (field_reader{earlier}.varint() > each.id_horizon)
       fail(errc::conflict, "ledger: the operation " + hex_name(key)
                                + " was executed before; nothing was stored");
-    put_bytes(value, earlier); // an older checkpoint can have it
+    // The id is used again after the horizon. Its earlier receipts stay in the record, because
+    // a checkpoint that we still serve can include them.
+    put_bytes(value, earlier);
     at.put(key, value);
   });
 }
 
-/// A block has at most one entry for a row: the first.
+/// A row has at most one entry for a block. If it has one already, that stays.
 void appender::put_version(bytes_view row, change_place place) {
   bytes value;
   put_varint(value, place.index);
   cursor(t_, versions).insert(version_key(row, place.height), value);
 }
 
+/// The writes come sorted by key, and those of one key in the order of their changes. Each of
+/// them advances the links of the row, but only the last one stores its record.
 void appender::put_rows() {
   const bool some_hidden = t_.entries(hidden) > 0;
   std::optional<runs::keyspace_writer> writer;
@@ -347,7 +361,9 @@ void appender::put_rows() {
   finish_table();
 }
 
-/// After the rows, because the operation that orders an erasure also changes its row.
+/// A row can have older copies in sorted runs and in the tree, with values that must be erased.
+/// This removes them. It runs after `put_rows`, because the operation that orders an erasure
+/// also changes its row, and so can turn the present copy into an old one.
 void appender::drop_erased_copies() {
   for (const auto* order : erasures_)
     if (const auto record = find_table(t_, order->table);
@@ -378,8 +394,9 @@ void appender::put_indexes(const index_predicate& is_searched) {
     }
     if (!entry->add) return writer->erase(key);
     const auto stored = std::min(entry->index_key.size(), max_stored_index_key_bytes);
-    // Another long index key can differ only in the value, which must not stay behind in the
-    // tree.
+    // Of a long index key, only the start is in the key, and the rest is in the value. So this
+    // entry can replace one with another rest. If it went into a run, the old rest would stay
+    // in the tree, where it could outlast an erasure. So we remove all copies first.
     if (stored == max_stored_index_key_bytes) writer->erase(key);
     value.clear();
     put_integer(value, static_cast<std::uint16_t>(stored));
@@ -409,8 +426,9 @@ bool appender::finish(const index_predicate& is_searched) {
   return has_added_run_;
 }
 
-/// In key order. Steps remove the entries in the order of their rows, which changes a page for
-/// each one that is still there.
+/// Removes the lowest entries of indexes that are being dropped. The steps of the change would
+/// remove them in the order of their rows, which changes a page for each entry. In key order,
+/// many entries share a page, and the steps then find little left to change.
 void shrink_indexes(write_transaction& t, std::span<const index_name> dropped) {
   std::size_t entries_left = 6'000;
   for (const auto& each : dropped) {
@@ -533,7 +551,9 @@ result<bool> ledger::append(std::span<const ledger_commit> commits,
     for (std::size_t i = 0; i < commits.size(); ++i)
       all.append(commits[i], packed[i]);
     has_added_run = all.finish(is_searched);
-    // While any table adds runs, the ledger is never idle enough for `merge_runs`.
+    // Runs from before a restart have no filters, and slow down each read by key. `merge_runs`
+    // would remove them, but the ledger is never idle while any table adds runs. So such an
+    // append also merges a part of them.
     constexpr std::size_t drained_entries = 4000;
     if (const auto space =
             has_added_run ? runs::first_without_filters(t, run_pages) : std::nullopt)

@@ -44,6 +44,8 @@ authorship author_run::at(std::uint32_t index) const {
   return found;
 }
 
+/// The content of a block's record in `authors`: its time, and an `author_run` wherever a
+/// change does not continue the previous one.
 bytes authors_of(const execution& whole) {
   bytes content;
   put_varint(content, static_cast<std::uint64_t>(whole.time_ms));

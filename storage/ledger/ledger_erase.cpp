@@ -83,8 +83,9 @@ bool has_unreadable_source(const transaction& t, const receipt& executed) {
   return false;
 }
 
-/// In `mentions`, height and position of each result with this source follow. No subject of a
-/// mention begins with this byte.
+/// A *source* is a row or table that an operation has read before it returned a result. To find
+/// such results, `mentions` has keys of this prefix, a height and a position. They cannot be
+/// confused with its other keys, because no subject begins with the byte FF.
 bytes source_prefix(bytes_view source) {
   bytes prefix{0xFF};
   put_bytes(prefix, bytes_view(hash(digest_kind::table, source).raw).first(16));
@@ -110,7 +111,8 @@ bytes mention_key(const mention& x) {
 /// What one step of an erasure writes.
 struct ledger_edits {
   std::map<block_height, bytes> executions; ///< packed
-  /// In `mentions`. The key of another row that an action has read can be an erased value.
+  /// Keys to remove from `mentions`. They include the other sources of an erased receipt,
+  /// because the key of another row that the operation has read can be an erased value.
   std::vector<bytes> source_keys;
 };
 
@@ -137,7 +139,9 @@ public:
   /// As it was loaded.
   const execution_view& packed() const { return *packed_; }
 
-  /// The first call decodes all changes, since a search goes on with thousands of rows.
+  /// The index of the row's last change in this block, if it has one. The first call decodes
+  /// all changes and keeps their keys, because a search can ask the same block for thousands of
+  /// rows.
   std::optional<std::uint32_t> last_change_of(const history_cursor& row) {
     if (last_changes_.empty())
       for (std::uint32_t index = 0; index < packed_->count(part_kind::change); ++index) {
@@ -152,7 +156,9 @@ public:
   /// the receipt of that operation.
   const receipt& erase_change(std::uint32_t index) {
     auto erased = packed_->change_at(index);
-    // First values look erased once the second change is, but unused pages can still have them.
+    // The first values of a key are read from its second change, so they seem erased as soon as
+    // that one is. We count this change as edited all the same, because free pages can still
+    // have the values.
     const bool had_first_values = has_first_values(erased);
     first_values_reader(t_).complete({&erased, 1});
     auto& origin = receipt_to_erase(erased.position);
@@ -231,7 +237,8 @@ std::optional<change_place> change_in(execution_editor& block, const history_cur
   return index ? std::optional(change_place{place.height, *index}) : std::nullopt;
 }
 
-/// Height 0 if it never existed. An order can name any key below the floor of a table (S42.5).
+/// Where the walk through a row's history begins; height 0 if there is nothing to search. The
+/// row need not exist, because an order can name any key below the floor of a table (S42.5).
 change_place last_change(const transaction& t, const history_cursor& row) {
   const auto table = find_table(t, row.table);
   change_place last;
@@ -241,7 +248,8 @@ change_place last_change(const transaction& t, const history_cursor& row) {
   return last.height != 0 ? last : search_before(t, row.table, last_incomplete(t) + 1);
 }
 
-/// Returns the place of the previous change.
+/// Erases the change at `place` if the order covers it. Returns the place of the previous
+/// change.
 change_place erase_change(execution_editor& now, const history_cursor& row, change_place place,
                           erased_page& page) {
   const auto found = now.packed().change_at(place.index);
@@ -255,6 +263,9 @@ change_place erase_change(execution_editor& now, const history_cursor& row, chan
   return found.previous;
 }
 
+/// Follows the histories of all rows backwards at once. `pending` has the next change of each
+/// row, the newest first, so each block is loaded and packed only once. It stops between two
+/// blocks, and returns what is pending as the cursors for the next call.
 erased_page erase_changes(const transaction& t, std::span<const history_cursor> histories,
                           std::size_t max_bytes, ledger_edits& edited) {
   std::multimap<change_place, const history_cursor*, std::greater<>> pending;
@@ -282,7 +293,9 @@ erased_page erase_changes(const transaction& t, std::span<const history_cursor> 
   return page;
 }
 
-/// Conceals the results of operations that have read the rows. False if there are no more.
+/// Conceals the results of operations that have read the rows or their tables before the order,
+/// because a result can repeat erased values. It needs no cursor: the keys that lead to these
+/// results are removed with each step. Returns false if there were none left.
 bool conceal_results(const transaction& t, std::span<const history_cursor> rows_read,
                      std::size_t max_bytes, ledger_edits& edited) {
   constexpr std::size_t max_results = 10'000;
@@ -367,6 +380,8 @@ receipt readable_execution::receipt_of(std::uint32_t position) const {
   return readable(execution_view::receipt_of(position));
 }
 
+/// Events can repeat the values of rows. So they are erased if the operation has changed a row
+/// that is ordered to be erased, and its result is concealed if it has read one.
 receipt readable_execution::readable(receipt stored) const {
   if (stored.events.empty() || t_.entries(unreadable) == 0) return stored;
   if (has_unreadable_source(t_, stored)) conceal_result(stored.events);
@@ -403,9 +418,12 @@ void remove_unreadable(const transaction& t, execution& stored) {
 
 result<erased_page> erasure_store::erase_histories(std::span<const history_cursor> histories,
                                                    std::size_t max_bytes) {
-  std::ignore = std::unique_lock(archive_->restoring).owns_lock(); // waits for `restore`
-  // Nothing else changes stored executions, so appends need not wait for most of the work.
-  // An archived one becomes live again, until the archiver has written its segment anew.
+  // Blocks that are being restored may have been checked against the orders before this one. We
+  // wait until they are stored, so that we find them (see `lock_for_restoring`).
+  std::ignore = std::unique_lock(archive_->restoring).owns_lock();
+  // Most of the work happens in a read, so appends need not wait for it. That is safe because
+  // appends never change a stored execution. An archived one becomes live again, until the
+  // archiver has written its segment anew.
   ledger_edits edited;
   TALLYMESH_TRY(auto page, archive_read(*archive_).run(*env_, [&](const read_transaction& t) {
     edited = {};
@@ -433,7 +451,9 @@ result<void> erasure_store::set_erased_through(block_height height,
                                                std::span<const history_cursor> erased) {
   return env_->write([&](write_transaction& t) {
     put_erased_through(t, height);
-    // Unused pages can have first values that their segment never had.
+    // With an archive, a rewrite is due even if no execution was edited. A segment can have
+    // been written with first values that were already erased, while free pages still have
+    // them.
     if (!erased.empty() && archived_height(t) > 0) t.note_erased();
     for (const auto& each : erased) {
       const auto key = unreadable_key(each.table, each.key);

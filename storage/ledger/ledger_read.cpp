@@ -1,3 +1,6 @@
+// The reads of the ledger and of its parts. Those that can need an old block run in an
+// `archive_read`, which may run their body several times. So such a body changes nothing
+// outside itself.
 #include "storage/ledger/compact_row.hpp"
 #include "storage/ledger/past_reader.hpp"
 
@@ -102,7 +105,9 @@ change_place first_values_reader::complete_from_table(change& packed) {
   return links.second;
 }
 
-/// For a retired row, which has no record that names it.
+/// Finds the second change of a retired row, which no longer has a record that names it. It
+/// follows the history backwards, from the row's oldest entry in `versions`, or else from
+/// `last`.
 change_place first_values_reader::second_change(const change& first, change_place last) const {
   const auto key = row_key(table_.number, first.key);
   if (last.height == 0)
@@ -186,7 +191,9 @@ stored_block read_block(const transaction& t, block_height height) {
 
 std::optional<certificate> read_finalization(const transaction& t, block_height height) {
   const auto key = height_key(height);
-  // A node that has joined needs the block of the checkpoint, which came without one.
+  // The last block of the gap is that of the checkpoint. The node has it and must be able to
+  // read it, but it came without a finalization. A search in the archive would fail for the
+  // gap.
   const auto value = height == last_of_gap(t)
                          ? t.get(blocks, part_key(height, block_part::finalization))
                          : find_block_record(t, height, block_part::finalization);
@@ -423,7 +430,9 @@ result<fetched_range> block_store::range(block_height from, std::size_t max_bloc
       found.finalization = std::move(*own);
       return found;
     }
-    auto proof = to_handover(height_key(end), *t.get(epochs, height_key(end))).proof; // S23
+    // S23: the range ends with a closing block that has no finalization of its own. Its
+    // handover has a later block with one, which proves it.
+    auto proof = to_handover(height_key(end), *t.get(epochs, height_key(end))).proof;
     found.blocks.push_back(proof.blocks.back());
     found.finalization = std::move(proof.finalization);
     return found;
@@ -696,6 +705,8 @@ result<history_page> table_store::table_history(std::string_view table, change_p
            before.height == 0 ? above(row_key(record->number, {}))
                               : changed_key(record->number, before.height + 1),
            true, visit);
+    // If the history continues in blocks that the node lacks, the page must not seem to be the
+    // last one. We return what we have, with a cursor for which the next call fails.
     if (gap_end == 0 || page.next.height != 0 || time_at(t, gap_end) < since_ms) return page;
     if (page.entries.empty()) archive_read::require_no_gap(t, 1);
     page.next = {gap_end + 1, 0};

@@ -55,7 +55,8 @@ inline bytes operation_key(const operation_id& id, const account_id& author) {
   put_operation_key(key, id, author);
   return key;
 }
-/// The value in `operations`, newest first. An id has several if it was reused (S42.1).
+/// The value in `operations` is a list of such places, newest first. An id has several if it
+/// was reused (S42.1).
 inline void put_place(bytes& out, change_place place) {
   put_varint(out, place.height);
   put_varint(out, place.index);
@@ -132,7 +133,8 @@ bytes above(bytes prefix);
 /// The blocks that changed a table, in `changed`.
 bytes changed_key(std::uint16_t table, block_height height);
 
-/// For the record of the block at `height`, which is not stored yet.
+/// The roots of the log's subtrees that the block at `height` completes, the smallest first.
+/// They go into its record, which is not stored yet.
 std::vector<digest> new_subtrees(const transaction& t, block_height height,
                                  const digest& execution);
 
@@ -140,7 +142,8 @@ std::vector<digest> new_subtrees(const transaction& t, block_height height,
 std::vector<std::pair<block_height, digest>> log_edge(const transaction& t,
                                                       block_height height);
 
-/// For a node that lacks the blocks up to `height`.
+/// Stores the roots of `log_edge` for a node that lacks the blocks up to `height`, so that it
+/// can still extend the log.
 void put_log_edge(write_transaction& t, block_height height, std::span<const digest> roots);
 
 /// Writes what erasing needs to know of a block.
@@ -150,13 +153,16 @@ void put_erased_through(write_transaction& t, block_height height);
 /// See erasure_store::repeat_erasures.
 void note_restored(write_transaction& t, block_height height);
 
-/// For a block that is the last one in `t`.
+/// Call it while this block is the last one in `t`: the header copies the usage records, and
+/// the next block overwrites them.
 void put_checkpoint_header(write_transaction& t, const ledger_commit& commit);
 
 /// For an index that is built from all rows.
 void put_index_entries(write_transaction& t, std::span<const index_change> entries);
 
-/// Completes packed changes (has_first_values). Fails with damaged.
+/// Puts back the values that `pack` has left out of the first change of a key (`first_values`).
+/// If the key has not changed since, they are its present row. Otherwise they are the old
+/// values of its second change, and count as erased if those are. Fails with damaged.
 class first_values_reader {
 public:
   explicit first_values_reader(const transaction& t) : t_(t) {}
@@ -193,8 +199,9 @@ std::optional<bytes> read_authors(const transaction& t, block_height height);
 bytes authors_of(const execution& whole);
 void put_authors(write_transaction& t, block_height height, bytes_view content);
 
-/// Never reads the archive. Neighbouring rows were mostly stored together, so it keeps the
-/// blocks that it has read last.
+/// Finds the author of a change, from `authors` or from the live execution; never from the
+/// archive. Neighbouring rows were mostly stored together, so it keeps the blocks that it has
+/// read last.
 class authorship_reader {
 public:
   explicit authorship_reader(const transaction& t) : t_(t) {}

@@ -1,5 +1,11 @@
 // Reads rows as they were after a block (README.md, "History"). Internal to storage/; for one
 // transaction.
+//
+// The tables have only the present rows. A row after block H is the present one if it has
+// not changed since. Otherwise it is the old values of its first change above H, which we find
+// by following the history backwards. For a row that changes with every block, that walk would
+// get longer and longer. So `versions` has every 16th change, and the walk begins at the first
+// of these above H.
 #pragma once
 
 #include "messages/history/history.hpp"
@@ -10,7 +16,8 @@
 
 namespace tallymesh::storage::ledger_records {
 
-/// Skipping a change takes about as long as reading so much.
+/// Pages are limited in bytes, but work that returns nothing must count, too. Skipping a change
+/// takes about as long as reading this many bytes.
 constexpr std::size_t bytes_of_step = 400;
 
 /// Reads the rows of one table as they were after one block.
@@ -63,8 +70,8 @@ public:
   }
 
 private:
-  /// The first change after the block that `versions` has. At most `version_interval` changes
-  /// lie between it and the block, and the same holds for `last` if there is none.
+  /// The row's first change above the block that is in `versions`, or `last` if there is none.
+  /// From there, about `version_interval` changes at most lead back to the block.
   change_place start_of_search(bytes_view key, change_place last) {
     const auto wanted = version_key(whole_key(key), height_ + 1);
     const auto row = bytes_view(wanted).first(wanted.size() - sizeof height_);
@@ -74,7 +81,8 @@ private:
             static_cast<std::uint32_t>(field_reader{at.value()}.varint())};
   }
 
-  /// The first change after the block. The one before it can be years older, and archived.
+  /// The first change after the block. We use its old values, and do not read the change before
+  /// it, which can be years older and archived.
   change next_change(bytes_view key, change_place last) {
     for (auto place = start_of_search(key, last);;) {
       ++steps_;

@@ -43,13 +43,14 @@ public:
     }
   }
 
-  /// Visits those that come before `row`; all others if there is none. False if `visit` stops.
+  /// Visits the retired keys that come before `row` in the direction of the walk, or all
+  /// remaining ones if there is no `row`. False if `visit` stops.
   bool visit_before(std::optional<bytes_view> row, const row_visitor& visit) {
     for (; !at_.ended() && starts_with(at_.key(), prefix_);
          within_.descending ? at_.previous() : at_.next()) {
       const auto range = to_retired_range(at_.key(), at_.value());
       const auto last_key = at_.key().subspan(prefix_.size());
-      // No row is inside a range.
+      // No row lies inside a range, so its last key shows on which side of `row` all of it is.
       if (row && (order_of(last_key, *row) > 0) != within_.descending) return true;
       if (within_.descending
               ? order_of(last_key, within_.from) < 0

@@ -1,6 +1,11 @@
 // A retired key has no record in `rows`. The database `retired` leads to the change that has
 // retired it, with one record for a range of keys (README.md, "Retired rows"). Internal to
 // storage/; any thread.
+//
+// Retention removes old rows to free their space, which a record for each key would take again.
+// But without any record, the history of such a row could not be found, and a read at an old
+// height would lack it. The retirements of a range are neighbours in their execution, in key
+// order. So one record, under the last key of the range, and a binary search are enough.
 #pragma once
 
 #include "storage/ledger/ledger_records.hpp"

@@ -1,5 +1,11 @@
 // The part of a rewrite that lets a conversion continue after a restart: the store keeps its
 // backlog, and the copy its position (README.md, "Formats").
+//
+// A conversion copies a whole store, so a restart should not undo it. The backlog of a plain
+// rewrite is only in memory. Suppose that key K is copied, then changed, and then the node
+// restarts: a copy that just continued would keep the old value of K for ever. So during a
+// conversion, each write also stores the list of its keys, in the same transaction. A list is
+// removed only when the copy has these changes on disk.
 #include "storage/lmdb/file_copy.hpp"
 
 #include <algorithm>
@@ -8,12 +14,13 @@ namespace tallymesh::storage {
 
 namespace {
 
-/// In `meta` of the store, followed by the id of a transaction.
+/// The key of a saved list in `meta` of the store is this prefix and the id of its transaction.
 constexpr std::string_view backlog_prefix = "converting ";
 /// In `meta` of the copy.
 constexpr std::string_view position_key = "position";
 constexpr record_kind progress_kind{"conversion", "progress", hex_name};
-/// With more, the conversion begins again. They pile up only while nothing converts.
+/// With more saved keys, the conversion begins again. They pile up only while the store is
+/// written and the conversion does not run.
 constexpr std::size_t max_saved_keys = 1'000'000;
 
 bytes backlog_key(std::uint64_t transaction_id) {
@@ -33,7 +40,7 @@ void erase_range(write_transaction& tx, database meta, bytes_view first, bytes_v
 
 // --- the backlog
 
-/// `writing_` must be locked.
+/// From now on each write saves its keys, also after a restart. `writing_` must be locked.
 void environment::begin_saving() {
   write_locked([&](write_transaction& tx) {
     tx.put(about_.databases.size(), as_bytes(converting_key), {});
@@ -41,6 +48,7 @@ void environment::begin_saving() {
   saves_backlog_ = true;
 }
 
+/// Adds the list of `changed` to the transaction, and removes the lists that the copy has.
 void environment::save_backlog(write_transaction& t, const changed_keys& changed) {
   if (changed.keys.empty()) return;
   t.changed_ = nullptr; // neither the copy nor a backup needs these records
@@ -56,7 +64,7 @@ void environment::save_backlog(write_transaction& t, const changed_keys& changed
   t.put(meta, key, seal_record(progress_kind, key, content));
 }
 
-/// None if it is too long.
+/// The keys of all saved lists. None if there are more than `max_saved_keys`.
 std::optional<changed_keys> environment::saved_backlog() const {
   const read_transaction tx(*this);
   cursor at(tx, about_.databases.size());
@@ -74,7 +82,7 @@ std::optional<changed_keys> environment::saved_backlog() const {
   return all;
 }
 
-/// `writing_` must be locked.
+/// Removes all saved lists, so the conversion can no longer resume. `writing_` must be locked.
 void environment::end_saving() {
   if (!std::exchange(saves_backlog_, false)) return;
   const auto erased = guarded([&] {
@@ -83,7 +91,9 @@ void environment::end_saving() {
                   backlog_key(UINT64_MAX));
     });
   });
-  saves_backlog_ = !erased; // a backlog on disk must have no gap
+  // If the lists are still there, a restart would take them for complete. So we must go on
+  // adding to them.
+  saves_backlog_ = !erased;
   if (!erased) throw failure{erased.error()};
 }
 
@@ -97,7 +107,8 @@ void file_copy::save_position(write_transaction& to, database in, bytes_view las
   to.put(store_.about_.databases.size(), key, seal_record(progress_kind, key, content));
 }
 
-/// False if there is no usable copy.
+/// Continues with the copy of an interrupted conversion to `format`, from its saved position.
+/// False if the copy or the saved backlog is missing or unusable.
 bool file_copy::resume(std::uint32_t format) {
   const auto databases = store_.about_.databases.size();
   const auto open_copy = [&] {
@@ -113,7 +124,9 @@ bool file_copy::resume(std::uint32_t format) {
     last_key_ = to_bytes(in.rest);
     return true;
   };
-  // Neither file may rest on what a power loss could still take from the other.
+  // A killed process may have left commits in either file that are not on disk yet. If we built
+  // on them, a power loss could leave the copy ahead of the store, or behind the lists that the
+  // store has removed. So both files are synced first.
   const auto resumed = environment::guarded([&] {
     if (!open_copy() || !store_.sync() || !target_->sync()) return false;
     const std::lock_guard one_at_a_time(store_.writing_);

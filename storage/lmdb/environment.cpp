@@ -34,8 +34,8 @@ bool is_mapped(const void* data, std::size_t size) {
   return ::msync(reinterpret_cast<void*>(begin), end - begin, MS_ASYNC) == 0;
 }
 
-/// A value of up to one page can only reach into the next page, so only larger ones are
-/// checked.
+/// `is_mapped` costs a system call, so only values above this size are checked. A smaller one
+/// can reach no further than into the next page.
 constexpr std::size_t surely_small_bytes = 4096;
 
 errc code_for(int code) {
@@ -54,7 +54,8 @@ errc code_for(int code) {
 
 bool means_full(int code) { return code == ENOSPC || code == EDQUOT || code == EFBIG; }
 
-/// LMDB reports a full disk as an input/output error. This finds out whether the disk is full.
+/// LMDB reports a short write as an input/output error, also if the disk is full. To tell the
+/// two apart, this tries to append a page to the file.
 bool disk_is_full(const std::filesystem::path& file) {
   const int fd = ::open(file.c_str(), O_WRONLY | O_APPEND | O_CLOEXEC);
   if (fd < 0) return means_full(errno);
@@ -65,8 +66,8 @@ bool disk_is_full(const std::filesystem::path& file) {
   return full;
 }
 
-/// LMDB writes its table of readers through a memory map. If the disk were full, this would
-/// kill the process without a message.
+/// LMDB writes its table of readers through a memory map. If the disk were full, that would
+/// kill the process without a message. So this allocates the blocks of the file beforehand.
 void make_room_for_readers(const std::filesystem::path& directory) {
   constexpr off_t bytes_a_reader = 64, head_bytes = 1024;
   const auto file = directory / "lock.mdb";
@@ -97,6 +98,9 @@ void sync_directory(const std::filesystem::path& path) {
     fail(errc::storage, "cannot sync the directory " + path.string() + ": " + text_for(cause));
 }
 
+/// A lock belongs to the open file, not to its name. If a rewrite replaces data.mdb between the
+/// opening and `flock`, we hold a lock on the old file, which keeps nobody out. So we try again
+/// until the locked file still has the name.
 data_file_lock::data_file_lock(const std::filesystem::path& directory, int operation) {
   const auto path = directory / "data.mdb";
   const auto check = [&](bool succeeded) {
@@ -379,7 +383,8 @@ void environment::give_up(error why) {
   throw failure{*failed_};
 }
 
-/// The checksum is that of the first format, so that every version can read the record.
+/// The mark keeps the checksum of the first format (BLAKE2b, not XXH3 as other records), so
+/// that every release can read it.
 constexpr std::size_t mark_checksum_bytes = 16;
 static bytes seal_mark(bytes_view content) {
   const auto sum =
@@ -472,8 +477,10 @@ struct looking_glass {
 };
 } // namespace
 
-/// False if there is no store yet. Fails if there is one that must not be opened. New stores
-/// are complete when they get their name, so an incomplete file is damaged.
+/// Inspects the file read-only, so that a store which we must refuse stays as it is. Returns
+/// false if there is no store yet, and fails if there is one that must not be opened. New
+/// stores are complete when they get their name, so an incomplete file is damaged.
+/// Also learns the format, the size of the map, and whether a conversion was interrupted.
 bool environment::look() {
   const auto file = directory_ / "data.mdb";
   struct stat info {};
@@ -592,7 +599,7 @@ void environment::cover_map() {
     fail(errc::storage, "cannot extend the file of " + where() + ": " + text_for(errno));
 }
 
-/// The gate must be closed. This opens it.
+/// Doubles the map. The caller has closed the gate, and this opens it again.
 void environment::grow_closed() {
   file_->map_bytes *= 2;
   const int code = mdb_env_set_mapsize(file_->env, file_->map_bytes);
@@ -627,8 +634,10 @@ result<std::unique_ptr<environment>> environment::open(const std::filesystem::pa
     const bool fresh = !env->look();
     const auto copy = directory / rebuilt_name;
     const bool resumes = env->saves_backlog_ && std::filesystem::exists(copy / "data.mdb");
-    if (!resumes && std::filesystem::exists(copy)) { // of an interrupted rewrite
-      sync_directory(directory);                     // it may have renamed its file already
+    // An interrupted rewrite has left its directory. It may have renamed its file already, so
+    // we make that durable first.
+    if (!resumes && std::filesystem::exists(copy)) {
+      sync_directory(directory);
       std::filesystem::remove_all(copy);
     }
     if (fresh && !env->about_.may_create) refuse();
@@ -652,11 +661,19 @@ void environment::commit(write_transaction& t) {
   }
 }
 
+/// Runs `body` in a transaction and commits it. The caller keeps other writers out.
+///
+/// The changed keys go to up to three places. The backlog of a conversion is part of the
+/// transaction, so it survives a crash together with the changes. The log for a backup is
+/// written before the commit, so the backup never sees a transaction whose keys are not listed.
+/// A rewrite learns of them after the commit, so its next snapshot has their new values.
 void environment::write_locked(const std::function<void(write_transaction&)>& body) {
   if (failed_) throw failure{*failed_};
-  // The snapshot of a killed backup would keep all pages from being reused.
+  // A backup that was killed leaves its snapshot in the table of readers. That would keep all
+  // freed pages from being reused, so we release it.
   mdb_reader_check(file_->env, nullptr);
-  // Grows early, at a moment without readers, so that a full map rarely has to wait for them.
+  // A full map must wait for all readers. To make that rare, we grow it early, whenever no
+  // reader is inside.
   if (used_bytes() > file_->map_bytes / 4 * 3 && file_->gate.try_close()) grow_closed();
   for (;;) {
     try {
@@ -701,6 +718,7 @@ bool environment::holds_erased() const {
   const auto found = read([&](const read_transaction& t) {
     return t.get(about_.databases.size(), as_bytes(erased_key)).has_value();
   });
+  // If the record cannot be read, we must not claim that erased data is gone.
   return !found || *found;
 }
 

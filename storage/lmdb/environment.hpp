@@ -2,6 +2,23 @@
 // record that names store, format and chain, and helpful errors. Internal to this folder.
 // Threads: any; one write at a time, others wait. Never call read() or write() inside another
 // one: growing the map waits until all reads have ended.
+//
+// LMDB reads through a memory map of a fixed size. A write that needs more fails, and a larger
+// map can lie at another address, so a thread that is still reading the old one would crash.
+// Therefore each read enters a `reader_gate`. A write that finds the map full aborts its
+// transaction, closes the gate, doubles the map, and runs its body again.
+//
+// A sync can fail, and the kernel may then drop the pages that it could not write. The next
+// sync would succeed, and the node would send a vote or a receipt for data that is not on disk.
+// So after a failed commit or sync, the environment refuses all writes.
+//
+// Invariants:
+//
+// - The file is at least as long as the map, and the map moves only while the gate is closed.
+// - A transaction keeps the `data_file` on which it began, even if a rewrite replaces it.
+// - Callers see only the newest format. Transactions convert to and from that of the file.
+// - While a rewrite or a backup is copying the store, each write reports the keys that it
+//   changes (`changed_keys`), so that the copy can read them again.
 #pragma once
 
 #include "storage/format.hpp"
@@ -57,8 +74,8 @@ struct data_file {
 struct changed_keys {
   void add(database in, bytes_view key, std::size_t value_bytes);
   std::vector<std::pair<database, bytes>> keys; ///< as the file has them
-  std::size_t cost_bytes = 0;                   ///< estimates what copying them writes
-  std::uint64_t last_id = 0;                    ///< of their transactions
+  std::size_t cost_bytes = 0; ///< estimate of the bytes that copying them writes
+  std::uint64_t last_id = 0;  ///< of the newest of their transactions
 };
 
 /// Keys and values are in the newest format, whatever that of the file is.
@@ -72,7 +89,8 @@ public:
   std::uint64_t entries(database in) const;
   std::size_t page_bytes(database in) const; ///< of all pages that the database uses
 
-  /// The results are valid until the transaction ends.
+  /// Convert a key between the format of the file and the newest one. The results are valid
+  /// until the transaction ends.
   bytes_view key_from_file(database in, bytes_view key) const {
     return is_outdated_ ? convert_key(in, key, true) : key;
   }
@@ -105,7 +123,7 @@ protected:
   const bool is_outdated_; ///< the file does not have the newest format
   mutable std::forward_list<bytes> converted_;
   MDB_txn* raw_ = nullptr;
-  changed_keys* changed_ = nullptr; ///< set for writes during a rewrite
+  changed_keys* changed_ = nullptr; ///< set for writes during a rewrite or a backup
 };
 
 class read_transaction : public transaction {
@@ -180,11 +198,12 @@ void walk(const transaction& t, database in, bytes_view from, bytes_view to, boo
   }
 }
 
-/// In one line. They say so if the disk is full. `code`: errno, or an error of LMDB.
+/// Describes `code`, which is errno or an error of LMDB, in one line. If it means that the disk
+/// is full, the text says so.
 std::string text_for(int code);
 inline constexpr std::string_view full_disk_text = "the disk is full";
 error describe(const std::filesystem::filesystem_error& x);
-/// Makes the names of its files durable. Fails with storage.
+/// Makes the names of the files in a directory durable. Fails with storage.
 void sync_directory(const std::filesystem::path& path);
 
 /// `flock` on the data.mdb of a directory: shared while another process has the store open,
@@ -247,6 +266,8 @@ public:
   }
 
   /// Commits the changes of `body`, or none if it fails. `body` runs again if the map was full.
+  /// So it must not rely on what an earlier attempt has done to variables outside the
+  /// transaction.
   result<void> write(const std::function<void(write_transaction&)>& body);
 
   /// True if a rewrite is due: see write_transaction::note_erased and rewrite.hpp.
@@ -257,7 +278,8 @@ public:
 
   std::uint32_t format() const { return current_file()->format; }
   const store_formats& formats() const { return about_.formats; }
-  /// None if the value stays as it is. Fails with unsupported.
+  /// Converts a value from one format to another. None if it stays as it is. Fails with
+  /// unsupported.
   std::optional<bytes> convert(database in, bytes_view key, bytes_view value,
                                std::uint32_t from, std::uint32_t to) const;
   std::optional<bytes> convert_key(database in, bytes_view key, std::uint32_t from,
@@ -306,21 +328,22 @@ private:
   /// The next two change only while this and `writing_` are locked.
   mutable std::mutex replacing_;
   std::shared_ptr<data_file> file_ = std::make_shared<data_file>();
-  std::shared_ptr<file_copy> copy_;          ///< during a rewrite
-  bool saves_backlog_ = false;               ///< guarded by `writing_`
-  std::atomic<std::uint64_t> copied_id_ = 0; ///< the copy has all transactions up to this one
-  /// Of a commit. It is unknown what is on disk then, so all further writes fail with this
-  /// error.
+  std::shared_ptr<file_copy> copy_; ///< during a rewrite
+  bool saves_backlog_ = false;      ///< guarded by `writing_`
+  /// The copy of a conversion has all transactions up to this id, so their saved keys can go.
+  std::atomic<std::uint64_t> copied_id_ = 0;
+  /// Set when a commit, a sync or the replacement of the file has failed, or the map could not
+  /// grow. The state of the file is unknown then, so all further writes fail with this error.
   std::optional<error> failed_;
 };
 
 /// Subdirectory in which a new file is created before it replaces the old one.
 inline constexpr const char* rebuilt_name = "rebuilt";
 
-/// The first record of every store. Its layout never changes, so that every version can read
-/// it.
+/// The *mark* is the first record of every store, and names its kind, format and chain. Its
+/// layout never changes, so that every release can tell whether it may open the file.
 bytes store_mark(std::string_view store, std::uint32_t format, const digest& chain);
-/// Without checking it.
+/// Does not verify the checksum of the mark.
 std::uint32_t format_in(bytes_view mark);
 inline constexpr const char* mark_database = "meta";
 inline constexpr std::string_view mark_key = "store";

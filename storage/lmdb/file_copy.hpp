@@ -1,6 +1,20 @@
 // The state of a rewrite: the new file, how far it is filled, and the keys that were written
 // since. Internal to this folder. Threads: `note` and `limit_backlog` are for the writers of
 // the store, the rest is for the owner of the rewrite. Everything throws `failure`.
+//
+// The copy goes through the databases in key order, each step in a short snapshot of its own.
+// One long snapshot would be simpler, but LMDB could reuse no freed page while it lasts. So the
+// store changes between the steps: a step copies key K, then a write changes or deletes K, and
+// the copy is out of date. Therefore each write adds its keys to the *backlog*, and the next
+// step reads them again.
+//
+// States:
+//
+// - Copying: `target_` is set. Up to its position, the copy differs from the store only in the
+//   keys of the backlog and in `saved_keys_`.
+// - Freeing: the copy is the file of the store now, and `old_file_` shrinks.
+// - Done: neither is set.
+// - Failed: `failed_` is set. The store keeps its old file, and the copy does not advance.
 #pragma once
 
 #include "storage/lmdb/environment.hpp"
@@ -8,7 +22,7 @@
 
 namespace tallymesh::storage {
 
-/// Up to its position, the copy differs from the store only in the keys of the backlog.
+/// Shared between the `rewrite` that owns it and the store, whose writers report to it.
 class file_copy : public std::enable_shared_from_this<file_copy> {
 public:
   explicit file_copy(environment& store)
@@ -18,7 +32,7 @@ public:
   rewrite_progress advance(std::size_t max_bytes);
   void abandon();
 
-  /// After each commit, before the next one.
+  /// Adds keys to the backlog. Called after each commit of the store, before the next one.
   void note(changed_keys changed);
   /// Before each write. If the backlog is long, the writer copies it, so that it has a limit
   /// and the rewrite ends under any load. An error ends only the rewrite.

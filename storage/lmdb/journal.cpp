@@ -10,8 +10,10 @@ namespace tallymesh::storage {
 
 namespace {
 
-/// A disk writes a sector completely or not at all. So an interrupted write leaves old sectors,
-/// and a wrong checksum always means damage: a sent vote is never dropped as incomplete.
+/// After a crash, we must tell an interrupted write from a damaged entry: the first was never
+/// sent and can be dropped, but the second may be a vote that peers have seen. A disk writes a
+/// sector completely or not at all, so each sector has its own checksum. An interrupted write
+/// then leaves valid sectors of an older generation, and a wrong checksum always means damage.
 constexpr std::size_t sector_bytes = 512, page_sectors = journal::page_bytes / sector_bytes;
 constexpr std::size_t sector_content_bytes = sector_bytes - checksum_bytes - 8;
 constexpr std::size_t page_content_bytes = page_sectors * sector_content_bytes;

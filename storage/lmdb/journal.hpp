@@ -1,6 +1,15 @@
 // A small file for the newest writes of a store. An entry needs one write and one sync, a
 // commit of LMDB several writes and two syncs (README.md, "Journal"). Internal to this folder.
 // Not thread-safe.
+//
+// The file has a fixed number of pages, and each entry overwrites the next one. When they are
+// used up, the owner moves the entries to LMDB, and writing starts at the first page again. The
+// old entries are still in the file then, and a restart would bring back records that were
+// deleted since. So each sector names the *generation* in which it was written, and only the
+// current generation counts.
+//
+// Invariant: the entries of the current generation fill the first pages without a gap. Only the
+// last one can be incomplete, and then `append` has not returned for it.
 #pragma once
 
 #include "storage/record.hpp"
@@ -9,8 +18,8 @@
 
 namespace tallymesh::storage {
 
-/// Entries belong to a *generation*, from 1. The owner stores its number together with the
-/// content of all earlier entries, which are then overwritten.
+/// Generations count from 1. The owner stores the number of a new generation in the same
+/// transaction as the content of all earlier entries, and then calls `begin`.
 class journal {
 public:
   static constexpr std::size_t page_bytes = 4096, max_entries = 128;
@@ -26,6 +35,7 @@ public:
   /// The entries in order, without a last one that is incomplete. Fails with damaged or
   /// storage.
   std::vector<bytes> read(std::uint64_t generation) const;
+  /// The next entry takes the first page. `append` accepts entries from now until `end`.
   void begin(std::uint64_t generation);
   bool is_unused() const { return entries_ == 0; } ///< since `begin`
   void end() { entries_ = max_entries; }

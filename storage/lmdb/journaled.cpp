@@ -47,6 +47,7 @@ void journaled::load() const {
 }
 
 result<void> journaled::add(const record_map& fresh, const change_function& also) {
+  // Entries have the format of the file, so that the previous release can still read them.
   const auto append = [&] {
     const auto format = env_.format();
     bytes entry;
@@ -77,7 +78,9 @@ result<void> journaled::add(const record_map& fresh, const change_function& also
 
 result<void> journaled::commit(const change_function& also) {
   TALLYMESH_CHECK(environment::guarded([&] { load(); }));
-  // An interrupted entry of an earlier process must not mix with a new one in its generation.
+  // A generation that we have begun and not written to can stay. In all other cases, and so
+  // after each start, we need a new one. An earlier process may have left half an entry, whose
+  // sectors would mix with those of our next entry if both had the same generation.
   const bool renew = !file_.is_unused();
   std::uint64_t generation = 0;
   file_.end(); // after an error it is unknown which generation is on disk

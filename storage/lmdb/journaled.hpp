@@ -1,5 +1,14 @@
 // A database of LMDB whose newest records are in a journal (README.md, "Journal"). Internal to
 // this folder. Threads: any can read; the owner allows one write at a time.
+//
+// Votes and batches must be on disk before they are sent, so each sync delays the operations.
+// `add` therefore appends to the journal, with one sync, and keeps the records in `newest_`.
+// Only when that is not possible, `commit` moves them all to LMDB.
+//
+// The content of the store is LMDB together with the entries of the current generation. The
+// journal can only add keys. So whatever changes or deletes a record goes through `commit`,
+// which ends that generation in the same transaction. Otherwise a restart would read the
+// journal, and bring back a batch that was replaced or erased.
 #pragma once
 
 #include "storage/lmdb/environment.hpp"
@@ -13,7 +22,7 @@ namespace tallymesh::storage {
 class journaled {
 public:
   using record_map = std::map<bytes, shared_bytes>;
-  /// The first two of `env`. The second one only has the generation.
+  /// The first two databases of `env`. The second one only has the number of the generation.
   static constexpr database records = 0, generations = 1;
 
   journaled(environment& env, const std::filesystem::path& directory)

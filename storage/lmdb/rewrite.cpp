@@ -14,7 +14,7 @@ namespace {
 /// Must stay free on the disk during a rewrite, because the stores still grow.
 constexpr std::size_t left_for_others_bytes = std::size_t{64} << 20;
 constexpr std::size_t max_backlog_bytes = std::size_t{32} << 20;
-/// Freeing a part of a file is so much faster than copying it.
+/// Freeing a part of a file is faster than copying it, so a step frees this many times as much.
 constexpr std::size_t freed_per_copied = 8;
 
 } // namespace
@@ -28,7 +28,8 @@ void file_copy::check_room(std::size_t needed_bytes) const {
                               + std::to_string(free >> 20) + " are free");
 }
 
-/// A full disk is no reason to stop the node, as long as it only affects the copy.
+/// Turns the error of a full disk into too_large. The error storage would stop the node, which
+/// is not necessary as long as only the copy is affected.
 error file_copy::explain(error cause) const {
   if (cause.context.find(full_disk_text) == std::string::npos) return cause;
   return {errc::too_large, store_.where()
@@ -36,7 +37,8 @@ error file_copy::explain(error cause) const {
                                  "old file stays"};
 }
 
-/// The store's `writing_` must be locked.
+/// Sets whether the writers of the store report their keys to this copy. The store's `writing_`
+/// must be locked.
 void file_copy::follow_writes(bool follows) {
   const std::lock_guard lock(store_.replacing_);
   store_.copy_ = follows ? shared_from_this() : nullptr;
@@ -59,7 +61,8 @@ void file_copy::begin(std::optional<mesh_version> version) {
   target_->file_->format = format;
   const auto created = environment::guarded([&] {
     std::filesystem::create_directory(directory_, store_.directory_);
-    // A copy that is to survive a power loss needs the order of LMDB's own syncs.
+    // After a crash, the copy of a plain rewrite is thrown away, so LMDB need not sync it. That
+    // of a conversion is used again, and stays intact only with LMDB's own syncs.
     target_->open_for_writing(directory_, converts_ ? 0 : MDB_NOSYNC);
     target_->open_databases(true);
     if (converts_) sync_directory(directory_), sync_directory(store_.directory_);
@@ -79,6 +82,8 @@ void file_copy::discard() {
   store_.end_saving();
 }
 
+/// Ends a rewrite that has not replaced the file. A conversion that has not failed keeps its
+/// copy and its saved backlog, so that it can resume.
 void file_copy::abandon() {
   const std::lock_guard lock(mutex_);
   if (!target_) return;
@@ -107,10 +112,13 @@ void file_copy::limit_backlog() {
   if (target_) copy(0);
 }
 
+/// Brings the keys of the backlog up to date in the copy. Keys beyond the position are skipped,
+/// because the copy will reach them later.
 void file_copy::copy_changed(const transaction& from, write_transaction& to,
                              const changed_keys& changed) const {
-  // Of `meta`, only new records are copied. So the copy has the record `erased` if something
-  // was erased after the rewrite began, which can then be in its free pages, too.
+  // `meta` is not copied as a whole, but only through the backlog. So the copy gets the record
+  // `erased` only if something was erased after the rewrite began. That data can be in the free
+  // pages of the copy, too, and needs another rewrite.
   const database meta = store_.about_.databases.size();
   for (const auto& [in, stored_key] : changed.keys) {
     if (in != meta && std::tie(in, stored_key) > std::tie(database_, last_key_)) continue;
@@ -122,12 +130,15 @@ void file_copy::copy_changed(const transaction& from, write_transaction& to,
   }
 }
 
-/// Copies the backlog and the next records, and syncs them: one large sync would hold up those
-/// of all stores on the disk. Sets `failed_` instead of failing.
+/// One step: copies the backlog and about `max_bytes` of further records. Each step syncs what
+/// it wrote, because one large sync at the end would hold up all stores on the disk.
+/// Writers of the store call this, too, and must not fail because of the copy. So an error only
+/// sets `failed_`.
 void file_copy::copy(std::size_t max_bytes) {
   changed_keys changed;
   {
-    const std::lock_guard lock(backlog_mutex_); // before the snapshot, which must contain it
+    // We take the backlog before the snapshot begins, so the snapshot has all its changes.
+    const std::lock_guard lock(backlog_mutex_);
     std::swap(changed, backlog_);
   }
   for (const auto end = changed.cost_bytes + max_bytes;
@@ -153,7 +164,8 @@ void file_copy::copy(std::size_t max_bytes) {
       for (; more; more = source.next()) {
         if (copied >= max_bytes) return;
         read_ahead(source.value());
-        if (converts_) // its keys can have another order
+        // `append` needs ascending keys, and a new format can order them differently.
+        if (converts_)
           end.put(source.key(), source.value());
         else
           end.append(source.key(), source.value());
@@ -171,6 +183,8 @@ void file_copy::copy(std::size_t max_bytes) {
     });
   if (done && !converts_) done = target_->sync();
   if (!done) failed_ = explain(done.error());
+  // The store may now remove its saved lists up to this transaction, unless some keys from
+  // before the restart are still to be copied.
   if (done && saved_keys_.empty() && changed.last_id > 0) store_.copied_id_ = changed.last_id;
   database_ = in;
   last_key_ = std::move(last_key);
@@ -192,8 +206,8 @@ int file_copy::copied_percent() const {
 
 // --- replacing
 
-/// False while another process has the store open. Writes wait for two small syncs, and reads
-/// do not wait at all.
+/// Copies the last backlog, and makes the copy the file of the store. False while a backup has
+/// the old file open. Writes wait for two small syncs, and reads do not wait at all.
 bool file_copy::replace_file() {
   const data_file_lock no_snapshot(store_.directory_, LOCK_EX | LOCK_NB);
   if (!no_snapshot.is_held()) return false;
@@ -201,7 +215,9 @@ bool file_copy::replace_file() {
   if (store_.failed_) throw failure{*store_.failed_};
   copy(0);
   if (failed_) throw failure{*failed_};
-  store_.log_.clear(); // it can have erased keys, and has transaction ids of the old file
+  // The log for backups can still name erased keys, and its transaction ids are those of the
+  // old file.
+  store_.log_.clear();
   if (const int code = mdb_env_set_flags(target_->file_->env, MDB_NOSYNC, 0))
     store_.fail_lmdb(code, "rewriting");
   const auto renamed = environment::guarded([&] {
@@ -221,13 +237,15 @@ bool file_copy::replace_file() {
   return true;
 }
 
-/// True when the file is gone. Freeing gigabytes at once would hold up all syncs on the disk.
+/// Frees the next part of the replaced file, and returns true when it is gone. Freeing
+/// gigabytes at once would hold up all syncs on the disk.
 bool file_copy::shrink_old_file(std::size_t max_bytes) {
   if (old_file_.use_count() > 1) return false; // it still has readers
   int file = -1;
   struct stat info {};
   old_bytes_ -= std::min(old_bytes_, max_bytes);
-  // A file with another name is somebody's copy. If a call fails, closing frees the rest.
+  // If the file still has a name, someone has made a hard link to it, and we must not truncate
+  // their copy. In that case, or if a call fails, we just close it.
   if (old_bytes_ > 0 && mdb_env_get_fd(old_file_->env, &file) == 0 && ::fstat(file, &info) == 0
       && info.st_nlink == 0 && ::ftruncate(file, static_cast<off_t>(old_bytes_)) == 0)
     return false;

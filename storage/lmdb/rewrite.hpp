@@ -2,6 +2,9 @@
 // written. LMDB does not overwrite deleted data, so this is the only way to remove it
 // (README.md, "Rewriting"). It also converts a store to another format. Owned by the
 // maintenance actor; one thread. The store must outlive it.
+//
+// Without it, a node would confirm an erasure while the erased values can still be read from
+// the free pages of data.mdb. file_copy.hpp explains how the copy follows the writes.
 #pragma once
 
 #include "messages/base/result.hpp"

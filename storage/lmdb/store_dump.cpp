@@ -6,10 +6,11 @@ namespace tallymesh::storage {
 
 namespace {
 
-/// What one transaction reads or writes. Commits are synced, so they are larger.
+/// What one transaction reads or writes. Each write needs a sync, so loading uses larger parts.
 constexpr std::size_t dump_part_bytes = std::size_t{1} << 20, load_part_bytes = 16 << 20;
 constexpr std::size_t max_repaired_keys = 4096;
-/// Repairs can exceed the size of the copy by so much. Then they are unlikely to end.
+/// If the repairs exceed the size of the copy by this much, they are unlikely to catch up with
+/// the node, and the backup fails.
 constexpr std::uint64_t max_excess_repair_bytes = std::uint64_t{4} << 30;
 
 enum class dump_action : std::uint8_t { name = 1, append, put, erase, end };
@@ -187,7 +188,8 @@ void store_dump::copy(MDB_txn* tx, bytes& out) {
   };
   bool more = move(from.last_key.empty() ? MDB_FIRST : MDB_SET_RANGE);
   if (more && std::ranges::equal(bytes_in(key), from.last_key)) more = move(MDB_NEXT);
-  // A new store already has a record in `meta`.
+  // The store that loads the dump already has its mark in `meta`, so appending would fail
+  // there.
   const auto action = from.name == mark_database ? dump_action::put : dump_action::append;
   for (; more; more = move(MDB_NEXT)) {
     put_dump_record(out, {action, copying_, bytes_in(key), bytes_in(value)});
@@ -206,7 +208,9 @@ bool store_dump::repair(MDB_txn* tx, bytes& out) {
   while (repaired_id_ == newest_id
          || (count < max_repaired_keys && out.size() < dump_part_bytes)) {
     write_log_reader::key_set keys;
-    // An id is used again if its transaction changed nothing or was not committed.
+    // LMDB uses an id again if its transaction changed nothing or was not committed. So the log
+    // can have several entries with one id, and we must read all of them. A skipped id means
+    // that the node could not write an entry.
     const auto id = log_.read(newest_id, keys);
     if (!id && repaired_id_ == newest_id) return true;
     if (!id || *id > repaired_id_ + 1)

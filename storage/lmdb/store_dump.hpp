@@ -1,5 +1,12 @@
 // The records of a store as a sequence of bytes, and the way back (README.md, "Snapshots").
 // It knows nothing of what the databases mean. Internal to this folder; one thread.
+//
+// A backup can take hours. If it read one snapshot of LMDB, the node could reuse no freed page
+// in that time, and its file would grow with each write. So the dump is read in short
+// transactions, in two phases. *Copying* goes through all databases in key order; its parts
+// come from different times. *Repairing* then reads each key again that the node has written
+// since the start (write_log.hpp). The dump is done when the repairs have caught up with the
+// node.
 #pragma once
 
 #include "storage/lmdb/environment.hpp"
@@ -47,6 +54,7 @@ private:
   std::unique_ptr<MDB_env, decltype(&mdb_env_close)> env_{nullptr, mdb_env_close};
   std::vector<source> sources_; ///< `meta` is the last one
   std::size_t copying_ = 0;     ///< index in `sources_`
+  /// The keys of all transactions up to this id are repaired, or were written before the start.
   std::uint64_t repaired_id_ = 0;
   std::uint64_t copied_bytes_ = 0, repaired_bytes_ = 0;
   bool is_done_ = false;

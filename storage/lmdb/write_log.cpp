@@ -20,7 +20,7 @@ file_descriptor open_write_log(const std::filesystem::path& directory) {
   return file;
 }
 
-/// Keys can contain data that is erased later, so they do not stay.
+/// A key can contain data that is erased later, so the file is emptied when no backup needs it.
 bool clear_write_log(const file_descriptor& file) {
   return ::lseek(file.get(), 0, SEEK_END) == 0 || ::ftruncate(file.get(), 0) == 0;
 }
@@ -70,7 +70,8 @@ void write_log::append(std::uint64_t transaction_id, const std::vector<std::stri
   }
   put_integer(entry, std::uint64_t{checksum_bytes + content.size()});
   put_sealed(entry, log_entry_kind, {}, content);
-  // After a failure, the reader misses this transaction.
+  // A full disk must not fail the node's write here. We remove the partial entry with all
+  // others; the backup then misses this transaction, and fails.
   if (::write(file_.get(), entry.data(), entry.size()) != std::ssize(entry))
     clear_write_log(file_);
 }

@@ -1,6 +1,14 @@
 // The file `writes` of a store. While a backup runs, it lists the keys that each transaction
 // changes (README.md, "Snapshots"). Internal to this folder. Threads: the log belongs to the
 // current write of its environment, the reader to one thread of another process.
+//
+// A backup copies the store in many short transactions. If the node changed a key that is
+// already copied, the backup would mix two states of the store. With this log, it reads such
+// keys again (store_dump.hpp).
+//
+// The two processes communicate only through `flock` on the file. The backup holds it
+// exclusively. Each write tries to get it shared, and logs its keys if that fails. So the node
+// never waits, and stops logging by itself when a backup is killed.
 #pragma once
 
 #include "messages/base/file_descriptor.hpp"
@@ -15,7 +23,8 @@ struct changed_keys;
 
 class write_log {
 public:
-  /// Lives as long as a write transaction. Fails with storage.
+  /// Finds out whether a backup is running, and keeps one from starting during a write that is
+  /// not logged. Lives as long as a write transaction. Fails with storage.
   class scope {
   public:
     scope(write_log& log, const std::filesystem::path& directory);
@@ -32,7 +41,7 @@ public:
   /// `databases`: their names, without `meta`, which follows them.
   void append(std::uint64_t transaction_id, const std::vector<std::string>& databases,
               const changed_keys& written);
-  /// While no backup runs. Fails with storage.
+  /// Empties the file. Only while no backup runs. Fails with storage.
   void clear();
 
 private:

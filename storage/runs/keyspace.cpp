@@ -11,18 +11,19 @@ namespace {
 
 constexpr record_kind list_kind{"ledger", "list of runs", hex_name};
 
-/// A range reads all runs, so a few entries are not worth one.
+/// Each run slows down every read of a range, so a commit with fewer entries adds none.
 constexpr std::size_t min_run_entries = 64;
 /// So many runs of one level are merged into one of the next.
 constexpr std::size_t fan_in = 8;
-/// Runs are merged into the tree when they have one entry for so many keys. That rewrites the
-/// whole tree, so this is about how often an entry is written there.
+/// Runs are merged into the tree when they have one entry for this many keys. Such a merge
+/// changes about every page of the tree, so it writes this many keys for each new entry.
 constexpr std::uint64_t keys_per_entry = 4;
 /// For each entry that a commit adds, each merge moves so many. So a merge ends long before the
 /// next one of its level is due, and no commit takes much longer than another.
 constexpr std::size_t merge_speed = 4;
 
-/// The lists precede all pages, as if they were of the run 0.
+/// The key of the record that lists the runs of a keyspace. It begins with the id 0, which no
+/// run has, so all lists sort before all pages.
 bytes list_key(const keyspace& space) {
   bytes key(sizeof(std::uint64_t) + 1);
   key.back() = static_cast<std::uint8_t>(space.tree);
@@ -43,13 +44,13 @@ public:
   merging_cursor(const transaction& tx, const keyspace& space, bool descending)
       : tx_(tx), space_(space), descending_(descending) {}
 
-  /// Sources are added from the oldest to the newest. Each begins at `start`, or before it if
-  /// descending. This one has the prefix.
+  /// Add the sources from the oldest to the newest, so the tree first. Each begins at `start`,
+  /// or before it if descending. Here, `start` includes the prefix.
   void add_tree(bytes_view start) {
     tree_.emplace(tx_, space_.tree);
     enter_tree(descending_ ? tree_->seek_before(start) : tree_->seek(start));
   }
-  /// None stands for the end of the keyspace.
+  /// Here, `start` has no prefix. None stands for the end of the keyspace.
   void add_run(std::uint64_t id, std::optional<bytes_view> start) {
     auto& added = runs_.emplace_back(tx_, space_.pages, id);
     if (descending_ ? added.seek_before(start) : added.seek(*start))
@@ -59,7 +60,7 @@ public:
   bool ended() const { return heap_.empty(); }
   entry current() const { return heap_.front().content; }
 
-  /// Also past the older copies of the key.
+  /// Moves to the next key, and so skips the older copies of the current one.
   void advance() {
     const auto key = current().key;
     do {
@@ -103,7 +104,7 @@ private:
   std::vector<head> heap_;
 };
 
-/// Saves an allocation for each key.
+/// Puts the prefix before a key in a reused buffer. The result is valid until the next call.
 class prefixed_key {
 public:
   explicit prefixed_key(const keyspace& space)
@@ -229,9 +230,10 @@ void keyspace_writer::drop_old_copies(bytes_view key) {
   if (erase_from_runs(key)) tree_.put(key, newest);
 }
 
-/// An entry costs about a third of a page on its way through the runs. So the tree is cheaper
-/// if most neighbours in the commit are close to each other there, as in a sorted load or in a
-/// small table. A few samples show that.
+/// Whether a run is cheaper for the pending entries than the tree. An entry costs about a third
+/// of a page on its way through the runs. So the tree is cheaper if most neighbours in the
+/// commit are close to each other there, as in a sorted load or in a small table. We measure
+/// that distance for a few samples.
 bool keyspace_writer::is_scattered() {
   constexpr std::size_t samples = 16, max_distance = 8;
   if (pending_.size() < min_run_entries) return false;
@@ -252,7 +254,8 @@ bool keyspace_writer::is_scattered() {
 }
 
 bool keyspace_writer::finish(std::uint64_t size, const std::function<bool()>& may_add_run) {
-  // No conversion of a format looks into the pages of runs.
+  // A conversion of the format does not reach the entries inside the pages of runs. So a file
+  // that is still to be converted gets no runs.
   const bool adds_run = !tx_.is_outdated() && is_scattered() && may_add_run();
   entry_list deferred;
   prefixed_key whole(space_);
@@ -286,7 +289,9 @@ void keyspace_writer::drain(std::size_t max_entries) {
   store_runs();
 }
 
-/// The id is random, so that it never names another run in an older snapshot or process.
+/// Filters are found by the id of their run, and are shared by all snapshots. If an id were
+/// used again, a reader of an older snapshot would get the filter of another run, and miss
+/// keys. So ids are random. They are above `the_tree`, and leave room for the bound id + 1.
 auto keyspace_writer::new_run(std::size_t max_entries, std::uint64_t level) -> run {
   run created{.level = level, .keys = std::make_shared<key_filter>(max_entries)};
   randombytes_buf(&created.id, sizeof created.id);
@@ -305,13 +310,17 @@ void keyspace_writer::append(run& to, const entry_list& entries) {
   has_changed_runs_ = true;
 }
 
-/// It takes all present runs. A merge among them just stops where it is.
+/// Makes the tree the target of all present runs, unless such a merge is under way. A merge
+/// among these runs stops where it is, which is safe after each of its steps.
 void keyspace_writer::begin_merge_into_tree() {
   if (runs_.empty() || runs_.front().target == the_tree) return;
   for (auto& each : runs_)
     each.target = the_tree;
 }
 
+/// Begins a merge for each `fan_in` neighbouring runs of one level that take part in none. The
+/// new run goes just before its sources in the list, so a key that moves stays newer or older
+/// than its copies in the other runs.
 void keyspace_writer::begin_merges_of_levels() {
   for (std::size_t first = 0; first + fan_in <= runs_.size(); ++first) {
     const auto level = runs_[first].level;
@@ -339,7 +348,9 @@ void keyspace_writer::advance_merges(std::size_t max_entries) {
     advance_merge(target, max_entries);
 }
 
-/// Moves the lowest keys, so that each step changes a narrow range of the tree.
+/// Moves up to `max_entries` to `target`, and removes them from all its sources. It takes the
+/// lowest keys, so that a step changes a narrow range of the tree, or appends to the target
+/// run.
 void keyspace_writer::advance_merge(std::uint64_t target, std::size_t max_entries) {
   entry_list moved;
   bool has_ended = false;
@@ -366,13 +377,15 @@ void keyspace_writer::advance_merge(std::uint64_t target, std::size_t max_entrie
     return append(*filled, moved);
   }
   prefixed_key whole(space_);
-  for (std::size_t i = 0; i < moved.size(); ++i) { // an earlier release can have written them
+  // An earlier release can have written the run. Its entries then have the format of the file,
+  // while `put` expects the newest one.
+  for (std::size_t i = 0; i < moved.size(); ++i) {
     const auto key = tx_.key_from_file(space_.tree, whole(moved[i].key));
     tree_.put(key, tx_.from_file(space_.tree, key, moved[i].value));
   }
 }
 
-/// An empty run goes, unless a merge is still filling it.
+/// Writes the list of runs. Empty runs are left out, unless a merge is still filling them.
 void keyspace_writer::store_runs() {
   if (!std::exchange(has_changed_runs_, false)) return;
   std::set<std::uint64_t> targets;

@@ -44,9 +44,11 @@ public:
 protected:
   struct run {
     std::uint64_t id = 0, entries = 0;
-    std::uint64_t level = 0;  ///< how often its entries have been merged
-    std::uint64_t target = 0; ///< of its merge: 0 if there is none, `the_tree`, or an id
-    std::shared_ptr<key_filter> keys{}; ///< null if an earlier process has begun it
+    std::uint64_t level = 0; ///< how often its entries have been merged
+    /// Where a merge is moving the entries: `the_tree`, or the id of a run. 0: no merge.
+    std::uint64_t target = 0;
+    /// Null if the run was begun before a restart, because filters are only in memory.
+    std::shared_ptr<key_filter> keys{};
 
     bool may_have(std::uint64_t hash) const { return !keys || keys->may_have(hash); }
   };
@@ -77,7 +79,7 @@ public:
   /// keys the keyspace has. `may_add_run` is asked only if a run would save writes. Returns
   /// whether it has added one.
   bool finish(std::uint64_t size, const std::function<bool()>& may_add_run);
-  /// Moves so many entries towards the tree.
+  /// Moves up to `max_entries` from the runs into the tree.
   void drain(std::size_t max_entries);
 
 private:

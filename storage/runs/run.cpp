@@ -81,9 +81,9 @@ std::size_t page_view::count_below(bytes_view key) const {
 }
 
 bool run_cursor::enter_page(bool exists) {
-  if (!exists || is_page_of(0, at_.key())) return false; // no page, see keyspace.cpp
-  // Also that of another run is checked, because a damaged id would look like the end of this
-  // one.
+  if (!exists || is_page_of(0, at_.key())) return false; // a list of runs, not a page
+  // We verify the checksum before we compare the id. Otherwise a page with a damaged id would
+  // pass for the start of another run, and the rest of this run would silently be missing.
   page_ = {at_.key(), at_.value()};
   return is_page_of(run_, at_.key());
 }

@@ -24,10 +24,10 @@ private:
   std::vector<std::pair<std::size_t, std::size_t>> ends_; ///< of key and value
 };
 
-/// A larger entry would change a page of its own in a run too.
+/// False for a large entry. It would cost about a page in a run too, so it goes to the tree.
 bool fits_into_run(entry candidate);
 
-/// The content of one record.
+/// One page of a run. The constructor verifies its checksum.
 class page_view {
 public:
   page_view() = default;

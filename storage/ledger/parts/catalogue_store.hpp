@@ -36,8 +36,10 @@ public:
   /// The full cut of a block. For one that the node lacks, that of the last such block.
   result<std::vector<lane_tip>> cut_after(block_height height) const;
 
-  /// Hold it from reading the orders to erase until `restore` has returned. An erasure that is
-  /// ordered meanwhile waits for it, and so finds the new blocks.
+  /// The caller removes from fetched blocks what was ordered to be erased, and then restores
+  /// them. An erasure that ran in between would not find these blocks, and its rows would come
+  /// back. So hold this lock from reading the orders until `restore` has returned; erasures
+  /// wait for it.
   std::unique_lock<std::mutex> lock_for_restoring();
   /// Stores the first missing blocks, which are verified, after their batches. Errors: storage.
   result<void> restore(std::span<const ledger_commit> commits);

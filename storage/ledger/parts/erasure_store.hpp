@@ -1,5 +1,17 @@
 // The part of the ledger that erases rows from the history, and knows how far that has come:
 // ../../README.md, "Erasing".
+//
+// An erasure has three stages on each node:
+//
+// 1. Ordered: the append of its block enters the row in `unreadable`. Reads hide it from now
+//    on.
+// 2. Erased: `erase_histories` has replaced the content of its changes by digests.
+//    `set_erased_through` notes that, and removes the order from `unreadable`.
+// 3. Gone: the archiver has written the affected segments anew, and a rewrite has removed the
+//    old content from the free pages. Only then does the node confirm the erasure.
+//
+// The second stage can take long, and may have to wait for the archive. Without the first,
+// clients could read the row in its history all that time.
 #pragma once
 
 #include "messages/results/erasure.hpp"
@@ -7,7 +19,8 @@
 
 namespace tallymesh::storage {
 
-/// What an order erases.
+/// What an order erases. `height` and `position` are those of the operation that gave it.
+/// Results of the operations up to this one are erased, if they have read the row.
 struct erase_bound {
   /// Of its operation. Results of the operations up to this one are erased, if they have read
   /// the row.
@@ -30,7 +43,9 @@ struct history_cursor {
   erase_bound through;
   change_place next{}; ///< height 0: the row's last change
 };
-/// A batch has an operation that concerns `subject`, but no change leads to it.
+/// An index entry: this batch has an operation that concerns `subject`. Erasures find most
+/// arguments through the changes of a row, but no change leads to a refused or deferred
+/// operation.
 struct mention {
   bytes subject; ///< at most 300 bytes
   node_index lane = 0;
@@ -80,7 +95,7 @@ public:
   result<block_height> unreadable_through() const;
   /// The number of rows that were ordered after `erased_through`.
   result<std::uint64_t> rows_to_erase() const;
-  /// Up to `limit` mentions of the subject of `after`, in later lanes or batches.
+  /// Up to `limit` index entries for the subject of `after`, in later lanes or batches.
   result<std::vector<mention>> mentions_after(const mention& after, std::size_t limit) const;
   /// Those that do not exist are skipped.
   result<void> remove_mentions(std::span<const mention> unwanted);
@@ -89,7 +104,8 @@ public:
   result<bool> hides_rows() const;
   /// Whether fetched blocks were stored since the last `repeat_erasures`.
   result<bool> has_fetched_blocks() const;
-  /// Lowers `erased_through` to these blocks, because peers can have sent what was erased here.
+  /// Lowers `erased_through` to below these blocks, so that all orders since then are carried
+  /// out again. A peer can have sent content that this node had erased (S41.4).
   result<void> repeat_erasures();
 };
 

@@ -24,7 +24,7 @@ bool is_archived(const error& failed);
 /// Whether such a read has failed only because its thread may not wait.
 bool would_wait(const error& failed);
 
-/// Only storage/ knows these types.
+/// What the parts, the archiver and the checkpoints work on. Only storage/ knows these types.
 struct ledger_files {
   environment& file;
   archive& old;
