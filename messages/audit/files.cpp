@@ -30,7 +30,9 @@ result<position> position_in(std::string_view cursor) {
   return make_error(errc::malformed, "before must be `next` of the previous page");
 }
 
-/// Adds `earlier` to an entry that continues it, so that a large export does not fill a page.
+/// A large export or a stream is logged in many entries, which would fill a page of the search.
+/// So if `later` continues the request of `earlier`, this merges both into `later`, and returns
+/// true.
 bool join_parts(api::audit_entry& later, api::audit_entry& earlier) {
   const auto request_of = [](const api::audit_entry& entry) {
     return std::tuple<std::array<std::string_view, 7>, std::vector<std::string>>(
@@ -50,6 +52,9 @@ bool join_parts(api::audit_entry& later, api::audit_entry& earlier) {
   return true;
 }
 
+/// Collects one page of matching entries, the newest first. The page also ends when much has
+/// been read, so that a filter which matches nothing cannot make one request read the whole
+/// log.
 class entry_search {
 public:
   entry_search(const filter& wanted, std::size_t limit) : wanted_(wanted), limit_(limit) {
@@ -157,7 +162,8 @@ result<std::string> read_span(const std::filesystem::path& directory, std::strin
     return make_error(errc::storage,
                       "cannot read " + path.string() + ": " + std::strerror(errno));
   };
-  // A copy from another organisation could hold a pipe.
+  // In a copy from another organisation, the file could be a FIFO. Without O_NONBLOCK, opening
+  // it would wait for a writer.
   const file_descriptor file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   struct stat info {};
   if (!file || ::fstat(file.get(), &info) != 0) return errno == ENOENT ? missing : failure();
@@ -230,7 +236,9 @@ void add_mismatch(api::audit_verification& report, api::audit_verification::mism
     report.mismatches.push_back(std::move(found));
 }
 
-/// An anchor proves only that its entries existed when it was recorded.
+/// An anchor proves only that its entries existed when it was recorded, not that their own
+/// times are true. So an entry counts as late if it was anchored long after its time, and as
+/// backdated if its time is well before the start of its file.
 static void verify_times(std::string_view text, const anchor& recorded,
                          api::audit_verification& report) {
   // A sum begins shortly before it is written, and a clock can be set back.

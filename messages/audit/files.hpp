@@ -10,10 +10,10 @@
 
 namespace tallymesh::audit {
 
-/// Of what one anchor covers, and of one read. No line is that long.
+/// The most that one anchor covers, and that one read returns. No line is that long.
 inline constexpr std::size_t max_span_bytes = std::size_t{4} << 20;
 inline constexpr std::int64_t day_ms = 86'400'000;
-/// A running node has anchored an entry so long after its time.
+/// A running node anchors each entry within this time. Verification counts later ones as late.
 inline constexpr std::int64_t max_anchor_delay_ms = 2 * day_ms;
 
 /// "20261105T083000123Z.jsonl". The order of names is that of their times.
@@ -41,7 +41,8 @@ struct filter {
 result<api::audit_page> search(const std::filesystem::path& directory, const filter& wanted,
                                const std::optional<std::string>& before, std::size_t limit);
 
-/// A row of audit.anchors. Another node may have written it.
+/// A row of audit.anchors: the hash of a part of a file, recorded on the chain so that the node
+/// cannot change that part unnoticed. Another node may have written it.
 struct anchor {
   std::string file;
   std::uint64_t start = 0, size_bytes = 0, first_line = 0, lines = 0;

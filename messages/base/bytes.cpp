@@ -44,7 +44,8 @@ std::optional<bytes> from_hex(std::string_view text) {
   return raw;
 }
 
-/// `text` has at least one word. The last word can overlap the one before.
+/// Tests a word at a time. `text` must be at least one word long, because the last word is read
+/// from its end, and can overlap the one before.
 template <class Word>
 static bool is_ascii(std::string_view text) {
   Word all, next;

@@ -147,7 +147,8 @@ std::optional<child_end> child_process::wait(std::chrono::milliseconds timeout) 
   if (errors.revents != 0 && !read_into(end_.errors, errors_.get())) errors_.close();
   if (end_.output.size() + end_.errors.size() > max_output_bytes_)
     return finish(child_end::way::too_much_output);
-  // Its own children may still hold the pipes, so their end does not matter.
+  // The program is done when it has ended and its output is read. We do not wait for the end of
+  // the pipes, because its own children may still hold them.
   if ((has_ended || process.revents != 0) && output.revents == 0 && errors.revents == 0)
     return finish(child_end::way::exited);
   return std::nullopt;
@@ -180,7 +181,8 @@ child_end child_process::finish(child_end::way ending) {
   int status = 0;
   while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
   }
-  // As process 1 of a container, this process inherits what the program has started.
+  // If this is process 1 of a container, it inherits the children of the program, and must reap
+  // them.
   while (::waitpid(-pid, nullptr, 0) > 0) {
   }
   end_.ending = ending;

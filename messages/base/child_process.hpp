@@ -13,12 +13,15 @@
 
 namespace tallymesh {
 
-/// Of this program, which has the other programs of Tallymesh beside it. Empty without /proc.
+/// The directory of this program, which also has the other programs of Tallymesh. Empty without
+/// /proc.
 std::filesystem::path program_directory();
 /// `added`, then the variables of this process. Each is NAME=VALUE.
 std::vector<std::string> inherited_environment(std::vector<std::string> added = {});
 
-/// A session survives the terminal. But Linux may schedule it apart, whatever its priority.
+/// What the child leads. In a session of its own, it survives the end of the terminal. But
+/// Linux may schedule each session as a separate group, and then a low priority has no effect
+/// on others.
 enum class leader_of { process_group, session };
 
 /// Does not wait for the program. `command`: absolute path, then arguments. `output`, `errors`:

@@ -27,6 +27,8 @@ constexpr bool can_initialize(std::index_sequence<Index...>) {
 }
 
 /// `visit` gets an object with `name` and `pointer`; first for the members of the bases.
+/// A member that is missing in BOOST_DESCRIBE_STRUCT would silently be left out. So this counts
+/// how many initializers the struct takes, and does not compile if the list is shorter.
 template <described_struct Struct, class Visit>
 void for_each_member(Visit visit) {
   using namespace boost::describe;

@@ -44,7 +44,8 @@ static std::uint8_t sha_letter(digest_kind kind) {
   return 0;
 }
 
-/// Pads the input itself (FIPS 180-4, 5.1.1), because SHA256_Final takes as long as a block.
+/// Pads the input itself (FIPS 180-4, 5.1.1), because the overhead of SHA256_Final costs as
+/// much as hashing a block of 64 bytes.
 digest plain_sha256(bytes_view raw) {
   constexpr std::size_t block_bytes = 64;
   const auto tail = raw.last(raw.size() % block_bytes);
@@ -67,6 +68,8 @@ digest plain_sha256(bytes_view raw) {
   return out;
 }
 
+/// Hashes `letter`, a byte that says whether the parts have lengths, and the parts. So two
+/// kinds, or a byte string and a list of parts, never have the same input.
 static digest sha256(std::uint8_t letter, std::initializer_list<bytes_view> parts,
                      bool with_lengths) {
   SHA256_CTX state;

@@ -20,8 +20,8 @@ public:
     level_ -= amount * scale;
     return true;
   }
-  /// Takes tokens for a cost that was not known before. The bucket may then owe up to
-  /// `capacity`.
+  /// Takes tokens for a cost that is known only after the work. The bucket may then go into
+  /// debt, by up to `capacity`.
   void charge(std::int64_t amount, std::int64_t now_us) {
     refill(now_us);
     const auto cost = std::clamp<std::int64_t>(amount, 0, 2 * capacity_) * scale;

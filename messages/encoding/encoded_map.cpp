@@ -35,6 +35,9 @@ void put(encoded_map& map, std::string key, value value) {
 
 // --- bytes from outside
 
+/// These two accept exactly what the decoders of `value_map` and `value` accept, but build
+/// nothing. The readers of valid bytes below rely on that, and end the process if it does not
+/// hold.
 static void check_map(encoding_reader& in);
 
 static void check_value(encoding_reader& in) {

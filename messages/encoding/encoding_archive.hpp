@@ -2,6 +2,11 @@
 // variants are encoded. cereal's own binary archive is not used, because it resizes containers
 // to lengths that it has not checked. Slow to compile: include it only in source files that end
 // in TALLYMESH_ENCODING(type) lines. Any thread.
+//
+// The input of `decode` comes from peers and clients. A message of a few bytes can claim a list
+// of four billion elements, and a decoder that believed it would exhaust the node's memory. So
+// a length is accepted only if the rest of the input can hold that many elements
+// (`encoding_reader::reserve`).
 #pragma once
 
 #include "messages/base/limits.hpp"
@@ -87,7 +92,8 @@ public:
     owner_ = in;
   }
 
-  /// `part`: of the input.
+  /// Makes a part of the input outlive the reader. It shares the input's memory if it can, and
+  /// copies the part otherwise.
   shared_bytes keep(bytes_view part) const {
     return owner_ ? owner_->slice(part) : shared_bytes(part);
   }
@@ -117,6 +123,7 @@ public:
 
   int depth = 0; ///< of nested values
   std::size_t values = 0;
+  /// Lives while one `value` is decoded, and enforces the limits on their depth and number.
   struct nesting {
     encoding_reader& in;
     explicit nesting(encoding_reader& reader) : in(reader) {

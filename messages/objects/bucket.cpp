@@ -19,7 +19,8 @@ constexpr long connect_timeout_ms = 3000, stall_timeout_s = 10, min_bytes_per_s 
 constexpr std::size_t max_error_bytes = 64 << 10, max_listing_bytes = 4 << 20;
 constexpr std::size_t max_listing_pages = 10'000, max_listing_total_bytes = 512 << 20;
 constexpr std::size_t max_idle_connections = 8;
-/// After "slow down". The pause doubles, so a request waits at most about 6 s.
+/// For requests that the server answers with "slow down". The pause doubles each time, so a
+/// request waits at most about 6 s.
 constexpr std::uint32_t max_repeats = 5, first_pause_ms = 100;
 
 using curl_handle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
@@ -77,8 +78,8 @@ struct s3_response {
   bool is_truncated = false;
 
   bool is_success() const { return status / 100 == 2; }
-  /// Such as NoSuchKey. The rest of an error is never shown, because it can quote the access
-  /// key.
+  /// The code in the body of an error, such as NoSuchKey. The rest of the body is never shown,
+  /// because it can quote the access key.
   std::string error_code() const {
     const auto root = text::parse_xml(as_text(body));
     const auto code = root ? child_text(*root, "Code") : "";
@@ -87,7 +88,8 @@ struct s3_response {
   bool says_slow_down() const {
     return status == 429 || (status == 503 && error_code() == "SlowDown");
   }
-  /// The codes of Alibaba OSS, Tencent COS and Huawei OBS.
+  /// Some providers refuse the bucket in the path of the URL, and want it in the host name.
+  /// These are the codes with which Alibaba OSS, Tencent COS and Huawei OBS say so.
   bool wants_bucket_in_host() const {
     const auto code = status / 100 == 4 ? error_code() : "";
     return code == "SecondLevelDomainForbidden" || code == "PathStyleDomainForbidden"
@@ -259,7 +261,8 @@ private:
     return failure(errc::storage, name, problem + "; check bucket, endpoint and region");
   }
 
-  /// The status 404 alone can also mean a missing bucket, or come from a proxy.
+  /// The status 404 alone can also mean a missing bucket, or come from a proxy. Callers take
+  /// not_found for a lost object, so only the code NoSuchKey yields it.
   error read_error_in(const s3_response& response, const std::string& name) const {
     if (response.status == 404 && response.error_code() == "NoSuchKey")
       return failure(errc::not_found, name, "the object does not exist");
@@ -320,7 +323,9 @@ private:
     curl_easy_setopt(handle, CURLOPT_CAPATH, static_cast<const char*>(nullptr));
   }
 
-  /// Any status is a response. Each request can be repeated without harm.
+  /// Repeats the request if the server wants the bucket in the host name, or asks to slow down;
+  /// each of our requests can be repeated without harm. Any other status is returned as a
+  /// response, not as an error.
   result<s3_response> send(const s3_request& request) {
     for (std::uint32_t repeats = 0;; ++repeats) {
       const bool in_host = is_in_host_;
@@ -363,7 +368,8 @@ private:
   std::vector<curl_handle> idle_; ///< each keeps its connection
 };
 
-/// Without a user and password, which errors would show.
+/// Allows only a scheme, a host and a port. Errors show the endpoint, so it must not contain a
+/// user and a password.
 bool is_endpoint(std::string_view url) {
   if (!url.starts_with("http://") && !url.starts_with("https://")) return false;
   const auto host = to_lower(url.substr(url.find("://") + 3));

@@ -13,7 +13,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Query engines skip files whose names begin with a dot.
+/// For files that are being written. Query engines skip names that begin with a dot, so they
+/// never read half a file.
 constexpr std::string_view temporary_prefix = ".tally-tmp-";
 
 error file_error(const char* action, const fs::path& path, int number = errno) {
@@ -137,6 +138,7 @@ public:
 
   result<std::vector<std::string>> list(const std::string& prefix) override {
     std::vector<std::string> names;
+    // A prefix may be empty or end with a slash. It is valid if some name can begin with it.
     if (!is_object_name(prefix + "x")) return names;
     TALLYMESH_TRY(const auto files, files_below(root_ / fs::path(prefix).parent_path()));
     for (const auto& path : files)

@@ -47,7 +47,8 @@ private:
   encoding_writer out_;
 };
 
-/// A key stream is several times faster than a hash for each salt.
+/// The salts of one use for a whole block: a ChaCha20 key stream, with the block's salt as its
+/// key. That is several times faster than a hash for each salt.
 bytes salt_stream(const execution& executed, std::uint8_t use, std::size_t count) {
   std::array<std::uint8_t, crypto_stream_chacha20_ietf_NONCEBYTES> nonce{use};
   write_little_endian(&nonce[4], executed.height);
@@ -73,6 +74,8 @@ std::vector<digest> path_among(std::span<const digest> all, std::span<const know
   });
 }
 
+/// Computes the leaf of a receipt from what the proof shows, and from the hashes of what it
+/// withholds. None if the proof is malformed.
 std::optional<digest> receipt_hash_of(const operation_proof& proof) {
   part_hasher hasher;
   std::vector<known_leaf> changes;
@@ -127,6 +130,9 @@ bool is_consistent(const block_proof& proof) {
                 == proof.entry.receipts_root;
 }
 
+/// Nodes compare their results only by the execution digest. So it must cover every member of
+/// the execution, also those that no proof shows. These are collected in `rest`, and hashed
+/// together.
 block_tree::block_tree(const execution& executed)
     : executed_(executed), salts_{salt_stream(executed, 0, executed.receipts.size()),
                                   salt_stream(executed, 1, executed.receipts.size()),
@@ -151,7 +157,9 @@ block_tree::block_tree(const execution& executed)
          digest_of_row(each.before, each.before_erased),
          static_cast<std::uint8_t>(each.retires));
   }
-  // The digest must also cover changes that belong to no receipt.
+  // Receipts and changes are both in the order of their positions. In an execution from a
+  // faulty peer, a change can belong to no receipt. It goes into `rest`, so the digest still
+  // covers it.
   std::uint32_t next = 0;
   for (std::uint32_t i = 0; i < receipts.size(); ++i) {
     prefetch_after(receipts, i);

@@ -2,6 +2,9 @@
 // Request, details and each change of an operation are hashed with a salt of their own, so a
 // proof can show each of these parts or withhold it. README.md has the layout. Pure; any
 // thread.
+//
+// Without the salts, a proof would give away what it withholds. It has the hashes of the other
+// parts, and its receiver could hash each likely amount or name until one matches.
 #pragma once
 
 #include "messages/results/receipt.hpp"

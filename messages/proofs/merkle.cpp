@@ -12,7 +12,8 @@ digest node_hash(const digest& left, const digest& right) {
   return plain_sha256(data);
 }
 
-/// Of a tree with at least two leaves.
+/// The number of leaves in the left subtree: the largest power of two below `size`, which is at
+/// least 2.
 static std::uint64_t left_size(std::uint64_t size) { return std::bit_floor(size - 1); }
 
 digest tree_root(std::span<const digest> leaves) {
@@ -28,8 +29,9 @@ digest subtree_root(std::uint64_t first, std::uint64_t end, const subtree_source
   return node_hash(complete(first, middle), subtree_root(middle, end, complete));
 }
 
-/// Computes a root from `leaves`, and calls `sibling` for the other subtrees, in the order of a
-/// path.
+/// Computes the root from `leaves`, and calls `sibling` for each largest subtree that has none
+/// of them. Prover and verifier both use it, so they agree on the order of a path: the prover's
+/// `sibling` appends a root to the path, and the verifier's takes the next one from it.
 static digest fold_path(std::span<const known_leaf> leaves, std::uint64_t first,
                         std::uint64_t end, const subtree_source& sibling) {
   if (leaves.empty()) return sibling(first, end);
@@ -37,6 +39,7 @@ static digest fold_path(std::span<const known_leaf> leaves, std::uint64_t first,
   const auto middle = first + left_size(end - first);
   const auto on_left = static_cast<std::size_t>(
       std::ranges::lower_bound(leaves, middle, {}, &known_leaf::index) - leaves.begin());
+  // A path leads from the leaves upwards, so the side that has leaves goes first.
   if (on_left == 0) {
     const auto right = fold_path(leaves, middle, end, sibling);
     return node_hash(sibling(first, middle), right);

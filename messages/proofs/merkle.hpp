@@ -17,7 +17,8 @@ digest tree_root(std::span<const digest> leaves);
 
 /// Returns the root of the leaves from `first` up to `end` (excluded).
 using subtree_source = std::function<digest(std::uint64_t first, std::uint64_t end)>;
-/// Such a root for a stored tree. `complete` is asked only for subtrees of 2^n leaves.
+/// The root of the leaves from `first` up to `end`, for a tree that stores only its complete
+/// subtrees. `complete` is asked only for subtrees of 2^n leaves.
 digest subtree_root(std::uint64_t first, std::uint64_t end, const subtree_source& complete);
 
 struct known_leaf {

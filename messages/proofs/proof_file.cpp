@@ -39,7 +39,8 @@ error invalid_proof(const std::string& problem, errc code = errc::malformed) {
   return make_error(code, "invalid proof: " + problem);
 }
 
-/// It is lenient, because the caller writes the proof again and compares the texts.
+/// Parses the text of a proof. It skips or ignores much, which is safe because `verify_proof`
+/// writes the result as text again, and refuses the proof unless both texts are equal.
 class proof_reader {
 public:
   proof_reader(std::string_view text, const trust_root& mesh) : rest_(text), mesh_(mesh) {}
@@ -109,7 +110,8 @@ private:
     return {};
   }
 
-  /// The order of the voters excludes that one signs twice.
+  /// Goes through the voters in their order, and takes at most one line for each. So no
+  /// signature counts twice towards the quorum.
   result<void> read_signatures() {
     for (const auto& voter : signers_of(proof_, mesh_).voters) {
       if (!rest_.starts_with(std::string(signature_start) + voter.name + " ")) continue;
@@ -127,7 +129,9 @@ private:
   proof proof_;
 };
 
-/// The voters are proven without these signatures, but no byte of a proof may be unchecked.
+/// The blocks in a handover carry the signatures of their leaders. The finalization proves the
+/// handover without them. We verify them all the same, because a proof in which any byte was
+/// changed must fail.
 bool is_signed_by_leaders(const proof& content, const trust_root& mesh) {
   const auto* before = &mesh.first;
   for (const auto& handover : content.handovers) {

@@ -60,7 +60,10 @@ constexpr std::size_t max_growth_bytes =
 
 constexpr std::size_t usual_operation_bytes = 256;
 
-/// Adds up the sizes and digests of a batch's operations.
+/// Computes the id and the size of a batch from its operations. An erasure must change neither,
+/// or the signature would fail, and nodes would judge the batch differently. So the id covers
+/// the digest of the arguments in their place, and the size counts them with their original
+/// length.
 class operation_totals {
 public:
   explicit operation_totals(std::size_t count) {
@@ -155,6 +158,8 @@ batch_ptr seal(const credentials& signer, batch content) {
 }
 
 result<batch_ptr> open_batch(shared_bytes body, const signature& signed_by) {
+  // The limit applies to the batch as it was signed. Erasures can have made the body longer, so
+  // this first check is looser, and the exact one follows below.
   constexpr auto max_body_bytes =
       limits::max_batch_bytes + limits::max_batch_operations * max_growth_bytes;
   if (body.size() > max_body_bytes)

@@ -95,7 +95,8 @@ bool departs_from(std::span<const recovery_plan> accepted, const sealed_block& x
          && x.id != plan->block->id;
 }
 
-/// S30.4.
+/// S30.4: a recovery has no signatures of a quorum, so anyone could make one up. Its handover
+/// is valid only if it is exactly that of a plan which the operator has accepted.
 static result<void> verify_consent(const handover& x, const voter_set& before,
                                    std::span<const recovery_plan> accepted) {
   const auto* plan = find_plan(accepted, before.epoch);

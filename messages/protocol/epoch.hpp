@@ -1,5 +1,11 @@
 // Epochs: who votes with which key, and the proofs that lead from genesis to the voters of
 // today (rules S19 to S30). Value types; any thread.
+//
+// A verifier trusts only the voters of genesis. A quorum of each epoch finalizes a block that
+// names the next voters, and these proofs form a chain (`handover`). Without them, a node that
+// was offline could not tell the present voters from any group that claims to be them. Only a
+// `recovery_plan` ends an epoch without a quorum, so it counts only where the operator has
+// accepted it.
 #pragma once
 
 #include "messages/protocol/block.hpp"
@@ -57,7 +63,7 @@ struct voter_set {
   credentials verifier(const digest& chain) const;
 };
 
-/// What an epoch leaves behind (S29).
+/// The voters of the next epoch, with the proof that the previous voters have named them (S29).
 struct handover {
   voter_set next;
   fetched_range proof; ///< the closing block, and a flush block if that has the finalization
@@ -70,7 +76,8 @@ struct handover {
   }
 };
 
-/// Numbers of deliveries follow from the time of a statement, and must be exact in JSON.
+/// The limit for the time of a statement. After a recovery, the numbers of deliveries are
+/// computed from that time, and they must be small enough to be exact in JSON.
 constexpr std::int64_t max_prepared_ms = 8'000'000'000'000;
 
 /// What the operators agree on in a recovery (S30).

@@ -63,10 +63,10 @@ struct origin_mark {
   }
   bool operator==(const origin_mark&) const = default;
 };
-/// What they add to the encoding of an operation.
+/// What the mark and the signature add to the encoding of an operation.
 constexpr std::size_t origin_mark_bytes = 2 + 1, origin_signature_bytes = 32 + 64;
 
-/// Every table has these without code.
+/// The actions that every table has, without code in its contract.
 inline constexpr std::string_view native_actions[] = {"store", "delete", "rekey", "erase",
                                                       "distribute"};
 bool is_native_action(std::string_view name);

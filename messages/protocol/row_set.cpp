@@ -31,7 +31,8 @@ std::size_t set_size(std::string_view action, const encoded_map& arguments) {
   constexpr std::size_t min_arguments = 4;
   const map_view given(arguments);
   if (given.size() < min_arguments || name_of_rows(action).empty()) return 0;
-  // map_view::find would also search for the end of the rows.
+  // We need only the length of the list. map_view::find would also walk through all rows to
+  // find its end.
   for (auto rest = arguments.encoding().subspan(4); !rest.empty(); take_value(rest)) {
     const auto name = rest.subspan(4, read_little_endian<std::uint32_t>(rest.data()));
     rest = rest.subspan(4 + name.size());
@@ -58,7 +59,9 @@ bytes encode_order(std::span<const ordered_row> order) {
   return encoded;
 }
 
-/// Its name sorts first, so the steps need not be searched for their end.
+/// The content of the argument "order"; empty if there is no valid one. Its name sorts before
+/// those of the other arguments, so we read only the first entry, and need not walk through the
+/// steps.
 static bytes_view encoded_order(const encoded_map& arguments) {
   constexpr std::string_view name = "order";
   const auto first = arguments.encoding().subspan(4);
@@ -120,7 +123,8 @@ std::optional<row_set> row_set_of(std::string_view action, const encoded_map& ar
               .rows = elements_of(rows),
               .is_atomic = flag_of(atomic),
               .is_independent = flag_of(independent)};
-  // Values for all rows would be decoded for each, although the set pays for them once.
+  // One condition for all rows may only be a short text. A map of values would be decoded for
+  // each row, although the set pays for its bytes only once.
   if (holds<value_list>(expect))
     set.conditions = elements_of(expect);
   else if (holds<std::string>(expect) && length_of(expect) <= limits::max_name_bytes)

@@ -2,6 +2,10 @@
 // Its arguments are "table", "atomic" and "independent", perhaps "expect", and either "fields"
 // and "rows", or "keys". It is a step only in a transaction with an "order", which
 // carries many transactions of a database at the price of sets. Pure; any thread.
+//
+// An *order* lists the rows of all steps in the sequence in which they are executed, and marks
+// where each of the database's transactions ends. So rows of one table can share a set,
+// although rows of other tables come between them.
 #pragma once
 
 #include "messages/protocol/operation.hpp"

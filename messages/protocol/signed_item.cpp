@@ -44,7 +44,8 @@ credentials ed25519_credentials(node_index self, signing_domain domain, signing_
           }};
 }
 
-/// Of the other kinds, an honest node can sign two with different digests.
+/// Whether an honest node signs only one digest of this kind for a position. Only then are two
+/// different ones evidence against it.
 static bool is_signed_once(item_kind x) {
   return x == item_kind::batch || x == item_kind::proposal || x == item_kind::notarize
          || x == item_kind::finalize;

@@ -6,7 +6,11 @@ namespace tallymesh {
 
 namespace {
 
-/// Each form has its own number of fields: {read, salt, value}, {salt, value} and {digest}.
+/// A result is concealed in two steps, each of which replaces fields by their digest. `whole`
+/// has {read, salt, value}. `without_sources` has {salt, value}, where the new salt is the
+/// digest of the old `read` and `salt`. `concealed` has {digest}, of those two. `events_digest`
+/// hashes only the last form, so neither step changes it. The number of fields tells the forms
+/// apart.
 enum class result_form : std::uint8_t { none, concealed, without_sources, whole };
 
 result_form form_of_result(const std::vector<event>& events) {

@@ -10,7 +10,8 @@
 namespace tallymesh {
 
 constexpr std::size_t max_result_bytes = 16 * 1024; ///< encoded
-/// For the rows that an action reads after so many, their table is the source.
+/// A result names up to this many rows as its sources. For further rows, it names their whole
+/// table.
 constexpr std::size_t max_source_rows = 32;
 
 /// Names a row that an action has read; with an empty key, all rows of the table. The erasure

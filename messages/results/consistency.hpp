@@ -29,8 +29,10 @@ struct certified_table {
   bool operator==(const certified_table&) const = default;
 };
 
-/// The digest of all rows, for one order. The account that orders knows `salt`, but may not
-/// read erased rows and removed fields. So only nodes know `secret`.
+/// The digest of all rows, for one order of a certificate. A plain digest would let its
+/// receiver test guesses of the rows. `salt` prevents that for outsiders, but the account that
+/// orders knows it, and may not read erased rows and removed fields. So the digest also covers
+/// `secret`, which only nodes know.
 digest salted_content(const signature& secret, std::string_view order, bytes_view salt,
                       const digest& rows);
 

@@ -1,6 +1,7 @@
-// What a node signs together with an erasure: its place among those of its operation, so that a
-// certificate cannot leave out some of the rows, and the places that it names. Value type; any
-// thread.
+// One operation can erase several rows, and each has its own signatures. A certificate could
+// then leave out some of them, and still look complete. So a node also signs the number of each
+// erasure, whether it is the first or the last of its operation, and the `places` that its
+// attestation names. Value type; any thread.
 #pragma once
 
 #include "messages/protocol/signed_item.hpp"

@@ -6,7 +6,7 @@
 
 namespace tallymesh {
 
-/// The start of a contiguous container.
+/// Prefetches the first kilobyte of a contiguous container.
 template <class Items>
 void prefetch(const Items& x) {
   constexpr std::size_t line_bytes = 64, max_bytes = 1024;
@@ -17,7 +17,7 @@ void prefetch(const Items& x) {
   }
 }
 
-/// For a loop that is at `index`.
+/// For a loop that is at `index`: prefetches the elements that it will reach soon.
 void prefetch_after(std::span<const receipt> all, std::size_t index);
 void prefetch_after(std::span<const change> all, std::size_t index);
 

@@ -137,8 +137,9 @@ struct authorship {
   }
 };
 
-/// For a change that the activation of a version has made. Its operation is a vote or a step,
-/// whose author has not chosen the values.
+/// For a change that the activation of a contract's version has made. Its operation is a vote
+/// or a step, whose author has not chosen the values. So the change names the author of the
+/// values itself.
 struct migration_facts {
   std::string contract;
   std::uint32_t version = 0;

@@ -73,8 +73,9 @@ public:
   const std::vector<std::string>& columns() const { return columns_; }
   const std::string& encoding() const { return text_.encoding(); }
   csv_form form() const;
-  /// False at the end of the file. Skips blank lines. Errors: storage, too_large, malformed;
-  /// then reading cannot continue.
+  /// False at the end of the file. Skips blank lines. An invalid row is no error: it has a
+  /// `problem`, and the next row can be read. Errors: storage, too_large, malformed; then
+  /// reading cannot continue.
   result<bool> next(text_row& out);
 
 private:
@@ -83,7 +84,8 @@ private:
   result<void> read_format();
   result<void> read_columns();
   void check(text_row& row) const;
-  // These return a position in `text`, or npos if the row continues after it.
+  // These return a position in `text`, or npos if the row continues after it. `next` then reads
+  // another block, and parses the row again from its start.
   std::size_t parse_row(std::string_view text, text_row& out);
   std::size_t parse_plain(std::string_view text, std::size_t start, text_row& out);
   std::size_t parse_quoted(std::string_view text, std::size_t opening_quote, text_row& out);

@@ -155,8 +155,9 @@ result<bool> is_valid(const byte_source& file, const std::string& encoding) {
   return rest.empty() && to_utf8.invalid_bytes() == 0;
 }
 
-/// In UTF-16, a zero byte completes each separator, quote and line end. In other files with a
-/// NUL, most of these have none. Nothing for such a file.
+/// For a file with zero bytes: the byte order, if it is UTF-16. There, each separator, quote
+/// and line end is paired with a zero byte, whose side shows the order. None if at least half
+/// of them lack it, as in a file of another encoding that just contains a NUL.
 result<std::optional<std::string>> utf16_variant(const byte_source& file) {
   const auto is_delimiter = [](char c) {
     return std::string_view(",;\t\r\n\"").find(c) != std::string_view::npos;
@@ -232,7 +233,8 @@ result<recognised_encoding> recognise_encoding(const byte_source& file) {
     return unclear(found.sample, "GB18030", "BIG5");
   if (maybe_gb18030 && (!maybe_big5 || gb18030 > big5))
     return recognised_encoding{"GB18030", 0};
-  // An accented letter before a plain one is a character of Big5 as well.
+  // In Windows-1252, an accented letter before a plain one is also a valid character of Big5.
+  // Without two high bytes in a row, the file can be either.
   if (maybe_big5 && !found.has_high_pair) return unclear(found.sample, "BIG5", "WINDOWS-1252");
   if (maybe_big5) return recognised_encoding{"BIG5", 0};
   if (found.has_zero)

@@ -107,7 +107,8 @@ result<text_stream> text_stream::open(std::string name, byte_source file,
 result<void> text_stream::start(const std::string& encoding) {
   if (encoding.empty()) {
     TALLYMESH_TRY(encoding_, recognise_encoding(file_));
-    is_checked_ = encoding_.mark_bytes == 0; // a mark is believed without a look at the rest
+    // With a byte order mark, the rest of the file was not examined.
+    is_checked_ = encoding_.mark_bytes == 0;
     offset_ = encoding_.mark_bytes;
   } else {
     // Keeps what it reads, because standard input can be read only once.

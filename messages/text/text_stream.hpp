@@ -11,7 +11,7 @@ namespace tallymesh::text {
 result<byte_source> open_bytes(const std::string& file);
 /// Can be read only once.
 byte_source standard_input();
-/// A path by which the file can be read at any place, and again. A pipe, or standard input for
+/// A path by which the file can be read at any offset, and again. A pipe, or standard input for
 /// "-", is copied to a temporary file when it is first named. Main thread. Errors: not_found,
 /// storage.
 result<std::string> seekable_path(const std::string& file);
@@ -36,7 +36,8 @@ public:
   const std::string& encoding() const { return encoding_.name; }
   /// Whether the file begins with a byte order mark.
   bool is_marked() const { return encoding_.mark_bytes > 0; }
-  /// Whether the text can contain invalid UTF-8. If not, nobody needs to check it again.
+  /// True if the whole file was validated when its encoding was recognised. Otherwise the text
+  /// can contain invalid UTF-8, and the reader must check it.
   bool is_checked() const { return is_checked_; }
 
 private:

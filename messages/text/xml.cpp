@@ -17,7 +17,8 @@ struct known_encoding {
   std::string_view name;
   const char* of_iconv; ///< null: nothing to convert
 };
-/// The names come from outside, and iconv knows hundreds of encodings.
+/// The sender chooses the name. iconv knows hundreds of encodings, and we expose only these to
+/// input from outside.
 constexpr known_encoding known_encodings[] = {
     {"UTF-8", nullptr},     {"UTF8", nullptr},        {"US-ASCII", nullptr},
     {"UTF-16", "UTF-16LE"}, {"UTF-16LE", "UTF-16LE"}, {"UTF-16BE", "UTF-16BE"},
