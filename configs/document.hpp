@@ -77,7 +77,9 @@ struct endpoint {
 
 enum class presence { required, optional };
 
-/// Shared by the sections of one file. After the first failure, reads do nothing.
+/// The state of reading one file, which all its sections share. It keeps only the first
+/// failure. So a parser can read key after key without checking each, and test `failure` at the
+/// end, or before it uses a value.
 struct reading {
   std::string file;
   std::optional<error> failure;

@@ -116,7 +116,8 @@ void read_nodes(const section& root, genesis& out) {
 }
 
 void read_parties(const section& root, genesis& out) {
-  std::set<std::string> names{"admins", "anyone", "author"}; // they mean others in rights
+  // In the rights of a contract, these words have their own meaning, so no party may take them.
+  std::set<std::string> names{"admins", "anyone", "author"};
   for (auto& entry : root.tables("party", limits::max_members - limits::max_nodes,
                                  {"name", "tier", "host", "key"})) {
     genesis_party party;
@@ -199,7 +200,9 @@ void read_contracts(const section& root, genesis& out, const file_source& read) 
             [](const auto& a, const auto& b) { return a.name < b.name; });
 }
 
-/// A plan replaces those that are not on its chain.
+/// Each plan names the recovery before it. If operators have accepted a plan and then another
+/// one in its place, the file has both. So a plan replaces the earlier ones that it does not
+/// follow. They stay only in `accepted_plans`.
 void read_recoveries(const section& root, genesis& out) {
   constexpr std::size_t max_recoveries = 256;
   for (auto& recovery_section : root.tables("recovery", max_recoveries, {"block"})) {

@@ -22,7 +22,7 @@ struct oidc_config {
   std::filesystem::path client_secret_file, ca_file; ///< both optional
   std::string scope = "openid profile email";
   std::vector<claim_rule> rules;
-  // For providers that lack something.
+  // Adapt the login to a provider that lacks a claim or an endpoint.
   bool requires_auth_time = true, trusts_email = false, asks_user_info = true;
 };
 

@@ -31,7 +31,8 @@ void read_duration(section& section, std::string_view key, milliseconds& out, st
 
 void read_link(section section, link_config& out) {
   section.address("listen", out.listen, presence::optional);
-  read_duration(section, "peer_timeout_ms", out.peer_timeout, 2000, 600'000); // two heartbeats
+  // The minimum is the time of two heartbeats.
+  read_duration(section, "peer_timeout_ms", out.peer_timeout, 2000, 600'000);
   section.flag("admit_members", out.admit_members);
   // The largest frame must fit.
   section.number("queue_bytes", out.queue_bytes, limits::max_frame_bytes, 1024 * mebibyte);

@@ -115,7 +115,8 @@ struct other_lines {
   std::optional<token_day> former; ///< when the last of the removed tokens would have ended
   std::vector<token_hash> removed;
 };
-/// `file` is valid.
+/// Returns the text of a valid tokens file without the account's tokens and void lines, and
+/// what was removed. Its certificates stay, and with `keeps_tokens` its tokens, too.
 other_lines without_account(std::string_view file, std::string_view account,
                             bool keeps_tokens = false) {
   other_lines out;
@@ -143,7 +144,8 @@ result<std::string> void_lines(std::vector<void_token> all, std::string_view acc
                                const std::vector<token_hash>& removed, renewed_by renewer) {
   const token_day today = std::chrono::floor<std::chrono::days>(wall_clock());
   std::erase_if(all, [&](const void_token& each) { return each.account != account; });
-  // Each of them takes a row on the chain.
+  // Each void token takes a row on the chain, so an account must not be able to make them
+  // without limit.
   if (renewer == renewed_by::owner && all.size() >= max_void_tokens && all.front().day >= today)
     return make_error(errc::forbidden, std::string(account) + " has got "
                                            + std::to_string(max_void_tokens)
@@ -158,7 +160,8 @@ result<std::string> void_lines(std::vector<void_token> all, std::string_view acc
   return text;
 }
 
-/// A symbolic link must stay when the file is replaced.
+/// The file that symbolic links lead to. `replace_file` would otherwise replace the link
+/// itself.
 std::filesystem::path behind_links(const std::filesystem::path& file) {
   std::error_code ignored;
   return std::filesystem::weakly_canonical(std::filesystem::absolute(file), ignored);

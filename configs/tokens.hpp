@@ -1,6 +1,10 @@
 // The tokens file of a node: which access token belongs to which account. configs/README.md
 // describes the format. Only hashes are kept, so that a memory dump shows no token. Value types
 // and functions; any thread.
+//
+// A token that is replaced must not become valid again, for example when an old copy of the
+// file is restored. So the file keeps a *void* line for it, which the node records on the
+// chain.
 #pragma once
 
 #include "configs/document.hpp"
@@ -21,11 +25,12 @@ enum class credential : std::uint8_t { token, certificate };
 
 using token_hash = std::array<std::uint8_t, 32>;
 token_hash hash_token(std::string_view token);
-/// Stands for a replaced token in the file and on the chain. It reveals neither token nor hash.
+/// Stands for a replaced token in the file and on the chain. It reveals neither the token nor
+/// its hash.
 token_hash void_digest(const token_hash& hash);
 
-/// The file keeps so many replaced tokens of an account, and its owner can replace so many a
-/// day.
+/// The file keeps this many replaced tokens of an account, and its owner can replace this many
+/// a day.
 constexpr std::size_t max_void_tokens = 5;
 
 struct void_token {

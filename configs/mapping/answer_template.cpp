@@ -19,9 +19,12 @@ std::uint32_t take_character(std::string_view& text) {
   return code;
 }
 
+/// Appends a value as ASCII, escaped for the position at which `out` ends: in a text, or in an
+/// attribute.
 void append_escaped(std::string& out, std::string_view text) {
   constexpr std::uint32_t unknown = 0xFFFD; // for control characters, which XML cannot contain
-  // There, parsers turn a line break into a space, and an apostrophe can end the value.
+  // In an attribute, parsers turn a line break into a space, and an apostrophe can end the
+  // value. So these must be escaped there, too.
   const auto bracket = out.find_last_of("<>");
   const bool in_attribute =
       bracket != out.npos && out[bracket] == '<' && out[bracket + 1] != '!';
@@ -93,7 +96,10 @@ result<answer_template> answer_template::parse(std::string_view text) {
   return out;
 }
 
-/// `run`: placeholders with nothing between them.
+/// Adds placeholders that have nothing between them. `before`: the literal text since the last
+/// ones, which it consumes. `after`: the rest of the template. If the placeholders are the
+/// whole content of an element, that element with its tags becomes a part of its own, so that
+/// `fill` can leave it out. Its end tag is then taken from `after`.
 void answer_template::add_run(std::string& before, std::vector<placeholder> run,
                               std::string_view& after) {
   std::string_view head = before, tail = after, name;
@@ -136,6 +142,8 @@ std::string answer_template::fill(const lookup& values) const {
       } else if (is_plain_cdata(*value)) {
         out += *value;
       } else {
+        // CDATA has no escapes. So we end the section, write the value as text, and begin a new
+        // one.
         out += cdata_end;
         append_escaped(out, *value);
         out += cdata;

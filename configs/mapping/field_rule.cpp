@@ -53,7 +53,8 @@ std::string with_point(std::string digits, std::size_t decimals) {
   return digits.insert(digits.size() - decimals, 1, '.');
 }
 
-/// Removes thousands separators, but only where they belong.
+/// Removes thousands separators, but only if they stand before each group of three digits. So
+/// "12,50" is refused, instead of being read as 1250.
 std::optional<std::string> read_number(const field_rule& rule, std::string_view text) {
   const char point = rule.decimal_comma ? ',' : '.', thousands = rule.decimal_comma ? '.' : ',';
   const auto amount = split_amount(text);

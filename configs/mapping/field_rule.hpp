@@ -47,7 +47,8 @@ struct field_rule {
   day_order order = day_order::ymd;
   std::string zone;                          ///< of a datetime without an offset
   std::shared_ptr<const translation> values; ///< null: no translation
-  /// For numbers of workbooks: digits after so many decimals are dropped if they are below
+  /// Spreadsheets compute with binary fractions, so 0.3 can arrive as 0.30000000000000004. For
+  /// numbers of workbooks, the digits after this many decimals are dropped if they are below
   /// 1e-8.
   std::optional<int> residue_after = {};
 };

@@ -66,7 +66,9 @@ void read_senders(section& section, message_mapping& out) {
                         read_texts(section.state(), "message.senders." + account, texts));
 }
 
-/// All codes must set the same names. Otherwise an answer could repeat a text of the request.
+/// All codes must set the same names. A placeholder that is no name of a code takes its value
+/// from the request. So if one code lacked a name, the sender could choose that part of the
+/// answer.
 void read_codes(section& section, message_mapping& out) {
   const auto* content = section.find("codes");
   const auto* codes = content == nullptr ? nullptr : std::get_if<toml_table>(&content->data);

@@ -177,7 +177,8 @@ result<written_time> parse_time(std::string_view text, day_order order) {
   for (std::size_t i = 0; i < 6; ++i)
     out.civil.microsecond =
         out.civil.microsecond * 10 + (i < fraction.size() ? fraction[i] - '0' : 0);
-  // The library makes 2 March of 30 February.
+  // cctz accepts 30 February, and turns it into a day in March. So a time exists only if it
+  // comes back unchanged.
   if (out.civil.year == 0 || from_cctz(to_cctz(out.civil), out.civil.microsecond) != out.civil)
     return fault("is a day or time that does not exist");
   return out;

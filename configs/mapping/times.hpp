@@ -36,11 +36,11 @@ result<written_time> parse_time(std::string_view text, day_order order);
 /// Loads a named zone from the system's database, once.
 bool is_time_zone(const std::string& zone);
 
-/// The same moment in UTC. `zone` applies if the time has no offset; it may be empty. Errors,
+/// The same instant in UTC. `zone` applies if the time has no offset; it may be empty. Errors,
 /// as in parse_time: there is no zone, or its clocks skip or repeat this time.
 result<civil_time> to_utc(const written_time& time, const std::string& zone);
 
-/// Seconds east of UTC at a moment, which is given in seconds since 1970.
+/// Seconds east of UTC at an instant, which is given in seconds since 1970.
 int utc_offset_s(const std::string& zone, std::int64_t unix_s);
 /// What the clocks of the zone show at a time in UTC.
 written_time from_utc(const civil_time& utc, const std::string& zone);

@@ -21,7 +21,8 @@ std::string_view without_leading_whitespace(std::string_view text) {
   return text.substr(start);
 }
 
-/// Some senders encode a part twice.
+/// Some senders percent-encode a part once more than its form requires. Such a part begins with
+/// "%3C", the encoded "<", and is decoded here.
 std::string decoded(std::string_view text) {
   text = without_leading_whitespace(text);
   if (!to_lower(text.substr(0, 3)).starts_with("%3c")) return std::string(text);

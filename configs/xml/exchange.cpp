@@ -79,6 +79,9 @@ private:
     return at == own->second.end() ? std::nullopt : std::optional(at->second);
   }
 
+  /// Copies the elements that the answer repeats. It runs before any check, because a refusal
+  /// repeats them, too. What the mapping says about the sender takes precedence over the
+  /// message.
   void keep_values() {
     const auto keep = [&](const configs::answer_template& answer) {
       for (const auto& each : answer.placeholders()) {
